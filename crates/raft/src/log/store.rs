@@ -96,8 +96,8 @@ impl LogStore {
         Ok(Self { shared: Arc::new(shared), applied: None })
     }
 
-    /// The same log for the core of raft. A leader that replaces what was applied here has lost what
-    /// a majority had acknowledged, or this member has.
+    /// The same log for the core of raft. A leader that replaces what was applied here has lost
+    /// what a majority had acknowledged, or this member has.
     pub(crate) fn keeping_what_is_applied(&self, status: &Arc<MemberStatus>) -> Self {
         Self { applied: Some(Arc::clone(status)), ..self.clone() }
     }
