@@ -206,10 +206,18 @@ fn write_format(dir: &Path, format: &Format) -> io::Result<()> {
     file.sync_all()?;
     fs::rename(&temporary, format_file(dir))?;
     File::open(dir)?.sync_all()?;
-    if let Some(parent) = dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
-        File::open(parent)?.sync_all()?;
+    sync_name(dir)
+}
+
+/// Makes the name of the directory itself durable.
+fn sync_name(dir: &Path) -> io::Result<()> {
+    match File::open(dir.join("..")) {
+        // A parent that may be passed but not read cannot be synced alone.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            Ok(rustix::fs::syncfs(File::open(dir)?)?)
+        }
+        parent => parent?.sync_all(),
     }
-    Ok(())
 }
 
 fn holds_data(dir: &Path) -> bool {
