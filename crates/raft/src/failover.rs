@@ -79,17 +79,16 @@ async fn watch_connection(replica: &Replica, term: u64, leader: &Member) {
             Look::Reached(stream) => {
                 replica.heard.reached(term);
                 refused = None;
+                let reached = Instant::now();
                 tokio::select! {
                     () = until_broken(stream) => {}
                     () = faults.refusal_of(me, leader.member) => {}
                 }
-                let since = *broke.get_or_insert_with(Instant::now);
-                if since.elapsed() < CLOSE_LOOKS_FOR {
-                    CLOSE_LOOK
-                } else {
-                    broke = None;
-                    LOOK_AGAIN
+                // An end long ago, as of a connection that a firewall forgot, says nothing of this.
+                if broke.is_none() || reached.elapsed() >= CLOSE_LOOKS_FOR {
+                    broke = Some(Instant::now());
                 }
+                look_again(broke)
             }
             Look::Refused => {
                 doubt(replica, term, leader).await;
@@ -100,9 +99,14 @@ async fn watch_connection(replica: &Replica, term: u64, leader: &Member) {
                     LOOK_AGAIN
                 }
             }
-            Look::Unclear => LOOK_AGAIN,
+            // A listener that is being closed resets connections instead of refusing them.
+            Look::Unclear => look_again(broke),
         };
     }
+}
+
+fn look_again(broke: Option<Instant>) -> Duration {
+    if broke.is_some_and(|at| at.elapsed() < CLOSE_LOOKS_FOR) { CLOSE_LOOK } else { LOOK_AGAIN }
 }
 
 async fn until_broken(mut stream: Connection) {
@@ -155,14 +159,13 @@ struct Opinions {
     before: u32,
 }
 
-/// Asks the other voters, and calls an election when a majority agrees and nobody whose turn comes
-/// first has done so in time.
-async fn doubt(replica: &Replica, term: u64, leader: &Member) {
+/// Asks the other voters; what they say, if a majority takes the leader for gone.
+async fn canvass(replica: &Replica, term: u64, leader: &Member) -> Option<Opinions> {
     let timers = &replica.options.timers;
     let (others, voters) = replica.others();
     let may_lead = voters.contains(&replica.me.member) && replica.debt.is_none();
     if !may_lead || !is_gone(&sight(replica, term, leader).await, timers) {
-        return;
+        return None;
     }
     let doubted = LeaderDoubt { leader: leader.member, term };
     let asked = others
@@ -184,21 +187,31 @@ async fn doubt(replica: &Replica, term: u64, leader: &Member) {
         opinions.before += u32::from(before);
     }
     let quorum = voters.len() / 2 + 1;
-    let Some(raft) = replica.raft() else { return };
     if 1 + opinions.agree < quorum {
         // Members that do not know the question know that of a pre-vote: it raises no term either,
         // and they say yes once the lease of the leader is over.
         if 1 + opinions.agree + opinions.do_not_tell >= quorum {
-            let _ = raft.trigger().elect(true).await;
+            let _ = replica.raft()?.trigger().elect(true).await;
         }
-        return;
+        return None;
     }
-    if opinions.before > 0 {
-        tokio::time::sleep(TURN.saturating_mul(opinions.before)).await;
-        if !is_gone(&sight(replica, term, leader).await, timers) {
-            return;
+    Some(opinions)
+}
+
+/// Calls an election when a majority agrees and nobody whose turn comes first has done so in time.
+async fn doubt(replica: &Replica, term: u64, leader: &Member) {
+    let mut agreed = None;
+    // The last entries of the leader may still arrive, so that each of two members finds the other
+    // one first. Whoever waits keeps asking.
+    let opinions = loop {
+        let Some(opinions) = canvass(replica, term, leader).await else { return };
+        let waited = agreed.get_or_insert_with(Instant::now).elapsed();
+        if waited >= TURN.saturating_mul(opinions.before) {
+            break opinions;
         }
-    }
+        tokio::time::sleep(TICK).await;
+    };
+    let Some(raft) = replica.raft() else { return };
     let Some(metrics) = replica.metrics() else { return };
     let ballot = Ballot::of(&metrics.vote);
     let of_leader = ballot.committed && ballot.member == leader.member && ballot.term == term;
