@@ -215,7 +215,10 @@ pub enum StartError {
         wanted: String,
     },
     /// A newer version of this program wrote the directory.
-    #[error("{file} has format {found}; this program knows formats up to {known}")]
+    #[error(
+        "{file} has format {found}; this program knows formats up to {known}. Start the newer \
+         version; if none ever ran here, the file is damaged: see docs/repair.md"
+    )]
     NewerFormat {
         /// The file.
         file: PathBuf,

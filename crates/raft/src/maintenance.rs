@@ -12,7 +12,8 @@ use crate::{compare, operate, reads};
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 const COMPARE_AGAIN: Duration = Duration::from_secs(1);
 const HAND_OVER: Duration = Duration::from_millis(500);
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// A busy log grows by 100 MB a second.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// Reads once through the leader: then all that was committed at the start is applied. Who differs
 /// from others then is not ready before it is known who is wrong.
@@ -58,18 +59,18 @@ pub(crate) async fn grow(replica: Arc<Replica>) {
                 replica.log.grown_bytes() >= options.snapshot_every_bytes
             }
             () = tokio::time::sleep(options.snapshot_quiet), if worth => true,
-            () = tokio::time::sleep(LOOK_EVERY), if heavy => false,
+            () = tokio::time::sleep(options.snapshot_quiet), if heavy => false,
         };
-        if due && let Some(raft) = replica.raft() {
-            replica.log.forget_growth();
-            if raft.trigger().snapshot().await.is_err() {
-                return;
-            }
+        if due
+            && let Some(raft) = replica.raft()
+            && raft.trigger().snapshot().await.is_err()
+        {
+            return;
         }
         if !shorten(&replica).await {
             return;
         }
-        // Nothing here is urgent, and a busy log should not wake this for every batch.
+        // A busy log should not wake this for every batch.
         tokio::select! {
             biased;
             () = replica.tasks_end.cancelled() => return,

@@ -17,6 +17,7 @@ use crate::types::TypeConfig;
 
 const TRANSFER_DEADLINE: Duration = Duration::from_secs(5);
 const SNAPSHOT_DEADLINE: Duration = Duration::from_secs(120);
+const SNAPSHOT_AGAIN: Duration = Duration::from_millis(200);
 const JOIN_DEADLINE: Duration = Duration::from_secs(120);
 const PROBE_DEADLINE: Duration = Duration::from_secs(2);
 const ADDRESS_DEADLINE: Duration = Duration::from_millis(400);
@@ -197,13 +198,19 @@ pub(crate) async fn take_snapshot(replica: &Replica) -> Result<SnapshotInfo, Tak
     if replica.disk.is_low() {
         return Err(TakeSnapshotError::DiskLow);
     }
-    raft.trigger().snapshot().await.map_err(|_| TakeSnapshotError::Stopped)?;
-    let waiting = raft.wait(Some(SNAPSHOT_DEADLINE));
-    let snapshotted = waiting.metrics(
-        |metrics| metrics.snapshot.as_ref().is_some_and(|at| at.index >= applied.index),
-        "a snapshot",
-    );
-    snapshotted.await.map_err(|_| TakeSnapshotError::Timeout)?;
+    let give_up = tokio::time::Instant::now() + SNAPSHOT_DEADLINE;
+    // Raft ignores the wish while it writes an older snapshot.
+    while tokio::time::Instant::now() < give_up {
+        raft.trigger().snapshot().await.map_err(|_| TakeSnapshotError::Stopped)?;
+        let waiting = raft.wait(Some(SNAPSHOT_AGAIN));
+        let snapshotted = waiting.metrics(
+            |metrics| metrics.snapshot.as_ref().is_some_and(|at| at.index >= applied.index),
+            "a snapshot",
+        );
+        if snapshotted.await.is_ok() {
+            break;
+        }
+    }
     newest().map(|file| file.info).ok_or(TakeSnapshotError::Timeout)
 }
 

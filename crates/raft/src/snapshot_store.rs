@@ -72,9 +72,14 @@ impl SnapshotStore {
             witness: job.witness(),
         };
         let temporary = self.dir.join(format!("written{TEMPORARY}"));
-        let mut writer = FileWriter::create(&temporary, &head)?;
-        job.write(&mut writer)?;
-        writer.finish()?;
+        let write = || {
+            let mut writer = FileWriter::create(&temporary, &head)?;
+            job.write(&mut writer)?;
+            writer.finish()?;
+            Ok::<(), SnapshotError>(())
+        };
+        // Half a file would take the room that the log needs. The next start removes it as well.
+        write().inspect_err(|_| _ = fs::remove_file(&temporary))?;
         // Read back what was written: a purge will rely on it.
         let file = SnapshotFile::open(&temporary)
             .map_err(|error| SnapshotError::Inconsistent(error.to_string()))?;

@@ -3,6 +3,7 @@
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -13,7 +14,7 @@ use crate::applier::{Frozen, Progress, Task, Work};
 use crate::background;
 use crate::counters::Meters;
 use crate::data_dir::DataDir;
-use crate::disk::DiskWatch;
+use crate::disk::{DiskWatch, is_full};
 use crate::diverge::DivergenceCheck;
 use crate::error::Fault;
 use crate::host;
@@ -27,6 +28,7 @@ use crate::wire::MetaRecord;
 
 /// Entries handed to the thread at once.
 const BATCH: usize = 512;
+const LOOK_FOR_ROOM: Duration = Duration::from_secs(1);
 
 /// A snapshot with its meta data, as openraft passes it around.
 pub(crate) type RaftSnapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;
@@ -75,7 +77,43 @@ impl StateMachine {
     async fn freeze(&self) -> Option<Frozen> {
         let (done, frozen) = oneshot::channel();
         self.tasks.send(Task::Freeze { done }).await.ok()?;
+        // What is applied while this one is written belongs to the next.
+        self.log.forget_growth();
         frozen.await.ok()
+    }
+
+    /// To openraft a snapshot that failed is fatal. One that takes long is not, and it may be of a
+    /// later state than was asked for.
+    async fn write_when_there_is_room(
+        &self,
+        mut frozen: Frozen,
+    ) -> Result<SnapshotFile, SnapshotError> {
+        loop {
+            let error = match self.write(frozen).await {
+                Err(SnapshotError::Io(error)) if is_full(&error) => error,
+                written => return written,
+            };
+            tracing::error!(%error, "a snapshot waits for room on the disk");
+            loop {
+                if tokio::time::timeout(LOOK_FOR_ROOM, self.log.closed()).await.is_ok() {
+                    return Err(error.into());
+                }
+                if !self.disk.is_low() {
+                    break;
+                }
+            }
+            frozen = self.freeze().await.ok_or_else(ended)?;
+        }
+    }
+
+    async fn write(&self, frozen: Frozen) -> Result<SnapshotFile, SnapshotError> {
+        let Frozen { last, membership, job } = frozen;
+        let meta = SnapshotMeta { last_log_id: last, last_membership: membership };
+        let cluster = self.dir.cluster().map(|id| id.to_string()).unwrap_or_default();
+        let snapshots = Arc::clone(&self.snapshots);
+        let write = move || snapshots.write(&cluster, MetaRecord::of(&meta), job);
+        let written = background::run("raft-snapshot", write).await;
+        written.unwrap_or_else(|error| Err(SnapshotError::Encode(error.to_string())))
     }
 }
 
@@ -181,18 +219,8 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             .unwrap_or_else(PoisonError::into_inner)
             .take()
             .ok_or_else(|| io::Error::other("nothing to write"))?;
-        let Frozen { last, membership, job } = frozen;
-        let meta = SnapshotMeta { last_log_id: last, last_membership: membership };
-        let cluster = self.machine.dir.cluster().map(|id| id.to_string()).unwrap_or_default();
-        let snapshots = Arc::clone(&self.machine.snapshots);
-        let record = MetaRecord::of(&meta);
-        let write = move || snapshots.write(&cluster, record, job);
-        let written = background::run("raft-snapshot", write)
-            .await
-            .unwrap_or_else(|error| Err(SnapshotError::Encode(error.to_string())));
-        match written {
+        match self.machine.write_when_there_is_room(frozen).await {
             Ok(file) => {
-                self.machine.log.forget_growth();
                 self.machine.meters.snapshots_written.add(1);
                 raft_snapshot(file)
             }

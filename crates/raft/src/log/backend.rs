@@ -25,6 +25,13 @@ pub(crate) enum LogError {
     Panicked(String),
 }
 
+impl LogError {
+    /// The error of a write that may be made again as a whole.
+    pub(crate) fn of_write(error: io::Error) -> Self {
+        if crate::disk::is_full(&error) { Self::Full(error) } else { Self::Io(error) }
+    }
+}
+
 impl From<LogError> for io::Error {
     fn from(error: LogError) -> Self {
         match error {

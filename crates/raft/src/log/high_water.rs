@@ -43,6 +43,11 @@ impl HighWater {
         }
     }
 
+    fn put(&self, slot: u64, mark: &Mark) -> Result<(), LogError> {
+        let record = encode_small(Kind::MARK, mark);
+        self.file.write_all_at(&record, slot * SLOT).map_err(LogError::of_write)
+    }
+
     fn slot(&self, slot: u64) -> Result<Option<Mark>, LogError> {
         let mut bytes = vec![0_u8; SLOT_MAX];
         let mut filled = 0;
@@ -82,11 +87,11 @@ impl MarkStore for HighWater {
     }
 
     fn note(&mut self, mark: &Mark) -> Result<(), LogError> {
-        Ok(self.file.write_all_at(&encode_small(Kind::MARK, mark), NOTED * SLOT)?)
+        self.put(NOTED, mark)
     }
 
     fn write(&mut self, mark: &Mark) -> Result<(), LogError> {
-        self.file.write_all_at(&encode_small(Kind::MARK, mark), self.older * SLOT)?;
+        self.put(self.older, mark)?;
         self.file.sync_data()?;
         self.older = 1 - self.older;
         Ok(())

@@ -124,7 +124,7 @@ impl LogStore {
         self.shared.grown_bytes.get()
     }
 
-    /// Starts counting anew, after a snapshot.
+    /// Starts counting anew, for the next snapshot.
     pub(crate) fn forget_growth(&self) {
         self.shared.grown_bytes.set(0);
     }
@@ -153,6 +153,11 @@ impl LogStore {
         if self.shared.ops.send(Op::Close { done }).await.is_ok() {
             let _ = closed.await;
         }
+    }
+
+    /// Ends once the log is closed or has failed.
+    pub(crate) async fn closed(&self) {
+        self.shared.ops.closed().await;
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {

@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::data_dir::{DataDir, Layout};
+use crate::disk::is_full;
 use crate::error::StartError;
 use crate::log::backend::{LogBackend, LogError, MetaKey};
-use crate::log::journal::{Journal, is_full};
+use crate::log::journal::Journal;
 use crate::log::open::start_error;
 use crate::log::record::{Kind, Position, decode_small};
 use crate::log::sled::SledLog;

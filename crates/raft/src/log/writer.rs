@@ -65,6 +65,27 @@ impl Closing {
         self.told.notify_all();
     }
 
+    /// Writes, and again for as long as there is no room and the log stays open. Nothing of it was
+    /// acknowledged, so nothing is lost by waiting.
+    fn with_room(&self, mut write: impl FnMut() -> Result<(), LogError>) -> Result<(), LogError> {
+        let mut told = false;
+        while let Err(error) = write() {
+            if !matches!(error, LogError::Full(_)) {
+                return Err(error);
+            }
+            if !std::mem::replace(&mut told, true) {
+                tracing::error!(%error, "the log waits for room on the disk");
+            }
+            if self.wait(LOOK_FOR_ROOM) {
+                return Err(error);
+            }
+        }
+        if told {
+            tracing::info!("there is room for the log again");
+        }
+        Ok(())
+    }
+
     /// Waits for a while; true as soon as the log is being closed.
     fn wait(&self, pause: Duration) -> bool {
         let begun = self.begun.lock().unwrap_or_else(PoisonError::into_inner);
@@ -159,7 +180,8 @@ impl Writer {
             // Before anybody is answered: what was acknowledged is missed even if only the process
             // dies.
             self.mark.sequence = self.mark.sequence.saturating_add(1);
-            self.marks.note(&Mark { position: self.tail, ..self.mark })?;
+            let noted = Mark { position: self.tail, ..self.mark };
+            self.closing.with_room(|| self.marks.note(&noted))?;
         }
         if let Some(index) = purged {
             // A full queue is fine: a later purge frees this room too.
@@ -198,22 +220,7 @@ impl Writer {
 
     fn sync(&mut self) -> Result<(), LogError> {
         let begun = Instant::now();
-        let mut told = false;
-        while let Err(error) = self.backend.sync() {
-            // Nothing was acknowledged, so nothing is lost by waiting for room.
-            if !matches!(error, LogError::Full(_)) {
-                return Err(error);
-            }
-            if !std::mem::replace(&mut told, true) {
-                tracing::error!(%error, "the log waits for room on the disk");
-            }
-            if self.closing.wait(LOOK_FOR_ROOM) {
-                return Err(error);
-            }
-        }
-        if told {
-            tracing::info!("there is room for the log again");
-        }
+        self.closing.with_room(|| self.backend.sync())?;
         let took = u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX);
         self.meters.log_syncs.add(1);
         self.meters.sync_max_us.max(took);
@@ -257,7 +264,7 @@ impl Writer {
 
     fn write_mark(&mut self, mark: Mark) -> Result<(), LogError> {
         let mark = Mark { sequence: mark.sequence.saturating_add(1), ..mark };
-        self.marks.write(&mark)?;
+        self.closing.with_room(|| self.marks.write(&mark))?;
         self.mark = mark;
         self.marked_at = Instant::now();
         Ok(())

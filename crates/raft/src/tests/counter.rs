@@ -14,6 +14,12 @@ pub(crate) struct View {
     inner: Arc<Mutex<(u64, u64, u64)>>,
     pub(crate) lie_at: Arc<AtomicU64>,
     pub(crate) forget_at: Arc<AtomicU64>,
+    /// Snapshots that were begun.
+    pub(crate) snapshots: Arc<AtomicU64>,
+    /// So many of the first ones find no room.
+    pub(crate) without_room: Arc<AtomicU64>,
+    /// No snapshot ends while this is held.
+    pub(crate) gate: Arc<Mutex<()>>,
 }
 
 impl View {
@@ -113,6 +119,11 @@ impl SnapshotJob for Counter {
         let numbers = [self.sum, self.count, self.witness];
         let bytes: Vec<u8> = numbers.iter().flat_map(|number| number.to_le_bytes()).collect();
         out.section(1, &bytes)?;
+        let number = self.view.snapshots.fetch_add(1, Ordering::Relaxed);
+        if number < self.view.without_room.load(Ordering::Relaxed) {
+            return Err(SnapshotError::Io(std::io::ErrorKind::StorageFull.into()));
+        }
+        drop(self.view.gate.lock());
         // Enough for several pieces on the wire.
         let mut state = 1_u64;
         let noise: Vec<u8> = (0..3_000_000)

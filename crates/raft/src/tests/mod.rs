@@ -14,6 +14,7 @@ mod past;
 mod racing;
 mod restart;
 mod silence;
+mod snapshots;
 mod startup;
 mod storage;
 mod stores;

@@ -16,6 +16,10 @@ pub(crate) trait Folder: Send + Sync + 'static {
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Makes names durable, and that they are gone.
     fn sync(&self) -> io::Result<()>;
+    /// Room that is left, if it is known.
+    fn free_bytes(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// One file.
@@ -64,6 +68,10 @@ impl Folder for Directory {
 
     fn sync(&self) -> io::Result<()> {
         File::open(&self.path)?.sync_all()
+    }
+
+    fn free_bytes(&self) -> Option<u64> {
+        crate::disk::free_bytes(&self.path)
     }
 }
 

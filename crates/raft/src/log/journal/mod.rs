@@ -19,6 +19,7 @@ use self::files::{Blocks, Directory, Folder};
 use self::frame::{Frame, Write};
 use self::places::{Place, Places};
 use self::segment::Segment;
+use crate::disk::is_full;
 use crate::log::backend::{LogBackend, LogError, MetaKey, Visit};
 use crate::log::sled::SledLog;
 
@@ -28,6 +29,8 @@ const SCAN_BYTES: usize = 4 << 20;
 /// Records further apart are read one by one.
 const GAP_BYTES: u64 = 64 << 10;
 const KEYS: &str = "keys";
+/// More than one sync of the keys ever needs: sled writes in segments of 512 KiB.
+const KEYS_ROOM_BYTES: u64 = 2 << 20;
 
 /// See the head of the file.
 pub(crate) struct Journal {
@@ -182,7 +185,7 @@ impl Journal {
         if frame.is_empty() {
             return Ok(false);
         }
-        segment.write(&frame).map_err(write_error)?;
+        segment.write(&frame).map_err(LogError::of_write)?;
         let mut state = self.state();
         state.writing = Bytes::new();
         state.keep(segment);
@@ -259,15 +262,6 @@ fn are_together(one: &Found, next: &Found) -> bool {
         && next.record.is_none()
         && one.place.segment == next.place.segment
         && next.place.at.checked_sub(end).is_some_and(|gap| gap <= GAP_BYTES)
-}
-
-fn write_error(error: io::Error) -> LogError {
-    if is_full(&error) { LogError::Full(error) } else { LogError::Io(error) }
-}
-
-/// True when there is no room, which may change.
-pub(crate) fn is_full(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 impl LogBackend for Journal {
@@ -355,6 +349,10 @@ impl LogBackend for Journal {
     fn sync(&self) -> Result<(), LogError> {
         let keys_changed = self.state().keys_changed;
         if keys_changed {
+            // After one write that failed sled refuses all others, so it must not be tried.
+            if self.folder.free_bytes().is_some_and(|free| free < KEYS_ROOM_BYTES) {
+                return Err(LogError::Full(io::ErrorKind::StorageFull.into()));
+            }
             self.keys.sync()?;
             self.state().keys_changed = false;
         }

@@ -83,6 +83,10 @@ struct MemoryFile {
 }
 
 impl Folder for Memory {
+    fn free_bytes(&self) -> Option<u64> {
+        let disk = self.lock();
+        disk.room.saturating_sub(disk.used()).try_into().ok()
+    }
     fn names(&self) -> io::Result<Vec<String>> {
         Ok(self.lock().current.keys().cloned().collect())
     }
@@ -282,6 +286,20 @@ fn a_full_disk_is_waited_for() {
             assert_eq!(found(&open(&disk).unwrap(), first), tried, "seed {seed}");
             synced = tried;
         }
+    }
+}
+
+#[test]
+fn keys_are_not_written_before_there_is_room() {
+    for key in [MetaKey::Vote, MetaKey::Purged] {
+        let (disk, keys) = (Memory::default(), MemoryDisk::default());
+        let journal = Journal::on(Box::new(disk.clone()), Box::new(keys.clone()), 60_000).unwrap();
+        journal.save_meta(key, b"record").unwrap();
+        assert!(matches!(journal.sync(), Err(LogError::Full(_))));
+        disk.lock().room = usize::MAX;
+        journal.sync().unwrap();
+        keys.crash();
+        assert_eq!(keys.read_meta(key).unwrap().unwrap(), b"record");
     }
 }
 
