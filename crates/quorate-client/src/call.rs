@@ -186,7 +186,9 @@ macro_rules! writes {
                 let made = $crate::request_id::Age::default();
                 self.call(request, repeat, |channel, mut request| {
                     made.tell(&mut request.get_mut().write);
-                    async move { $client::new(channel).$method(request).await }
+                    let mut client = $client::new(channel)
+                        .max_decoding_message_size($crate::channel::DECODE_BYTES_MAX);
+                    async move { client.$method(request).await }
                 })
                 .await
             })+

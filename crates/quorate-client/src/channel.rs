@@ -11,8 +11,9 @@ use tonic::transport::{Channel, Endpoint};
 use crate::endpoints;
 use crate::error::Error;
 
-/// Largest message accepted from a coordinator, in bytes.
-pub(crate) const DECODE_BYTES_MAX: usize = 16 << 20;
+/// Largest message accepted from a coordinator, in bytes. Lists come in pages, but what one node
+/// serves and the routes of one shard must be of one moment, and may name millions of segments.
+pub(crate) const DECODE_BYTES_MAX: usize = 1 << 30;
 /// Channels kept at once; more are only met when a group changes its addresses again and again.
 const POOLED_MAX: usize = 64;
 

@@ -341,10 +341,18 @@ impl NodeService for Service {
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 
+    /// Far more than gRPC takes by default.
+    async fn forecast_drain(
+        &self,
+        _request: Request<ForecastDrainRequest>,
+    ) -> Result<Response<ForecastDrainResponse>, Status> {
+        let header = Some(ReadHeader { cluster_id: "x".repeat(40 << 20), ..Default::default() });
+        Ok(Response::new(ForecastDrainResponse { header, ..Default::default() }))
+    }
+
     answers! {
         read list_nodes(ListNodesRequest) -> ListNodesResponse from read;
         read describe_node(DescribeNodeRequest) -> DescribeNodeResponse from read;
-        read forecast_drain(ForecastDrainRequest) -> ForecastDrainResponse from read;
         write drain_node(DrainNodeRequest) -> DrainNodeResponse from write;
         write undrain_node(UndrainNodeRequest) -> UndrainNodeResponse from write;
         write freeze_node(FreezeNodeRequest) -> FreezeNodeResponse from write;

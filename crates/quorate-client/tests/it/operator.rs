@@ -31,6 +31,13 @@ async fn dead_address() -> String {
 }
 
 #[tokio::test]
+async fn an_answer_without_pages_is_taken_whole() {
+    let leader = Fake::start(Stance::Leads).await;
+    let answer = operator(&[&leader.address]).forecast_drain(Default::default()).await;
+    assert_eq!(answer.expect("taken").header.expect("sent").cluster_id.len(), 40 << 20);
+}
+
+#[tokio::test]
 async fn a_hint_is_followed_and_the_leader_remembered() {
     let leader = Fake::start(Stance::Leads).await;
     let follower = Fake::start(Stance::Follows(Some(leader.address.clone()))).await;
