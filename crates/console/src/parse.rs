@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 
+/// As good as for ever, and still safe to add to a clock.
+const DURATION_MAX: Duration = Duration::from_secs(1_000_000 * 31_557_600);
+
 /// Accepts `host:port`.
 pub fn address(text: &str) -> Result<String, String> {
     let allowed = || "must be host:port with a port from 1 to 65535".to_owned();
@@ -18,8 +21,12 @@ pub fn address(text: &str) -> Result<String, String> {
 
 /// Accepts durations such as `500ms`, `10s` or `2m`.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    humantime::parse_duration(text)
-        .map_err(|_error| "must be a duration such as 500ms, 10s or 2m".to_owned())
+    let duration = humantime::parse_duration(text)
+        .map_err(|_error| "must be a duration such as 500ms, 10s or 2m".to_owned())?;
+    if duration > DURATION_MAX {
+        return Err("must be at most a million years".to_owned());
+    }
+    Ok(duration)
 }
 
 /// Accepts durations of a second or more, in milliseconds.

@@ -1,7 +1,11 @@
 //! `bench`: the load generator of the project. Closed loops of clients against a running group, or
-//! one that it starts itself; time to recover from a killed leader; what a quiet group costs.
+//! one that it starts itself; time to recover from a killed leader; what a quiet group costs;
+//! how it compares with etcd.
 
 mod acks;
+mod closed_loop;
+mod compare;
+mod etcd;
 mod failover;
 mod growth;
 mod load;
@@ -9,21 +13,28 @@ mod owner;
 mod quiet;
 mod report;
 mod session;
+mod usage;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use client::Operator;
-use console::{Failure, Global, Output, Progress, connect_to, parse::duration, stop};
+use client::proto::GetStatusRequest;
+use console::{Failure, Global, Output, Progress, connect_to, parse, parse::duration, stop};
 
-use crate::group::Group;
-use load::{Load, Work};
-use owner::Owner;
-use report::Report;
+use crate::group::{Group, Service, wait};
+use closed_loop::Shape;
+use etcd::{Access, KeySpace};
+use load::Work;
+use report::{Measured, Report};
 
 /// The log of a benchmark's coordinators: a line for every event would be measured too.
 const LOG_FILTER: [(&str, &str); 1] = [("--log-filter", "warn")];
+const ETCD: Service = Service { flag: "--etcd-listen", port: None };
+/// The behaviour level from which a group has keys.
+const KEYS_LEVEL: u32 = 6;
+const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Arguments of `bench`.
 #[derive(Debug, Args)]
@@ -51,6 +62,34 @@ pub struct Bench {
     /// Size of a committed position, in bytes.
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(0..=65_536))]
     position_bytes: u32,
+    /// Size of a value of puts and gets, in bytes.
+    #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(0..=1 << 20))]
+    value_bytes: u32,
+    /// Number of keys that puts and gets are spread over.
+    #[arg(long, default_value_t = 1_000, value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    keys: u32,
+    /// Where a running etcd or Quorate serves etcd's protocol, for puts and gets. Name all members:
+    /// the load goes to the leader.
+    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT,...", conflicts_with = "spawn")]
+    #[arg(value_parser = endpoint)]
+    etcd_endpoints: Vec<String>,
+    /// Start three processes of etcd as well, measure both in turns, and print ratios. Takes about
+    /// 35 minutes.
+    #[arg(long, value_name = "PROGRAM", num_args = 0..=1, default_missing_value = "etcd")]
+    #[arg(requires = "spawn", conflicts_with_all = ["kind", "clients", "duration", "batch"])]
+    #[arg(conflicts_with_all = ["growth", "failover_trials", "no_load"])]
+    against_etcd: Option<PathBuf>,
+    /// Number of rounds of that comparison.
+    #[arg(long, default_value_t = 5, value_name = "N", requires = "against_etcd")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
+    rounds: u32,
+    /// Duration of each measurement in a round.
+    #[arg(long, default_value = "5s", value_parser = length, requires = "against_etcd")]
+    round_duration: Duration,
+    /// Duration of the search for the longest write, for each server.
+    #[arg(long, default_value = "10m", value_parser = length, requires = "against_etcd")]
+    long_duration: Duration,
     /// Start a group of three processes for the measurement, and stop it afterwards.
     #[arg(long)]
     spawn: bool,
@@ -91,10 +130,60 @@ enum Kind {
     Acks,
     /// Linearizable reads of who owns a channel.
     Reads,
+    /// Puts in etcd's protocol.
+    Puts,
+    /// Linearizable reads of one key in etcd's protocol.
+    Gets,
+}
+
+impl Bench {
+    fn shape(&self, clients: u32) -> Shape {
+        let (warm_up, duration) = (self.warm_up, self.duration);
+        Shape { clients, connections: usize::from(self.connections), batch: 1, warm_up, duration }
+    }
+
+    fn key_space(&self) -> KeySpace {
+        KeySpace { keys: self.keys, value_bytes: self.value_bytes }
+    }
+
+    fn connect(&self, addresses: &[String], global: &Global) -> Result<Vec<Operator>, Failure> {
+        (0..self.connections).map(|_| connect_to(addresses, global)).collect()
+    }
+
+    /// Refuses loads that would go elsewhere than was meant.
+    fn check(&self) -> Result<(), Failure> {
+        let has_keys = self.kind.iter().any(|kind| matches!(kind, Kind::Puts | Kind::Gets));
+        match (has_keys, self.etcd_endpoints.is_empty()) {
+            (true, true) if !self.spawn => {
+                Err(Failure::usage("puts and gets need --etcd-endpoints or --spawn"))
+            }
+            (false, false) => Err(Failure::usage("--etcd-endpoints needs --kind puts or gets")),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// An address, also as the URL that etcd's tools take.
+fn endpoint(text: &str) -> Result<String, String> {
+    parse::address(text.trim().trim_start_matches("http://").trim_end_matches('/'))
+}
+
+/// A duration in which something can be measured.
+fn length(text: &str) -> Result<Duration, String> {
+    let length = duration(text)?;
+    if length < Duration::from_millis(100) {
+        return Err(String::from("at least 100ms are needed"));
+    }
+    Ok(length)
 }
 
 /// Runs it.
 pub async fn run(arguments: Bench, global: &Global, output: &Output) -> Result<(), Failure> {
+    arguments.check()?;
+    raise_open_files();
+    if let Some(program) = &arguments.against_etcd {
+        return compare::run(program, &arguments, global, output).await;
+    }
     if !arguments.spawn {
         return tokio::select! {
             ended = measure(&arguments, None, &global.coordinators, global, output) => ended,
@@ -109,7 +198,7 @@ pub async fn run(arguments: Bench, global: &Global, output: &Output) -> Result<(
     }
     let progress = Progress::spinner(output, "starting three coordinators");
     let mut group = tokio::select! {
-        group = Group::found(&arguments.data_dir, false, &LOG_FILTER, global) => group?,
+        group = spawn(&arguments.data_dir, global) => group?,
         stopped = stop::requested(false) => return stopped,
     };
     drop(progress);
@@ -118,8 +207,26 @@ pub async fn run(arguments: Bench, global: &Global, output: &Output) -> Result<(
         ended = measure(&arguments, Some(&mut group), &addresses, global, output) => ended,
         stopped = stop::requested(false) => stopped,
     };
-    group.stop().await;
+    group.discard().await;
     ended
+}
+
+/// Each quiet session has a connection, and the usual soft limit is 1,024.
+fn raise_open_files() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    // If it stays too low, the connection that fails says so.
+    let _kept = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+}
+
+/// Starts a group, and waits until it serves both protocols.
+async fn spawn(directory: &Path, global: &Global) -> Result<Group, Failure> {
+    let group = Group::found_with(directory, false, &LOG_FILTER, &[ETCD], global).await?;
+    let until = tokio::time::Instant::now() + PATIENCE;
+    while group.operator.get_status(GetStatusRequest::default()).await?.level < KEYS_LEVEL {
+        wait(until, "the new group to raise its level").await?;
+    }
+    Ok(group)
 }
 
 /// One fresh group for each size: what one leaves behind is not to be measured with the next.
@@ -148,22 +255,14 @@ async fn measure(
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
-    let connect = |_| connect_to(addresses, global);
-    let operators: Vec<Operator> =
-        (0..arguments.connections).map(connect).collect::<Result<_, _>>()?;
+    let operators = arguments.connect(addresses, global)?;
     let mut report = Report::new(arguments.spawn);
-    let loads = if arguments.no_load { &[][..] } else { &arguments.kind };
-    for kind in loads {
-        for clients in &arguments.clients {
-            let progress = Progress::spinner(output, &format!("{kind:?} with {clients} clients"));
-            let measured = match kind {
-                Kind::Acks => acks::run(arguments, *clients, &operators).await?,
-                Kind::Writes => one_load(arguments, true, *clients, addresses, &operators).await?,
-                Kind::Reads => one_load(arguments, false, *clients, addresses, &operators).await?,
-            };
-            drop(progress);
-            report.loads.push(measured);
-        }
+    if !arguments.no_load {
+        let group = group.as_deref();
+        let etcd = group.map_or_else(|| arguments.etcd_endpoints.clone(), Group::service_addresses);
+        let loads = loads(arguments, (addresses, &etcd), &operators, output);
+        let (loads, footprints) = usage::footprints(group, loads).await;
+        (report.loads, report.footprints) = (loads?, footprints);
     }
     if let (1.., Some(group)) = (arguments.failover_trials, group.as_deref_mut()) {
         let progress =
@@ -181,6 +280,34 @@ async fn measure(
     output.show(&report, report::text)
 }
 
+async fn loads(
+    arguments: &Bench,
+    (addresses, etcd): (&[String], &[String]),
+    operators: &[Operator],
+    output: &Output,
+) -> Result<Vec<Measured>, Failure> {
+    let write = match arguments.batch {
+        None | Some(1) => Work::Commit { position_bytes: arguments.position_bytes },
+        Some(batch) => Work::Announce { batch },
+    };
+    let (space, batch) = (arguments.key_space(), arguments.batch.unwrap_or(acks::BATCH));
+    let mut loads = Vec::new();
+    for kind in &arguments.kind {
+        for clients in &arguments.clients {
+            let _shown = Progress::spinner(output, &format!("{kind:?} with {clients} clients"));
+            let shape = arguments.shape(*clients);
+            loads.push(match kind {
+                Kind::Writes => load::run(write, shape, addresses, operators).await,
+                Kind::Reads => load::run(Work::Find, shape, addresses, operators).await,
+                Kind::Acks => acks::run(Shape { batch, ..shape }, arguments.spawn, operators).await,
+                Kind::Puts => etcd::run(Access::Put, space, shape, etcd).await,
+                Kind::Gets => etcd::run(Access::Get, space, shape, etcd).await,
+            }?);
+        }
+    }
+    Ok(loads)
+}
+
 /// Kills the leader so often; milliseconds to the first acknowledged write after each kill.
 pub(crate) async fn failovers_ms(
     trials: u32,
@@ -188,34 +315,4 @@ pub(crate) async fn failovers_ms(
     progress: &Progress,
 ) -> Result<Vec<f64>, Failure> {
     Ok(failover::run(trials, group, progress).await?.trials_ms)
-}
-
-async fn one_load(
-    arguments: &Bench,
-    writes: bool,
-    clients: u32,
-    addresses: &[String],
-    operators: &[Operator],
-) -> Result<report::Measured, Failure> {
-    let batch = arguments.batch.unwrap_or(1);
-    let Some(operator) = operators.first() else {
-        return Err(Failure::usage("--connections: at least 1 is needed"));
-    };
-    let owner = Owner::start(operator, addresses, clients).await?;
-    let work = match (writes, batch) {
-        (true, 1) => Work::Commit { position_bytes: arguments.position_bytes },
-        (true, _) => Work::Announce { batch },
-        (false, _) => Work::Find,
-    };
-    let load = Load {
-        work,
-        clients,
-        warm_up: arguments.warm_up,
-        duration: arguments.duration,
-        claims: owner.claims(),
-        run: owner.run().to_owned(),
-    };
-    let measured = load.run(operators).await;
-    owner.stop().await;
-    measured
 }

@@ -6,7 +6,7 @@ mod ports;
 mod process;
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use client::Operator;
@@ -35,6 +35,7 @@ pub(crate) struct Coordinator {
     pub(crate) peer_address: String,
     /// Where it serves others than our own clients, in the order asked for.
     pub(crate) services: Vec<String>,
+    pub(crate) data_dir: PathBuf,
     pub(crate) process: Process,
     /// Asks this one only.
     pub(crate) operator: Operator,
@@ -45,8 +46,8 @@ pub(crate) struct Coordinator {
 pub(crate) struct Service {
     /// The flag of `serve` that takes its address.
     pub(crate) flag: &'static str,
-    /// Where the first member listens if that port is free.
-    pub(crate) port: u16,
+    /// Where the first member listens if that port is free; none: anywhere.
+    pub(crate) port: Option<u16>,
 }
 
 /// The group.
@@ -81,7 +82,7 @@ impl Group {
         let each = PORTS_EACH + services.len();
         let mut wishes = vec![None; usize::from(MEMBERS) * each];
         for (wish, service) in wishes.iter_mut().skip(PORTS_EACH).zip(services) {
-            *wish = Some(service.port);
+            *wish = service.port;
         }
         let home = Home::take(directory, keep, &wishes)?;
         let local = |port: &u16| format!("127.0.0.1:{port}");
@@ -119,6 +120,11 @@ impl Group {
     /// The client addresses of all members.
     pub(crate) fn addresses(&self) -> Vec<String> {
         self.coordinators.iter().map(|one| one.client_address.clone()).collect()
+    }
+
+    /// Where the members have the first of the listeners that they were started with.
+    pub(crate) fn service_addresses(&self) -> Vec<String> {
+        self.coordinators.iter().filter_map(|one| one.services.first().cloned()).collect()
     }
 
     /// Starts one more worker.
@@ -225,6 +231,14 @@ impl Group {
         self.home.leave();
     }
 
+    /// The same for a group whose data nobody needs: no member hands over or flushes.
+    pub(crate) async fn discard(mut self) {
+        let processes = self.coordinators.iter_mut().map(|one| one.process.kill());
+        // What cannot be killed is gone already.
+        let _ended = futures::future::join_all(processes).await;
+        self.stop().await;
+    }
+
     async fn leader_now(&self) -> Option<(u64, u64)> {
         for coordinator in &self.coordinators {
             let Some(status) = self.status_of(coordinator.member).await else { continue };
@@ -289,7 +303,7 @@ fn coordinator(
     let mut arguments: Vec<OsString> = vec!["serve".into(), "--stop-with-stdin".into()];
     let mut flag = |name: &str, value: OsString| arguments.extend([name.into(), value]);
     flag("--member", member.to_string().into());
-    flag("--data-dir", data.into());
+    flag("--data-dir", data.clone().into());
     flag("--client-listen", client.into());
     flag("--peer-listen", peer.into());
     flag("--http-listen", http.into());
@@ -301,6 +315,7 @@ fn coordinator(
         client_address: client.clone(),
         peer_address: peer.clone(),
         services: services.to_vec(),
+        data_dir: data,
         process: Process::new(&format!("member-{member}"), directory, arguments),
         operator: operator.pinned(client)?,
     })

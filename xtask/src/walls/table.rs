@@ -28,7 +28,7 @@ const OURS: [(&str, Option<&[&str]>); 13] = [
     ),
     ("quorate-client", Some(&["quorate-proto"])),
     ("quorate-console", Some(&["quorate-client"])),
-    ("quorate-lab", Some(&["quorate-client", "quorate-console"])),
+    ("quorate-lab", Some(&["quorate-client", "quorate-console", "quorate-proto"])),
     ("quorate", Some(&["quorate-client", "quorate-server", "quorate-console", "quorate-lab"])),
     ("client", Some(&["quorate-client"])),
     ("tests", None),

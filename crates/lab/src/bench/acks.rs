@@ -2,6 +2,7 @@
 //! acknowledgements back until all were told, and then send them in reports. Only the sending is
 //! measured.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
@@ -10,21 +11,24 @@ use client::Operator;
 use client::proto::{
     GetStatusRequest, RemoveChannelRequest, SetSettingsRequest, WatchChannelsRequest,
 };
-use console::{Code, Failure};
+use console::{Code, Failure, Global};
 use futures::StreamExt;
-use hdrhistogram::Histogram;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
 
-use super::Bench;
-use super::load::{measured, spec};
+use super::closed_loop::{Shape, Tally};
+use super::load::{first, spec};
 use super::owner::run_name;
 use super::report::{Measured, histogram};
 use super::session::Session;
 
 /// Acknowledgements in one report.
-const BATCH: u32 = 100;
+pub(super) const BATCH: u32 = 100;
+/// Reports of each session in one round on a fresh group.
+const REPORTS: u32 = 3;
+/// The sessions renew only while they report, and a round of a thousand of them takes long.
+const LONG_TTL_MS: &str = "600000";
 /// Channels of one round, over all sessions.
 const CHANNELS: usize = 10_000;
 /// More rounds than this are not made, however short they are: the removal of each channel is a
@@ -36,50 +40,71 @@ const CONNECTION_WINDOW: u32 = 64 << 20;
 /// Removals under way at a time.
 const REMOVALS: usize = 64;
 
-/// Measures with one session for each client.
+/// Measures with one session for each client, and leaves no channel behind. `is_ours`: the group
+/// was started for it, so its settings may be changed.
 pub(super) async fn run(
-    arguments: &Bench,
-    clients: u32,
+    shape: Shape,
+    is_ours: bool,
     operators: &[Operator],
 ) -> Result<Measured, Failure> {
-    let Some(operator) = operators.first() else {
-        return Err(Failure::usage("--connections: at least 1 is needed"));
-    };
-    let batch = arguments.batch.unwrap_or(BATCH);
-    let run = run_name()?;
-    if arguments.spawn {
-        // The sessions renew only while they report; a round of a thousand of them takes longer.
-        set_ttl(operator, "600000").await?;
+    let operator = first(operators)?;
+    if is_ours {
+        set_ttl(operator, LONG_TTL_MS).await?;
     }
-    let channels = connections(operator, operators.len()).await?;
-    let mut sessions = Vec::new();
-    for (number, channel) in (0..clients).zip(channels.iter().cycle()) {
-        sessions.push(Session::open(channel.clone(), &format!("bench-{run}-{number}")).await?);
-    }
-    let mut total =
-        Total { latencies: histogram()?, acknowledged: 0, stale: 0, took: Duration::ZERO };
-    for round in 0..ROUNDS_MAX {
-        let prefix = format!("bench-{run}-{round}-");
-        let names: Vec<String> = (0..CHANNELS).map(|number| format!("{prefix}{number}")).collect();
-        let announced = names.iter().cloned().map(spec).collect();
-        let request = WatchChannelsRequest { write: None, channels: announced };
-        operator.watch_channels(request).await?;
-        sessions = told(sessions, prefix).await?;
-        sessions = total.send(sessions, batch).await?;
+    let mut sessions = open(operator, shape).await?;
+    let mut total = Total { tally: Tally::new()?, took: Duration::ZERO };
+    for _ in 0..ROUNDS_MAX {
+        let names = announce(operator, &mut sessions, CHANNELS).await?;
+        sessions = total.send(sessions, shape.batch).await?;
         remove(operators, names).await;
-        if total.took >= arguments.duration {
+        if total.took >= shape.duration {
             break;
         }
     }
     for session in sessions {
         session.close().await;
     }
-    if arguments.spawn {
+    if is_ours {
         set_ttl(operator, "10000").await?;
     }
-    let shape = (clients, operators.len(), batch);
-    let counts = (total.acknowledged, total.stale);
-    Ok(measured("acks", shape, total.took, &total.latencies, counts))
+    Ok(total.tally.measured("acks", shape, total.took))
+}
+
+/// Measures for the whole duration. Each acknowledgement needs a channel of its own, and starting a
+/// new group is much quicker than removing so many.
+pub(super) async fn on_fresh_groups(
+    shape: Shape,
+    directory: &Path,
+    global: &Global,
+) -> Result<Measured, Failure> {
+    let mut total = Total { tally: Tally::new()?, took: Duration::ZERO };
+    let channels = usize::try_from(shape.clients * shape.batch * REPORTS).unwrap_or(CHANNELS);
+    while total.took < shape.duration {
+        let group = super::spawn(directory, global).await?;
+        let measured = async {
+            set_ttl(&group.operator, LONG_TTL_MS).await?;
+            let mut sessions = open(&group.operator, shape).await?;
+            for _ in 0..ROUNDS_MAX {
+                announce(&group.operator, &mut sessions, channels).await?;
+                sessions = total.send(sessions, shape.batch).await?;
+            }
+            Ok::<(), Failure>(())
+        };
+        let measured = measured.await;
+        group.discard().await;
+        measured?;
+    }
+    Ok(total.tally.measured("acks", shape, total.took))
+}
+
+async fn open(operator: &Operator, shape: Shape) -> Result<Vec<Session>, Failure> {
+    let run = run_name()?;
+    let channels = connections(operator, shape.connections).await?;
+    let mut sessions = Vec::new();
+    for (number, channel) in (0..shape.clients).zip(channels.iter().cycle()) {
+        sessions.push(Session::open(channel.clone(), &format!("bench-{run}-{number}")).await?);
+    }
+    Ok(sessions)
 }
 
 async fn set_ttl(operator: &Operator, ms: &str) -> Result<(), Failure> {
@@ -90,9 +115,7 @@ async fn set_ttl(operator: &Operator, ms: &str) -> Result<(), Failure> {
 
 /// What all sessions acknowledged so far.
 struct Total {
-    latencies: Histogram<u64>,
-    acknowledged: u64,
-    stale: u64,
+    tally: Tally,
     took: Duration,
 }
 
@@ -112,11 +135,12 @@ impl Total {
         let mut back = Vec::new();
         while let Some(ended) = sending.join_next().await {
             let (session, acked) = ended.map_err(broken)??;
-            self.latencies
+            self.tally
+                .latencies
                 .add(&acked.latencies)
                 .map_err(|error| Failure::failed(format!("cannot add histograms: {error}")))?;
-            self.acknowledged += acked.acknowledged;
-            self.stale += acked.stale;
+            self.tally.operations += acked.acknowledged;
+            self.tally.errors += acked.stale;
             back.push(session);
         }
         self.took += begun.elapsed();
@@ -124,21 +148,29 @@ impl Total {
     }
 }
 
-/// Lets the sessions take in what they shall watch, until all was told.
-async fn told(sessions: Vec<Session>, prefix: String) -> Result<Vec<Session>, Failure> {
+/// Announces so many new channels, and waits until the sessions were told to watch them.
+async fn announce(
+    operator: &Operator,
+    sessions: &mut Vec<Session>,
+    count: usize,
+) -> Result<Vec<String>, Failure> {
+    let prefix = format!("bench-{}-", run_name()?);
+    let names: Vec<String> = (0..count).map(|number| format!("{prefix}{number}")).collect();
+    for names in names.chunks(CHANNELS) {
+        let channels = names.iter().cloned().map(spec).collect();
+        operator.watch_channels(WatchChannelsRequest { write: None, channels }).await?;
+    }
     let told = Arc::new(AtomicUsize::new(0));
     let mut collecting = JoinSet::new();
-    for mut session in sessions {
+    for mut session in sessions.drain(..) {
         let (prefix, told) = (prefix.clone(), Arc::clone(&told));
-        collecting.spawn(async move {
-            session.collect(&prefix, CHANNELS, &told).await.map(|()| session)
-        });
+        collecting
+            .spawn(async move { session.collect(&prefix, count, &told).await.map(|()| session) });
     }
-    let mut back = Vec::new();
     while let Some(ended) = collecting.join_next().await {
-        back.push(ended.map_err(broken)??);
+        sessions.push(ended.map_err(broken)??);
     }
-    Ok(back)
+    Ok(names)
 }
 
 fn broken(error: tokio::task::JoinError) -> Failure {

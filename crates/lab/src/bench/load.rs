@@ -1,22 +1,15 @@
-//! Closed loops: each client begins its next request when the last one is answered. Who owns the
-//! channels is owner.rs's business; acknowledgements are measured in acks.rs.
-
-use std::sync::Arc;
-use std::time::Duration;
+//! Loads in Quorate's own protocol. Who owns the channels is owner.rs's business; acknowledgements
+//! are measured in acks.rs.
 
 use client::Operator;
 use client::proto::{
     ChannelSpec, CommitMetaRequest, FindOwnerRequest, OwnerClaim, WatchChannelsRequest,
 };
 use console::{Code, Failure};
-use hdrhistogram::Histogram;
-use tokio::task::JoinSet;
-use tokio::time::Instant;
 
-use super::report::{Measured, histogram};
-
-/// A client that fails so often in a row gives up.
-const FAILURES_MAX: u32 = 5;
+use super::closed_loop::{self, Client, Shape};
+use super::owner::Owner;
+use super::report::Measured;
 
 /// What one request does.
 #[derive(Debug, Clone, Copy)]
@@ -36,164 +29,77 @@ pub(super) struct Claim {
     pub(super) claim: OwnerClaim,
 }
 
-/// One measurement.
-#[derive(Debug)]
-pub(super) struct Load {
-    pub(super) work: Work,
-    pub(super) clients: u32,
-    pub(super) warm_up: Duration,
-    pub(super) duration: Duration,
-    pub(super) claims: Vec<Claim>,
-    /// Distinguishes the names of this run from those of others.
-    pub(super) run: String,
+struct ChannelClient {
+    work: Work,
+    operator: Operator,
+    claim: Claim,
+    /// Begins the names of the channels that this client announces.
+    prefix: String,
 }
 
-/// What one client saw.
-struct Seen {
-    latencies: Histogram<u64>,
-    operations: u64,
-    errors: u64,
+/// Measures one load over these connections, on channels that it makes and removes.
+pub(super) async fn run(
+    work: Work,
+    shape: Shape,
+    addresses: &[String],
+    operators: &[Operator],
+) -> Result<Measured, Failure> {
+    let owner = Owner::start(first(operators)?, addresses, shape.clients).await?;
+    let claims = owner.claims();
+    if claims.is_empty() {
+        owner.stop().await;
+        return Err(Failure::new(Code::Conflict, "the benchmark's worker owns no channel"));
+    }
+    let (kind, batch) = match work {
+        Work::Commit { .. } => ("writes", 1),
+        Work::Announce { batch } => ("writes", batch),
+        Work::Find => ("reads", 1),
+    };
+    let shared = operators.iter().cloned().cycle().zip(claims.into_iter().cycle());
+    let clients = (0..shape.clients).zip(shared).map(|(number, (operator, claim))| ChannelClient {
+        work,
+        operator,
+        claim,
+        prefix: format!("bench-{}-{number}", owner.run()),
+    });
+    let measured = closed_loop::run(kind, Shape { batch, ..shape }, clients).await;
+    owner.stop().await;
+    measured
 }
 
-impl Load {
-    /// Runs it over these connections.
-    pub(super) async fn run(self, operators: &[Operator]) -> Result<Measured, Failure> {
-        let load = Arc::new(self);
-        let begin = Instant::now() + load.warm_up;
-        let mut clients = JoinSet::new();
-        for (number, operator) in (0..load.clients).zip(operators.iter().cycle()) {
-            let (load, operator) = (Arc::clone(&load), operator.clone());
-            clients.spawn(async move { load.client(number, &operator, begin).await });
-        }
-        let mut all = Seen { latencies: histogram()?, operations: 0, errors: 0 };
-        while let Some(ended) = clients.join_next().await {
-            let seen = ended
-                .map_err(|error| Failure::failed(format!("a client of the load: {error}")))??;
-            all.operations += seen.operations;
-            all.errors += seen.errors;
-            all.latencies
-                .add(&seen.latencies)
-                .map_err(|error| Failure::failed(format!("cannot add histograms: {error}")))?;
-        }
-        let (kind, batch) = match load.work {
-            Work::Commit { .. } => ("writes", 1),
-            Work::Announce { batch } => ("writes", batch),
-            Work::Find => ("reads", 1),
-        };
-        Ok(measured(
-            kind,
-            (load.clients, operators.len(), batch),
-            load.duration,
-            &all.latencies,
-            (all.operations, all.errors),
-        ))
-    }
+/// The connection for everything but the load itself.
+pub(super) fn first(operators: &[Operator]) -> Result<&Operator, Failure> {
+    operators.first().ok_or_else(|| Failure::usage("--connections: at least 1 is needed"))
+}
 
-    async fn client(
-        &self,
-        number: u32,
-        operator: &Operator,
-        begin: Instant,
-    ) -> Result<Seen, Failure> {
-        let mut seen = Seen { latencies: histogram()?, operations: 0, errors: 0 };
-        let end = begin + self.duration;
-        let mine = usize::try_from(number).unwrap_or(0);
-        let Some(claim) = self.claims.get(mine % self.claims.len().max(1)) else {
-            return Err(Failure::new(Code::Conflict, "the benchmark's worker owns no channel"));
-        };
-        let (mut count, mut failures) = (0_u64, 0);
-        loop {
-            let sent = Instant::now();
-            if sent >= end {
-                return Ok(seen);
-            }
-            count += 1;
-            let answered = self.once(operator, claim, number, count).await;
-            if sent < begin {
-                continue;
-            }
-            match answered {
-                Ok(operations) => {
-                    let us = u64::try_from(sent.elapsed().as_micros()).unwrap_or(u64::MAX);
-                    seen.latencies.saturating_record(us.max(1));
-                    seen.operations += operations;
-                    failures = 0;
-                }
-                Err(error) => {
-                    seen.errors += 1;
-                    failures += 1;
-                    if failures >= FAILURES_MAX {
-                        return Err(error.into());
-                    }
-                }
-            }
-        }
-    }
-
-    async fn once(
-        &self,
-        operator: &Operator,
-        claim: &Claim,
-        number: u32,
-        count: u64,
-    ) -> Result<u64, client::Error> {
+impl Client for ChannelClient {
+    async fn request(&mut self, count: u64) -> Result<(), Failure> {
+        let Claim { name, claim } = self.claim.clone();
         match self.work {
             Work::Commit { position_bytes } => {
                 let length = usize::try_from(position_bytes).unwrap_or(0);
                 // A position that differs from the last one, or nothing would be written.
                 let mut positions = count.to_be_bytes().to_vec();
                 positions.resize(length.max(positions.len()), 7);
-                let request = CommitMetaRequest {
-                    write: None,
-                    name: claim.name.clone(),
-                    claim: Some(claim.claim),
-                    positions: positions.into(),
-                };
-                operator.commit_meta(request).await.map(|_| 1)
+                let (claim, positions) = (Some(claim), positions.into());
+                let request = CommitMetaRequest { write: None, name, claim, positions };
+                self.operator.commit_meta(request).await?;
             }
             Work::Announce { batch } => {
-                let name = |item| format!("bench-{}-{number}-{count}-{item}", self.run);
+                let name = |item| format!("{}-{count}-{item}", self.prefix);
                 let channels = (0..batch).map(|item| spec(name(item))).collect();
                 let request = WatchChannelsRequest { write: None, channels };
-                operator.watch_channels(request).await.map(|_| u64::from(batch))
+                self.operator.watch_channels(request).await?;
             }
             Work::Find => {
-                let request = FindOwnerRequest { read: None, name: claim.name.clone() };
-                operator.find_owner(request).await.map(|_| 1)
+                self.operator.find_owner(FindOwnerRequest { read: None, name }).await?;
             }
         }
+        Ok(())
     }
 }
 
 /// A channel of a benchmark.
 pub(super) fn spec(name: String) -> ChannelSpec {
     ChannelSpec { name, collection: 1, pchannel: "bench".to_owned(), ..ChannelSpec::default() }
-}
-
-/// The line of a measurement.
-pub(super) fn measured(
-    kind: &'static str,
-    (clients, connections, batch): (u32, usize, u32),
-    took: Duration,
-    latencies: &Histogram<u64>,
-    (operations, errors): (u64, u64),
-) -> Measured {
-    let seconds = took.as_secs_f64();
-    let exact = u32::try_from(operations).map_or(f64::INFINITY, f64::from);
-    Measured {
-        kind,
-        clients,
-        connections,
-        batch,
-        seconds,
-        requests: latencies.len(),
-        operations,
-        errors,
-        operations_per_second: exact / seconds.max(f64::EPSILON),
-        p50_us: latencies.value_at_quantile(0.50),
-        p90_us: latencies.value_at_quantile(0.90),
-        p99_us: latencies.value_at_quantile(0.99),
-        p999_us: latencies.value_at_quantile(0.999),
-        max_us: latencies.max(),
-    }
 }

@@ -10,7 +10,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::owner::{Idle, agent, run_name};
-use super::report::{Cost, Quiet};
+use super::report::Quiet;
+use super::{load, usage};
 use crate::group::{Group, wait};
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -25,9 +26,7 @@ pub(super) async fn run(
     addresses: &[String],
     operators: &[Operator],
 ) -> Result<Quiet, Failure> {
-    let Some(operator) = operators.first() else {
-        return Err(Failure::usage("--connections: at least 1 is needed"));
-    };
+    let operator = load::first(operators)?;
     let before = status(operator).await?;
     let run = run_name()?;
     let stop = CancellationToken::new();
@@ -43,26 +42,12 @@ pub(super) async fn run(
     }
     still(operator).await?;
     let first = status(operator).await?;
-    let (costs, begun) = (costs(group), Instant::now());
-    sleep(length).await;
-    let (later, took) = (self::costs(group), begun.elapsed());
+    let members = group.iter().flat_map(|group| &group.coordinators).map(|one| &one.process);
+    let (seconds, coordinators) = usage::processors(members, length).await;
     let last = status(operator).await?;
     stop.cancel();
     while agents.join_next().await.is_some() {}
-    let ticks_per_second = rustix::param::clock_ticks_per_second();
-    let ticks_per_second = u32::try_from(ticks_per_second).map_or(100.0, f64::from);
-    let cost = |((member, before), (_, after)): (&(u64, u32), &(u64, u32))| Cost {
-        member: *member,
-        cpu_percent: 100.0 * f64::from(after.saturating_sub(*before))
-            / ticks_per_second
-            / took.as_secs_f64().max(f64::EPSILON),
-    };
-    Ok(Quiet {
-        sessions,
-        seconds: took.as_secs_f64(),
-        log_entries: last.1.saturating_sub(first.1),
-        coordinators: costs.iter().zip(&later).map(cost).collect(),
-    })
+    Ok(Quiet { sessions, seconds, log_entries: last.1.saturating_sub(first.1), coordinators })
 }
 
 /// Nodes that are up, and the last log index.
@@ -82,18 +67,4 @@ async fn still(operator: &Operator) -> Result<(), Failure> {
         }
         wait(until, "the log to stand still").await?;
     }
-}
-
-/// Ticks of processor time used so far, by member.
-fn costs(group: Option<&Group>) -> Vec<(u64, u32)> {
-    let Some(group) = group else { return Vec::new() };
-    let ticks = |pid: u32| {
-        let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-        // The name in parentheses may hold spaces; utime and stime are the 12th and 13th after it.
-        let fields = text.rsplit_once(") ")?.1;
-        let mut fields = fields.split(' ').skip(11).map(str::parse::<u32>);
-        Some(fields.next()?.ok()? + fields.next()?.ok()?)
-    };
-    let of = |one: &crate::group::Coordinator| Some((one.member, ticks(one.process.pid()?)?));
-    group.coordinators.iter().filter_map(of).collect()
 }

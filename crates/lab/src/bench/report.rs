@@ -9,11 +9,13 @@ use serde::Serialize;
 const LONGEST_US: u64 = 60_000_000;
 
 /// Everything one run found.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub(super) struct Report {
     /// Whether the group was started for it: three processes on this machine, with fsync.
     pub(super) spawned: bool,
     pub(super) loads: Vec<Measured>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) footprints: Vec<Footprint>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) failover: Option<Failovers>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -23,7 +25,7 @@ pub(super) struct Report {
 }
 
 /// One load.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Default, Serialize)]
 pub(super) struct Measured {
     pub(super) kind: &'static str,
     pub(super) clients: u32,
@@ -40,6 +42,14 @@ pub(super) struct Measured {
     pub(super) p99_us: u64,
     pub(super) p999_us: u64,
     pub(super) max_us: u64,
+}
+
+/// The most that one coordinator took during the loads.
+#[derive(Debug, Clone, Default, Serialize)]
+pub(super) struct Footprint {
+    pub(super) member: u64,
+    pub(super) memory_bytes: u64,
+    pub(super) disk_bytes: u64,
 }
 
 /// Leaders killed one after the other.
@@ -90,7 +100,7 @@ pub(super) struct Cost {
 
 impl Report {
     pub(super) fn new(spawned: bool) -> Self {
-        Self { spawned, loads: Vec::new(), failover: None, quiet: None, growth: Vec::new() }
+        Self { spawned, ..Self::default() }
     }
 }
 
@@ -132,6 +142,9 @@ pub(super) fn text(report: &Report) -> String {
         }
         parts.push(table.to_string());
     }
+    if !report.footprints.is_empty() {
+        parts.push(footprints(&report.footprints));
+    }
     if let Some(failover) = &report.failover {
         parts.push(format!(
             "leader killed {} times, first acknowledged write after: min {:.1} ms, \
@@ -157,6 +170,15 @@ pub(super) fn text(report: &Report) -> String {
         parts.push(growth(&report.growth));
     }
     parts.join("\n\n")
+}
+
+fn footprints(members: &[Footprint]) -> String {
+    let mut table = table(["member", "peak memory", "peak disk"]);
+    let size = |bytes| bytesize::ByteSize(bytes).display().si().to_string();
+    for one in members {
+        table.add_row([one.member.to_string(), size(one.memory_bytes), size(one.disk_bytes)]);
+    }
+    table.to_string()
 }
 
 fn growth(sizes: &[Growth]) -> String {
@@ -189,6 +211,6 @@ fn growth(sizes: &[Growth]) -> String {
     table.to_string()
 }
 
-fn milliseconds(us: u64) -> String {
+pub(super) fn milliseconds(us: u64) -> String {
     format!("{}.{:03}", us / 1000, us % 1000)
 }

@@ -10,8 +10,8 @@ use crate::group::{Group, Service};
 
 /// Not the port of Milvus' own query coordinator, which may run beside as a standby.
 const SERVICES: [Service; 2] = [
-    Service { flag: "--etcd-listen", port: 2_379 },
-    Service { flag: "--milvus-listen", port: 17_531 },
+    Service { flag: "--etcd-listen", port: Some(2_379) },
+    Service { flag: "--milvus-listen", port: Some(17_531) },
 ];
 /// In the directory of the group.
 const FILE: &str = "milvus.yaml";

@@ -15,6 +15,8 @@ use tokio::process::{Child, Command};
 #[derive(Debug)]
 pub(crate) struct Process {
     name: String,
+    /// None: this binary.
+    program: Option<PathBuf>,
     arguments: Vec<OsString>,
     log: PathBuf,
     child: Option<Child>,
@@ -22,9 +24,14 @@ pub(crate) struct Process {
 
 impl Process {
     /// Not started yet. Its output goes to `DIR/NAME.log`.
-    pub(super) fn new(name: &str, directory: &Path, arguments: Vec<OsString>) -> Self {
+    pub(crate) fn new(name: &str, directory: &Path, arguments: Vec<OsString>) -> Self {
         let log = directory.join(format!("{name}.log"));
-        Self { name: name.to_owned(), arguments, log, child: None }
+        Self { name: name.to_owned(), program: None, arguments, log, child: None }
+    }
+
+    /// The same with another program. It does not watch its input: it outlives a `kill -9` of ours.
+    pub(crate) fn of_program(self, program: &Path) -> Self {
+        Self { program: Some(program.to_owned()), ..self }
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -41,14 +48,16 @@ impl Process {
         self.child.as_ref().and_then(Child::id)
     }
 
-    /// Starts this binary with the arguments.
+    /// Starts it with the arguments.
     pub(crate) fn start(&mut self) -> Result<(), Failure> {
         let failed =
             |error: std::io::Error| Failure::failed(format!("cannot start {}: {error}", self.name));
         let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(failed)?;
-        let mut command = Command::new(std::env::current_exe().map_err(failed)?);
+        let program = self.program.clone().map_or_else(std::env::current_exe, Ok);
+        let mut command = Command::new(program.map_err(failed)?);
         for (variable, _) in std::env::vars_os() {
-            if variable.to_string_lossy().starts_with("QUORATE_") {
+            let name = variable.to_string_lossy();
+            if name.starts_with("QUORATE_") || name.starts_with("ETCD_") {
                 command.env_remove(variable);
             }
         }

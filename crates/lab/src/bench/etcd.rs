@@ -1,0 +1,162 @@
+//! Loads in etcd's protocol. The same code drives etcd and Quorate, and talks to the leader.
+
+pub(super) mod cluster;
+mod connection;
+pub(super) mod leases;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use console::{Code, Failure};
+use futures::future::{join_all, try_join_all};
+use proto::etcdserverpb as pb;
+use tokio::time::timeout;
+
+use self::connection::{Connection, Method};
+use super::closed_loop::{self, Client, Shape};
+use super::owner::run_name;
+use super::report::Measured;
+
+const STATUS_WAIT: Duration = Duration::from_secs(2);
+/// Values are cut from this many random bytes: more than a compressor looks back.
+const NOISE_BYTES: usize = 4 << 20;
+/// Steps from one value to the next within them; a prime, so that all places are used.
+const NOISE_STEP: usize = 65_537;
+
+/// What one request does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    Put,
+    /// A linearizable read of one key.
+    Get,
+}
+
+/// The keys of a load.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct KeySpace {
+    pub(super) keys: u32,
+    pub(super) value_bytes: u32,
+}
+
+/// The member that leads, with what it says of itself.
+pub(super) async fn leader(addresses: &[String]) -> Result<(String, pb::StatusResponse), Failure> {
+    let ask = async |address: &String| {
+        let mut connection = Connection::open(address).await?;
+        connection.call::<pb::StatusResponse>(Method::Status, &pb::StatusRequest {}).await
+    };
+    let answers = join_all(addresses.iter().map(|one| timeout(STATUS_WAIT, ask(one)))).await;
+    let mut reasons = Vec::new();
+    for (address, answer) in addresses.iter().zip(answers) {
+        match answer {
+            Ok(Ok(status)) if status.header.is_some_and(|me| me.member_id == status.leader) => {
+                return Ok((address.clone(), status));
+            }
+            Ok(Ok(_)) => reasons.push(format!("{address} does not lead")),
+            Ok(Err(failure)) => reasons.extend(failure.reason().map(str::to_owned)),
+            Err(_) => reasons.push(format!("{address} does not answer")),
+        }
+    }
+    Err(Failure::new(Code::Unavailable, format!("no leader found: {}", reasons.join("; "))))
+}
+
+/// Measures one load, on keys of its own that it deletes afterwards.
+pub(super) async fn run(
+    access: Access,
+    space: KeySpace,
+    shape: Shape,
+    addresses: &[String],
+) -> Result<Measured, Failure> {
+    let (address, _) = leader(addresses).await?;
+    let connections = (0..shape.connections).map(|_| Connection::open(&address));
+    let connections = try_join_all(connections).await?;
+    let prefix = format!("bench-{}", run_name()?);
+    let data = Arc::new(Data::new(&prefix, space));
+    let step = usize::try_from(shape.clients).unwrap_or(1);
+    let clients = |access| {
+        let data = &data;
+        (0..step).zip(connections.iter().cloned().cycle()).map(move |(next, connection)| {
+            KeyClient { access, connection, data: Arc::clone(data), next, step }
+        })
+    };
+    let kind = match access {
+        Access::Put => "puts",
+        Access::Get => {
+            try_join_all(clients(Access::Put).map(KeyClient::fill)).await?;
+            "gets"
+        }
+    };
+    let measured = closed_loop::run(kind, Shape { batch: 1, ..shape }, clients(access)).await?;
+    // `0` follows `/`, so the range ends right behind the prefix.
+    let (key, range_end) = (format!("{prefix}/").into(), format!("{prefix}0").into());
+    let delete = pb::DeleteRangeRequest { key, range_end, prev_kv: false };
+    let mut connection = Connection::open(&address).await?;
+    connection.call::<pb::DeleteRangeResponse>(Method::DeleteRange, &delete).await?;
+    Ok(measured)
+}
+
+/// Keys and values, made before the clock runs.
+struct Data {
+    keys: Vec<Bytes>,
+    noise: Bytes,
+    value_bytes: usize,
+}
+
+impl Data {
+    fn new(prefix: &str, space: KeySpace) -> Self {
+        let value_bytes = usize::try_from(space.value_bytes).unwrap_or(0);
+        let mut noise = vec![0; NOISE_BYTES + value_bytes];
+        blake3::Hasher::new().update(prefix.as_bytes()).finalize_xof().fill(&mut noise);
+        let keys = (0..space.keys).map(|number| format!("{prefix}/{number}").into()).collect();
+        Self { keys, noise: noise.into(), value_bytes }
+    }
+
+    fn key(&self, number: usize) -> Bytes {
+        self.keys.get(number % self.keys.len().max(1)).cloned().unwrap_or_default()
+    }
+
+    fn value(&self, number: usize) -> Bytes {
+        let at = number.wrapping_mul(NOISE_STEP) % NOISE_BYTES;
+        self.noise.slice(at..at + self.value_bytes)
+    }
+}
+
+/// Goes through every `step`th key: all clients together use all keys evenly.
+struct KeyClient {
+    access: Access,
+    connection: Connection,
+    data: Arc<Data>,
+    next: usize,
+    step: usize,
+}
+
+impl KeyClient {
+    /// Makes a request for each of its keys.
+    async fn fill(mut self) -> Result<(), Failure> {
+        while self.next < self.data.keys.len() {
+            self.request(0).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Client for KeyClient {
+    async fn request(&mut self, _count: u64) -> Result<(), Failure> {
+        let (key, value) = (self.data.key(self.next), self.data.value(self.next));
+        self.next = self.next.wrapping_add(self.step);
+        match self.access {
+            Access::Put => {
+                let put = pb::PutRequest { key, value, ..Default::default() };
+                self.connection.call::<pb::PutResponse>(Method::Put, &put).await.map(drop)
+            }
+            Access::Get => {
+                let get = pb::RangeRequest { key, ..Default::default() };
+                let found: pb::RangeResponse = self.connection.call(Method::Range, &get).await?;
+                match found.kvs.as_slice() {
+                    [one] if one.value.len() == value.len() => Ok(()),
+                    _ => Err(Failure::new(Code::Integrity, "a key that was put is not there")),
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Unary gRPC calls straight on HTTP/2. The generator shares its processors with the servers that
+//! it measures, so it does without the queues and tasks that a full client spends on each call.
+
+use std::time::Duration;
+
+use bytes::{BufMut, Bytes};
+use console::{Code, Failure};
+use h2::client::SendRequest;
+use prost::Message;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tonic::Status;
+use tonic::codegen::http::uri::{Authority, PathAndQuery, Scheme};
+use tonic::codegen::http::{HeaderValue, Request, Uri, header};
+
+/// Before a message: whether it is compressed, and its length.
+const PREFIX_BYTES: usize = 5;
+const STREAM_WINDOW: u32 = 4 << 20;
+const CONNECTION_WINDOW: u32 = 64 << 20;
+/// Longer than either server waits before it fails a request.
+const ANSWER_WAIT: Duration = Duration::from_secs(15);
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+/// The calls that loads make.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Method {
+    Put,
+    Range,
+    DeleteRange,
+    Status,
+}
+
+impl Method {
+    fn path(self) -> PathAndQuery {
+        PathAndQuery::from_static(match self {
+            Self::Put => "/etcdserverpb.KV/Put",
+            Self::Range => "/etcdserverpb.KV/Range",
+            Self::DeleteRange => "/etcdserverpb.KV/DeleteRange",
+            Self::Status => "/etcdserverpb.Maintenance/Status",
+        })
+    }
+}
+
+/// One connection; clones share it.
+#[derive(Clone)]
+pub(super) struct Connection {
+    authority: Authority,
+    requests: SendRequest<Bytes>,
+}
+
+impl Connection {
+    pub(super) async fn open(address: &str) -> Result<Self, Failure> {
+        Self::connect(address).await.map_err(|error| unavailable(address, &error))
+    }
+
+    pub(super) async fn call<Answer: Message + Default>(
+        &mut self,
+        method: Method,
+        request: &impl Message,
+    ) -> Result<Answer, Failure> {
+        let answer = timeout(ANSWER_WAIT, self.exchange(method, request)).await;
+        let answer = answer.unwrap_or_else(|_| Err("no answer in time".into()));
+        answer.map_err(|error| unavailable(self.authority.as_str(), &error))
+    }
+
+    async fn connect(address: &str) -> Result<Self, Error> {
+        let authority = address.parse()?;
+        let socket = TcpStream::connect(address).await?;
+        socket.set_nodelay(true)?;
+        let (requests, connection) = h2::client::Builder::new()
+            .initial_window_size(STREAM_WINDOW)
+            .initial_connection_window_size(CONNECTION_WINDOW)
+            .handshake(socket)
+            .await?;
+        // It ends with the last clone; if it breaks before, the calls say so.
+        tokio::spawn(connection);
+        Ok(Self { authority, requests })
+    }
+
+    async fn exchange<Answer: Message + Default>(
+        &mut self,
+        method: Method,
+        request: &impl Message,
+    ) -> Result<Answer, Error> {
+        let uri = Uri::builder().scheme(Scheme::HTTP).authority(self.authority.clone());
+        let head = Request::post(uri.path_and_query(method.path()).build()?)
+            .header(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"))
+            .header(header::TE, HeaderValue::from_static("trailers"))
+            .body(())?;
+        let length = request.encoded_len();
+        let mut message = Vec::with_capacity(PREFIX_BYTES + length);
+        message.put_u8(0);
+        message.put_u32(u32::try_from(length)?);
+        request.encode(&mut message)?;
+        std::future::poll_fn(|context| self.requests.poll_ready(context)).await?;
+        let (response, mut outgoing) = self.requests.send_request(head, false)?;
+        outgoing.send_data(message.into(), true)?;
+        let (head, mut incoming) = response.await?.into_parts();
+        let mut answer = Vec::new();
+        while let Some(piece) = incoming.data().await.transpose()? {
+            incoming.flow_control().release_capacity(piece.len())?;
+            answer.extend_from_slice(&piece);
+        }
+        // A call that fails at once has its status in the head.
+        let trailers = incoming.trailers().await?.unwrap_or(head.headers);
+        if trailers.get(Status::GRPC_STATUS).is_none_or(|code| code != "0") {
+            let status = Status::from_header_map(&trailers).ok_or("it does not speak gRPC")?;
+            return Err(status.message().into());
+        }
+        Ok(Answer::decode(answer.get(PREFIX_BYTES..).ok_or("the answer is empty")?)?)
+    }
+}
+
+fn unavailable(address: &str, error: &Error) -> Failure {
+    Failure::new(Code::Unavailable, format!("{address}: {error}"))
+}
