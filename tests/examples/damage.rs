@@ -14,7 +14,7 @@ use server::config::Config;
 use tests::harness::Group;
 
 /// Groups beside each other: most of a trial is waiting for an election.
-const LANES: u64 = 6;
+const LANES: u64 = 8;
 const MEMBERS: usize = 3;
 /// Panics of ours. Those of sled are caught, and its damage is reported as such.
 static PANICS: AtomicU64 = AtomicU64::new(0);
@@ -100,7 +100,16 @@ async fn group(lane: u64) -> Left {
                 }
                 save(&group, 0);
             }
-            1 => {}
+            1 => {
+                // A restart and a second snapshot, so that every kind of file is there, and votes
+                // differ from the early ones.
+                for member in 0..MEMBERS {
+                    group.pinned(member).take_snapshot(v1::TakeSnapshotRequest {}).await.unwrap();
+                    group.stop(member).await;
+                    group.restart(member).await;
+                    group.check().await;
+                }
+            }
             _ => save(&group, 1),
         }
     }
@@ -117,7 +126,8 @@ const KINDS: [&str; 6] = ["bit", "zeros", "cut", "missing", "empty", "older"];
 
 /// Damages a file; false when there is nothing to damage.
 fn damage(kind: &str, file: &Path, early: &Path, noise: &mut Noise) -> bool {
-    let Ok(mut bytes) = fs::read(file) else { return false };
+    let Ok(whole) = fs::read(file) else { return false };
+    let mut bytes = whole.clone();
     // Behind its frames a journal has zeros, where damage is easy to notice.
     let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     match kind {
@@ -134,12 +144,13 @@ fn damage(kind: &str, file: &Path, early: &Path, noise: &mut Noise) -> bool {
         }
         _ => return false,
     }
-    fs::write(file, bytes).unwrap();
-    true
+    fs::write(file, &bytes).unwrap();
+    bytes != whole
 }
 
-/// One trial: what came of it, or what is wrong.
-async fn trial(left: &Left, number: usize, noise: &mut Noise) -> Result<(String, String), String> {
+/// Lays out the directories anew and damages them: which members, which file, and how in words.
+/// None when what was drawn would change nothing.
+fn draw(left: &Left, noise: &mut Noise) -> Option<(Vec<usize>, PathBuf, String)> {
     let image = if noise.below(2) == 0 { "killed" } else { "stopped" };
     for member in 0..MEMBERS {
         let dir = &left.configs[member].data_dir;
@@ -148,7 +159,7 @@ async fn trial(left: &Left, number: usize, noise: &mut Noise) -> Result<(String,
     }
     let mut all = Vec::new();
     files(&left.configs[0].data_dir, Path::new(""), &mut all);
-    let file = all[number % all.len()].clone();
+    let file = all[noise.below(all.len())].clone();
     let kind = KINDS[noise.below(KINDS.len())];
     let first = noise.below(MEMBERS);
     let hurt: Vec<usize> =
@@ -156,26 +167,34 @@ async fn trial(left: &Left, number: usize, noise: &mut Noise) -> Result<(String,
     for member in &hurt {
         let early = left.home("early").join(member.to_string()).join(&file);
         if !damage(kind, &left.configs[*member].data_dir.join(&file), &early, noise) {
-            return Ok(("nothing to damage".into(), String::new()));
+            return None;
         }
     }
-    let top = file.iter().next().unwrap().to_string_lossy().into_owned();
     let what = format!("{image}, {kind} in {} of {hurt:?}", file.display());
+    Some((hurt, file, what))
+}
+
+/// One trial: what came of it for which kind of file, or what is wrong.
+async fn trial(left: &Left, noise: &mut Noise) -> Result<(String, String), String> {
+    let (hurt, file, what) = std::iter::repeat_with(|| draw(left, noise)).flatten().next().unwrap();
+    let name = file.to_string_lossy().replace(|letter: char| letter.is_ascii_digit(), "");
     let mut group = Group::resting(left.configs.clone());
     let mut refused = 0;
     for member in &hurt {
         if let Err(error) = group.try_restart(*member).await {
             refused += 1;
             let text = error.to_string();
-            let dir = left.configs[*member].data_dir.display().to_string();
+            let dir = left.configs[*member].data_dir.join(file.iter().next().unwrap());
+            let dir = dir.display().to_string();
             if !text.contains(&dir) || !text.contains("docs/repair.md") {
+                group.end().await;
                 return Err(format!("{what}: refused without file or remedy: {text}"));
             }
         }
     }
     if MEMBERS - refused < 2 {
         group.end().await;
-        return Ok(("refused".into(), top));
+        return Ok(("refused".into(), name));
     }
     for member in (0..MEMBERS).filter(|member| !hurt.contains(member)) {
         group.try_restart(member).await.map_err(|error| format!("{what}: {error}"))?;
@@ -184,7 +203,7 @@ async fn trial(left: &Left, number: usize, noise: &mut Noise) -> Result<(String,
     let found = channels(&group).await;
     let judged = if found == left.channels {
         group.check().await;
-        Ok((if refused > 0 { "refused" } else { "complete" }.into(), top))
+        Ok((if refused > 0 { "refused" } else { "complete" }.into(), name))
     } else {
         Err(format!("{what}: {} channels of {}", found.len(), left.channels.len()))
     };
@@ -211,8 +230,7 @@ async fn main() {
             for number in (lane..trials).step_by(usize::try_from(LANES).unwrap()) {
                 let left = std::sync::Arc::clone(&left);
                 let mut noise = Noise(seed.wrapping_mul(1 << 32) + number);
-                let number = usize::try_from(number).unwrap();
-                let run = tokio::spawn(async move { trial(&left, number, &mut noise).await });
+                let run = tokio::spawn(async move { trial(&left, &mut noise).await });
                 match run.await {
                     Ok(Ok(outcome)) => *outcomes.entry(outcome).or_insert(0_u64) += 1,
                     Ok(Err(text)) => wrong.push(format!("trial {number}: {text}")),

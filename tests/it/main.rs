@@ -4,10 +4,12 @@
 mod api;
 mod audit;
 mod bad_input;
+mod bench;
 mod cleaners;
 mod clocks;
 mod cluster;
 mod descriptors;
+mod directories;
 mod drains;
 mod etcd;
 mod field_reports;

@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "whoever calls is a test: what is missing fails it")]
 
 pub mod harness;
+pub mod members;
 pub mod parity;
 pub mod processes;
 mod seeds;

@@ -13,11 +13,14 @@ use serde_json::Value;
 const PATIENCE: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_millis(50);
 
-/// The binary, built like this test.
+/// The binary, built like this test; or the one that the variable `BINARY` names.
 #[must_use]
 pub fn quorate() -> &'static Path {
     static BINARY: OnceLock<PathBuf> = OnceLock::new();
     BINARY.get_or_init(|| {
+        if let Some(named) = std::env::var_os("BINARY") {
+            return named.into();
+        }
         let test = std::env::current_exe().expect("a test has a path");
         let profile = test.parent().and_then(Path::parent).expect("target/PROFILE/deps");
         let binary = profile.join("quorate");
