@@ -76,7 +76,8 @@ macro_rules! text_id {
     ($(#[$doc:meta])* $name:ident, $field:literal, $min:expr, $max:expr) => {
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-        #[serde(try_from = "String")]
+        // Borrowed: for a `String`, bincode reserves the claimed length before it reads a byte.
+        #[serde(try_from = "&str")]
         pub struct $name(Arc<str>);
 
         impl Serialize for $name {
@@ -108,11 +109,11 @@ macro_rules! text_id {
             }
         }
 
-        impl TryFrom<String> for $name {
+        impl TryFrom<&str> for $name {
             type Error = InvalidText;
 
-            fn try_from(text: String) -> Result<Self, InvalidText> {
-                Self::new(&text)
+            fn try_from(text: &str) -> Result<Self, InvalidText> {
+                Self::new(text)
             }
         }
     };

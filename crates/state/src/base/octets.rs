@@ -97,14 +97,11 @@ impl Visitor<'_> for Whole {
     fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Vec<u8>, E> {
         Ok(Vec::from(bytes))
     }
-
-    fn visit_byte_buf<E: Error>(self, bytes: Vec<u8>) -> Result<Vec<u8>, E> {
-        Ok(bytes)
-    }
 }
 
 pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
-    deserializer.deserialize_byte_buf(Whole)
+    // Borrowed: for a buffer, bincode reserves the claimed length before it reads a byte.
+    deserializer.deserialize_bytes(Whole)
 }
 
 #[cfg(test)]
