@@ -190,7 +190,9 @@ pub(crate) fn encode_ballot(vote: &Vote) -> Bytes {
 
 /// Reads a vote alone.
 pub(crate) fn decode_ballot(bytes: &[u8]) -> Result<Vote, RecordError> {
-    decode_small::<Ballot>(Kind::BALLOT, bytes).map(Ballot::vote)
+    let ballot: Ballot = decode_small(Kind::BALLOT, bytes)?;
+    record::check_count(ballot.term)?;
+    Ok(ballot.vote())
 }
 
 /// The position of a snapshot and the members there, as stored and sent.
@@ -226,7 +228,12 @@ pub(crate) fn encode_meta(meta: &SnapshotMeta) -> Bytes {
 
 /// Reads the meta data of a snapshot.
 pub(crate) fn decode_meta(bytes: &[u8]) -> Result<SnapshotMeta, RecordError> {
-    decode_small::<MetaRecord>(Kind::SNAPSHOT_META, bytes)?.meta()
+    let read: MetaRecord = decode_small(Kind::SNAPSHOT_META, bytes)?;
+    for position in read.last.iter().chain(&read.membership_at) {
+        record::check_count(position.index)?;
+        record::check_count(position.term)?;
+    }
+    read.meta()
 }
 
 fn finished(at: &Bytes) -> Result<(), RecordError> {

@@ -284,7 +284,11 @@ pub(crate) fn put_entry(out: &mut Vec<u8>, entry: &Entry) {
 /// Takes a number that counts entries or terms; what no group can reach is refused, so that
 /// nobody can make arithmetic overflow with a message.
 pub(crate) fn get_count(at: &mut Bytes) -> Result<u64, RecordError> {
-    let count = at.try_get_u64_le()?;
+    check_count(at.try_get_u64_le()?)
+}
+
+/// The same for a number that is decoded already.
+pub(crate) fn check_count(count: u64) -> Result<u64, RecordError> {
     if count < COUNT_LIMIT { Ok(count) } else { Err(RecordError::Malformed("number out of range")) }
 }
 
