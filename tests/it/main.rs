@@ -13,6 +13,7 @@ mod directories;
 mod drains;
 mod etcd;
 mod field_reports;
+mod fuzzed;
 mod hands;
 mod hangs;
 mod history;

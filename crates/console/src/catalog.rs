@@ -193,7 +193,7 @@ impl CatalogFile {
 
     /// Everything as messages of bounded size: databases, then collections, then their segments,
     /// with the `stale` ones of each collection going as the last of the others come.
-    fn messages(&self, stale: &BTreeMap<u64, Vec<u64>>) -> Vec<Vec<CatalogChange>> {
+    pub fn messages(&self, stale: &BTreeMap<u64, Vec<u64>>) -> Vec<Vec<CatalogChange>> {
         let change = |change| CatalogChange { change: Some(change) };
         let databases = self.databases.iter().map(|one| Change::Database(one.spec()));
         let collections = self.collections.iter().map(|one| Change::Collection(one.spec()));

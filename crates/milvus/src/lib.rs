@@ -15,6 +15,8 @@ mod driver;
 mod error;
 mod failures;
 pub mod found;
+#[doc(hidden)]
+pub mod fuzz;
 pub mod host;
 mod leader;
 mod metrics;

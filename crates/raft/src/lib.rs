@@ -17,6 +17,8 @@ mod error;
 mod evidence;
 mod failover;
 mod faults;
+#[doc(hidden)]
+pub mod fuzz;
 mod handle;
 pub mod host;
 mod leadership;

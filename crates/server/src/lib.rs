@@ -13,6 +13,8 @@ mod descriptors;
 pub mod ended;
 mod error;
 mod etcd;
+#[doc(hidden)]
+pub mod fuzz;
 mod health;
 pub mod history;
 pub mod history_files;

@@ -28,6 +28,8 @@ extern crate std;
 mod base;
 pub mod catalog;
 mod channels;
+#[doc(hidden)]
+pub mod fuzz;
 pub mod groups;
 pub mod items;
 pub mod keys;

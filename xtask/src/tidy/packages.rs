@@ -25,10 +25,12 @@ const LICENCES: [&str; 13] = [
 ];
 
 /// Packages under another licence, each allowed by name with a reason.
-const EXCEPTIONS: [(&str, &str); 2] = [
+const EXCEPTIONS: [(&str, &str); 3] = [
     // Weak copyleft per file; we link them unchanged. The persistent maps of `state`.
     ("imbl", "MPL-2.0+"),
     ("imbl-sized-chunks", "MPL-2.0+"),
+    // Permissive, and linked into the fuzzer only.
+    ("libfuzzer-sys", "(MIT OR Apache-2.0) AND NCSA"),
 ];
 
 /// Packages that may not be linked, and why.

@@ -10,7 +10,7 @@ use anyhow::Context;
 use crate::workspace::Workspace;
 
 /// Our crates, and which of our crates each may name. `None`: any.
-const OURS: [(&str, Option<&[&str]>); 13] = [
+const OURS: [(&str, Option<&[&str]>); 14] = [
     ("quorate-state", Some(&[])),
     ("quorate-planner", Some(&["quorate-state"])),
     ("quorate-proto", Some(&[])),
@@ -32,6 +32,7 @@ const OURS: [(&str, Option<&[&str]>); 13] = [
     ("quorate", Some(&["quorate-client", "quorate-server", "quorate-console", "quorate-lab"])),
     ("client", Some(&["quorate-client"])),
     ("tests", None),
+    ("fuzz", None),
     ("xtask", Some(&[])),
 ];
 

@@ -100,6 +100,18 @@ impl Memory {
         let age_ms = now_ms.saturating_sub(told.at_ms);
         Recalled { superseded: false, heard: Some(heard), age_ms }
     }
+
+    /// Answers an encoded call of a leader.
+    pub(crate) fn answer(&mut self, request: Bytes, now_ms: u64) -> Result<Bytes, AnswerError> {
+        let unknown =
+            || AnswerError::Refused(String::from("this version does not support the call"));
+        let call = ToMember::decode(request).ok().and_then(|request| request.call);
+        let answer = match call.ok_or_else(unknown)? {
+            Call::Heard(heard) => Answer::Noted(self.note(&heard, now_ms).into()),
+            Call::Recall(recall) => Answer::Recalled(self.recall(recall.term, now_ms)),
+        };
+        Ok(FromMember { answer: Some(answer) }.encode_to_vec().into())
+    }
 }
 
 /// Answers whoever leads, on every member.
@@ -108,18 +120,7 @@ pub fn answerer(clock: Arc<Clock>, raft: raft::Handle) -> raft::Answerer {
     Arc::new(move |request: Bytes| {
         // That outlives a restart, unlike what is remembered here.
         lock(&memory).hear_of(raft.place().term);
-        let answer = answer(&memory, &clock, request);
+        let answer = lock(&memory).answer(request, leases::local_ms(&clock));
         Box::pin(std::future::ready(answer))
     })
-}
-
-fn answer(memory: &Mutex<Memory>, clock: &Clock, request: Bytes) -> Result<Bytes, AnswerError> {
-    let unknown = || AnswerError::Refused(String::from("this version does not support the call"));
-    let call = ToMember::decode(request).ok().and_then(|request| request.call);
-    let (mut memory, now_ms) = (lock(memory), leases::local_ms(clock));
-    let answer = match call.ok_or_else(unknown)? {
-        Call::Heard(heard) => Answer::Noted(memory.note(&heard, now_ms).into()),
-        Call::Recall(recall) => Answer::Recalled(memory.recall(recall.term, now_ms)),
-    };
-    Ok(FromMember { answer: Some(answer) }.encode_to_vec().into())
 }

@@ -208,6 +208,7 @@ impl Restore {
     /// [`CodecError::NotAState`] if something is missing, the digest differs, an invariant does
     /// not hold, or the level is beyond what this program knows.
     pub fn finish(self) -> Result<State, CodecError> {
+        let found = self.counts();
         let missing = |what: &str| not_a_state(format!("the {what} is missing"));
         let Foot { counts, digest } = self.foot.ok_or_else(|| missing("foot"))?;
         let Head { scalars, witness } = self.head.ok_or_else(|| missing("head"))?;
@@ -215,14 +216,6 @@ impl Restore {
             let (level, known) = (scalars.level, level::KNOWN);
             return Err(not_a_state(format!("level {level}; this program knows up to {known}")));
         }
-        let number = |length: usize| u64::try_from(length).unwrap_or(u64::MAX);
-        let found = Counts {
-            nodes: number(self.nodes.len()),
-            frozen: number(self.frozen.len()),
-            channels: number(self.channels.len()),
-            drops: number(self.drops.len()),
-            requests: number(self.requests.len()),
-        };
         if found != counts {
             return Err(not_a_state(format!("{found:?}, but the foot says {counts:?}")));
         }
@@ -246,6 +239,26 @@ impl Restore {
         match invariants::check_records(&state).first() {
             Some(violation) => Err(not_a_state(violation.to_string())),
             None => Ok(state),
+        }
+    }
+
+    /// The foot that fits the sections so far: a fuzzer cannot guess a digest.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fitting_foot(&self) -> Option<Vec<u8>> {
+        let digest = self.sum.with_scalars(&self.head.as_ref()?.scalars);
+        let foot = Foot { counts: self.counts(), digest };
+        Some(codec::seal(Kind::Section, |bytes| codec::append(bytes, &foot)))
+    }
+
+    fn counts(&self) -> Counts {
+        let number = |length: usize| u64::try_from(length).unwrap_or(u64::MAX);
+        Counts {
+            nodes: number(self.nodes.len()),
+            frozen: number(self.frozen.len()),
+            channels: number(self.channels.len()),
+            drops: number(self.drops.len()),
+            requests: number(self.requests.len()),
         }
     }
 }

@@ -1,0 +1,96 @@
+//! What members ask of each other, decoded and used as far as that goes without a running group.
+//! Each method says whether its input was accepted. Called by `tests/fuzz` only.
+
+use bytes::Bytes;
+use prost::Message;
+use proto::etcdserverpb::TxnRequest;
+use proto::members::asked::Call;
+use proto::members::{Answered, Asked, FromMember, answered, from_member};
+use state::command::{Command, Request};
+use state::epoch::Term;
+use state::ids::Text;
+use state::keys::KeysAnswer;
+use state::keys::command::KeysCommand;
+use state::keys::record::{KeyRevision, LeaseId};
+use state::outcome::{Facts, Outcome};
+use state::{Context, State, codec};
+
+use crate::etcd::{errors, request, response};
+use crate::leader::ears::{self, Ears};
+use crate::leader::memory::Memory;
+
+const NOW_MS: u64 = 1 << 40;
+
+/// The member that gets the messages.
+#[derive(Debug)]
+pub struct Receiver {
+    /// What calls are applied to.
+    pub state: State,
+    /// What it was told of leases.
+    pub memory: Memory,
+}
+
+impl Receiver {
+    /// A call to the leader.
+    pub fn asked(&mut self, bytes: Bytes) -> bool {
+        let Ok(Asked { call: Some(call) }) = Asked::decode(bytes) else { return false };
+        let command = match call {
+            Call::Transaction(asked) => return self.transaction(&asked),
+            Call::Milvus(asked) => return milvus::fuzz::call(asked),
+            Call::Renewals(_) | Call::Unattended(_) | Call::TimeToLive(_) => return true,
+            Call::Compaction(to) => KeysCommand::Compact { revision: KeyRevision(to.revision) },
+            Call::Grant(asked) => KeysCommand::Grant { lease: LeaseId(asked.id), ttl_s: asked.ttl },
+            Call::Revoke(asked) => KeysCommand::Revoke { lease: LeaseId(asked.id) },
+        };
+        self.apply(command);
+        true
+    }
+
+    /// The leader's answer.
+    pub fn answered(&self, bytes: Bytes) -> bool {
+        match Answered::decode(bytes).ok().and_then(|answered| answered.answer) {
+            Some(answered::Answer::Milvus(answer)) => milvus::fuzz::answer(answer),
+            answer => answer.is_some(),
+        }
+    }
+
+    /// What a leader says or asks about leases.
+    pub fn told(&mut self, bytes: Bytes) -> bool {
+        self.memory.answer(bytes, NOW_MS).is_ok_and(|answer| self.recalled(answer))
+    }
+
+    /// What a member answers about leases.
+    pub fn recalled(&self, bytes: Bytes) -> bool {
+        let Ok(FromMember { answer }) = FromMember::decode(bytes) else { return false };
+        if let Some(from_member::Answer::Recalled(recalled)) = answer {
+            let mut ears = Ears::start(&self.state, NOW_MS);
+            ears.take_over(&self.state, ears::newest(&[recalled], &[1]), NOW_MS);
+        }
+        true
+    }
+
+    fn transaction(&mut self, asked: &TxnRequest) -> bool {
+        let Ok(transaction) = request::transaction(asked) else { return false };
+        let answer = match self.apply(KeysCommand::Transact(transaction)) {
+            Outcome::Accepted(receipt) => receipt.keys,
+            Outcome::NoChange(Facts::Keys(answer)) => Some(answer),
+            Outcome::NoChange(_) => None,
+            Outcome::Rejected(rejection) => {
+                drop(errors::rejected(&rejection));
+                None
+            }
+        };
+        if let Some(KeysAnswer::Transaction(answer)) = answer.as_deref() {
+            drop(response::transaction(asked, answer));
+        }
+        true
+    }
+
+    fn apply(&mut self, command: KeysCommand) -> Outcome {
+        let command = Command::Keys(command);
+        let batch = [Request { actor: Text::cut("etcd"), retry: None, command }];
+        // An entry that does not decode would stop every member.
+        assert_eq!(codec::decode_batch(&codec::encode_batch(&batch)).err(), None);
+        self.state.apply(&Context { term: Term(1), now: self.state.now() }, &batch[0])
+    }
+}
