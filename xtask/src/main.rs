@@ -8,6 +8,7 @@ mod ci;
 mod codegen;
 mod dist;
 mod documented;
+mod fuzz;
 mod milvus;
 mod python;
 mod release;
@@ -70,6 +71,15 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
     },
+    /// Fuzzes the decoders, guided by coverage; needs a C++ compiler
+    Fuzz {
+        /// Processor time for each target
+        #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u32).range(1..))]
+        minutes: u32,
+        /// All of them, unless some are named
+        #[arg(value_parser = fuzz::TARGETS)]
+        targets: Vec<String>,
+    },
     /// Prints what the fragments in changelog.d say about the next release
     Changelog,
     /// Assembles the changelog, sets the version, commits and tags
@@ -111,6 +121,7 @@ fn run(command: &Command) -> anyhow::Result<()> {
             let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
             milvus::run(&workspace, &arguments)
         }
+        Command::Fuzz { minutes, targets } => fuzz::run(&workspace, *minutes, targets),
         Command::Changelog => changelog::print(&workspace),
         Command::Release { version } => release::run(&workspace, version),
     }
