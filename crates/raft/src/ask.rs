@@ -132,8 +132,15 @@ async fn ask_once(
         }
         Some(leader) => {
             let message = pb::AskRequest { request, ..pb::AskRequest::default() };
-            let lost = lost(replica, &leader);
-            ask_other(&replica.peers, &leader, message, deadline, lost).await
+            // Boxed, or every call on the leader would carry the kilobytes of a gRPC client.
+            Box::pin(ask_other(
+                &replica.peers,
+                &leader,
+                message,
+                deadline,
+                Box::pin(lost(replica, &leader)),
+            ))
+            .await
         }
     }
 }

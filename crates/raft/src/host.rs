@@ -18,6 +18,7 @@ use tonic::transport::server::{Connected, TcpConnectInfo, TcpIncoming};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::arrivals;
+pub use crate::coalesce::Coalescing;
 use crate::machine::Machine;
 use crate::options::Options;
 
@@ -96,7 +97,7 @@ pub(crate) fn starts(options: Options, machine: Box<dyn Machine>) -> (Options, B
 pub(crate) async fn connect(address: &str) -> io::Result<Connection> {
     match simulated(|host| host.connect(address)) {
         Some(connected) => connected.await,
-        None => TcpStream::connect(address).await.map(Connection::Tcp),
+        None => TcpStream::connect(address).await.map(Coalescing::new).map(Connection::Tcp),
     }
 }
 
@@ -173,7 +174,7 @@ impl Listener {
         match self {
             Self::Tcp(listener) => {
                 let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-                arrivals::patient(incoming).map_ok(Connection::Tcp).boxed()
+                arrivals::patient(incoming).map_ok(Coalescing::new).map_ok(Connection::Tcp).boxed()
             }
             Self::Simulated(incoming) => incoming,
         }
@@ -188,7 +189,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 /// One end of a connection.
 pub enum Connection {
     /// Over TCP.
-    Tcp(TcpStream),
+    Tcp(Coalescing<TcpStream>),
     /// In a simulation.
     Simulated(Box<dyn Duplex>),
 }
@@ -207,7 +208,7 @@ impl Connected for Connection {
 
     fn connect_info(&self) -> TcpConnectInfo {
         match self {
-            Self::Tcp(stream) => stream.connect_info(),
+            Self::Tcp(tcp) => tcp.stream.connect_info(),
             Self::Simulated(_) => TcpConnectInfo { local_addr: None, remote_addr: None },
         }
     }

@@ -5,15 +5,17 @@ use std::sync::Arc;
 
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::metrics::RaftServerMetrics;
 
-use crate::log::record::Position;
+use crate::log::record::{Ballot, Position};
 use crate::replica::Replica;
 use crate::status::Leadership;
-use crate::types::{Metrics, Raft, term_of};
+use crate::types::{Raft, TypeConfig};
 
 /// Runs until the member stops.
 pub(crate) async fn follow(replica: Arc<Replica>, raft: Raft) {
-    let mut metrics = raft.metrics();
+    // These change with the role and the members, not with every entry.
+    let mut metrics = raft.server_metrics();
     let mut applied = replica.status.applied.subscribe();
     let mut given_up = replica.given_up.subscribe();
     let mut members_at = None;
@@ -41,9 +43,6 @@ pub(crate) async fn follow(replica: Arc<Replica>, raft: Raft) {
             changed = given_up.changed() => if changed.is_err() { break },
             changed = metrics.changed() => if changed.is_err() { break },
             changed = applied.changed(), if waits => if changed.is_err() { break },
-        }
-        if now.running_state.is_err() {
-            break;
         }
     }
     replica.leadership.send_if_modified(|present| {
@@ -73,10 +72,13 @@ fn term(leadership: &Leadership) -> u64 {
     }
 }
 
-fn judge(replica: &Replica, metrics: &Metrics, applied: Option<Position>) -> Leadership {
-    let term = metrics.current_term;
-    let own = applied.is_some_and(|applied| applied.term == term)
-        || metrics.last_applied.as_ref().is_some_and(|last| term_of(last) == term);
+fn judge(
+    replica: &Replica,
+    metrics: &RaftServerMetrics<TypeConfig>,
+    applied: Option<Position>,
+) -> Leadership {
+    let term = Ballot::of(&metrics.vote).term;
+    let own = applied.is_some_and(|applied| applied.term == term);
     match metrics.current_leader {
         Some(leader) if leader == replica.me.member => {
             let given_up = *replica.given_up.borrow() == Some(term);

@@ -27,7 +27,7 @@ use crate::types::{
     AppendRequest, AppendResult, RpcError, TransferRequest, TypeConfig, Vote, VoteRequest,
     VoteResponse,
 };
-use crate::wire;
+use crate::{piggyback, wire};
 
 /// A stream that owes an answer for that long is broken.
 const STREAM_STALL: Duration = Duration::from_secs(3);
@@ -159,8 +159,12 @@ impl Link {
         let mut header = Some(self.peers.header(self.to.member));
         let faults = self.peers.faults.clone();
         let (me, to) = (self.peers.me(), self.to.member);
+        let peers = Arc::clone(&self.peers);
+        let may_wait = move |request: &AppendRequest| {
+            request.entries.is_empty() && !peers.askers.is_waiting(to)
+        };
         let outbound = stream::once(async { first })
-            .chain(input)
+            .chain(piggyback::merged(input, may_wait))
             .map(move |request| {
                 owing.fetch_add(1, Ordering::Relaxed);
                 pb::AppendRequest { header: header.take(), record: wire::encode_append(&request) }

@@ -16,6 +16,7 @@ use crate::data_dir::DataDir;
 use crate::faults::Faults;
 use crate::host;
 use crate::member::{ClusterId, Member};
+use crate::piggyback::Askers;
 use crate::wire::MESSAGE_MAX;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -41,6 +42,7 @@ pub(crate) struct Peers {
     me: u64,
     dir: Arc<DataDir>,
     pub(crate) faults: Faults,
+    pub(crate) askers: Askers,
     channels: Mutex<BTreeMap<(String, Purpose), Channel>>,
     /// Members at whose address another one answers, and what that one says.
     strangers: Mutex<BTreeMap<u64, String>>,
@@ -52,6 +54,7 @@ impl Peers {
             me: dir.member(),
             dir,
             faults,
+            askers: Askers::default(),
             channels: Mutex::default(),
             strangers: Mutex::default(),
         }

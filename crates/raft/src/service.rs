@@ -52,6 +52,12 @@ impl Service {
         Ok(header.from_member)
     }
 
+    fn note_asker(&self, from: u64) {
+        if self.replica.status.member(from).is_some() {
+            self.replica.peers.askers.note(from);
+        }
+    }
+
     fn raft(&self) -> Result<&Raft, Status> {
         if self.replica.stopping.load(Ordering::Relaxed) {
             return Err(Status::unavailable("this member is stopping"));
@@ -278,7 +284,7 @@ impl pb::raft_service_server::RaftService for Service {
         &self,
         request: Request<pb::ReadIndexRequest>,
     ) -> Result<Response<pb::ReadIndexResponse>, Status> {
-        self.check(request.into_inner().header)?;
+        self.note_asker(self.check(request.into_inner().header)?);
         let index = crate::reads::leader_index(&self.replica)
             .await
             .map_err(|error| Status::unavailable(error.to_string()))?;
@@ -299,7 +305,10 @@ impl pb::raft_service_server::RaftService for Service {
             Ok(_) if message.as_member => {
                 crate::ask::answer_as_member(&self.replica, message.request).await
             }
-            Ok(_) => crate::ask::answer(&self.replica, message.request).await,
+            Ok(from) => {
+                self.note_asker(from);
+                crate::ask::answer(&self.replica, message.request).await
+            }
             Err(status) => Err(AnswerError::NotReady(status.message().to_owned())),
         };
         crate::ask::response(answered).map(Response::new)

@@ -1,24 +1,29 @@
 //! Drains waiting commands into log entries and matches outcomes to waiters. The batch is the group
-//! commit: no delay is added, what waits while entries are in flight goes into the next one.
+//! commit: what comes while an entry is in flight goes into the next one.
 //! Whether this member may write is decided by `leader`; fences are in the commands.
+
+mod weight;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use raft::ProposeError;
-use state::catalog::CatalogChange;
 use state::command::Request;
-use state::keys::command::{KeysCommand, Operand, Operation, Part};
 use state::outcome::Outcome;
-use state::overrides::command::BalanceCommand;
-use state::serving::command::QueryCommand;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::clock::Clock;
 use crate::limits;
 use crate::machine::Outcomes;
+
+/// An entry costs the group as much as a dozen commands in it, so a small one waits for the entry
+/// before it. On slow disks and long links it follows after this time.
+const FOLLOW_AFTER: Duration = Duration::from_millis(5);
+/// An entry of this size does not wait.
+const LARGE_BYTES: usize = 64 * 1024;
 
 /// The outcomes of a submission, and the log entry that carried it.
 #[derive(Debug)]
@@ -89,109 +94,29 @@ impl Proposer {
     }
 }
 
-struct Entry {
-    body: Bytes,
+/// The commands of the next entry.
+#[derive(Default)]
+struct Batch {
+    requests: Vec<Request>,
     waiters: Vec<(usize, oneshot::Sender<Result<Done, ProposeError>>)>,
+    bytes: usize,
 }
 
-/// Takes what waits, up to the bounds of one entry.
-fn collect(first: Submission, waiting: &mut mpsc::Receiver<Submission>) -> (Entry, u64) {
-    let mut requests = Vec::new();
-    let mut waiters = Vec::new();
-    let mut weight = 0;
-    let mut next = Some(first);
-    while let Some(submission) = next {
-        weight += submission.requests.iter().map(weigh).sum::<usize>();
-        waiters.push((submission.requests.len(), submission.done));
-        requests.extend(submission.requests);
-        let full =
-            requests.len() >= limits::BATCH_COMMANDS_MAX || weight >= limits::BATCH_BYTES_MAX;
-        next = if full { None } else { waiting.try_recv().ok() };
+impl Batch {
+    fn add(&mut self, submission: Submission) {
+        self.bytes += submission.requests.iter().map(weight::weigh).sum::<usize>();
+        self.waiters.push((submission.requests.len(), submission.done));
+        self.requests.extend(submission.requests);
     }
-    let commands = u64::try_from(requests.len()).unwrap_or(u64::MAX);
-    let body = Bytes::from(state::codec::encode_batch(&requests));
-    (Entry { body, waiters }, commands)
-}
 
-/// Roughly the encoded size of a command, in bytes.
-fn weigh(request: &Request) -> usize {
-    use state::command::Command;
-    64 + match &request.command {
-        Command::CommitMeta { positions, .. } => positions.len(),
-        Command::WatchChannels(specs) => {
-            specs.iter().map(|spec| 96 + spec.positions.len()).sum::<usize>()
+    /// Takes what waits, up to the bounds of one entry.
+    fn fill(&mut self, waiting: &mut mpsc::Receiver<Submission>) {
+        while self.requests.len() < limits::BATCH_COMMANDS_MAX
+            && self.bytes < limits::BATCH_BYTES_MAX
+            && let Ok(submission) = waiting.try_recv()
+        {
+            self.add(submission);
         }
-        Command::Place(decision) => decision.moves.len() * 96,
-        Command::SessionsObserved { silent, renewed, .. } => (silent.len() + renewed.len()) * 24,
-        Command::Query(command) => weigh_query(command),
-        Command::Balance(command) => weigh_balance(command),
-        Command::Keys(command) => weigh_keys(command),
-        _ => 0,
-    }
-}
-
-fn weigh_query(command: &QueryCommand) -> usize {
-    match command {
-        QueryCommand::PutCatalog { changes } => changes.iter().map(weigh_change).sum(),
-        QueryCommand::Report { acks, views, .. } => acks.len() * 64 + views.len() * 24,
-        QueryCommand::Place(decision) => decision.moves.len() * 64,
-        QueryCommand::Arrange(arrangement) => arrangement.steps.len() * 256,
-        QueryCommand::Load(request) => (request.partitions.len() + request.fields.len()) * 10,
-        QueryCommand::UpdateLoad(update) => update.collections.len() * 10,
-        QueryCommand::UpdateGroups { configs } => configs.len() * 1_024,
-        _ => 512,
-    }
-}
-
-fn weigh_balance(command: &BalanceCommand) -> usize {
-    match command {
-        BalanceCommand::Pin(request) => 512 + request.items.len() * 24,
-        BalanceCommand::Unpin { items } => items.len() * 24,
-        BalanceCommand::LoadsObserved { loads } => loads.len() * 32,
-        BalanceCommand::KeepPlan { plan, .. } => 1_024 + plan.moves.len() * 64,
-        _ => 512,
-    }
-}
-
-fn weigh_keys(command: &KeysCommand) -> usize {
-    match command {
-        KeysCommand::Transact(transaction) => transaction.parts.iter().map(weigh_part).sum(),
-        KeysCommand::LeasesObserved { silent, renewed, .. } => (silent.len() + renewed.len()) * 24,
-        KeysCommand::ExpireLeases { leases, .. } => leases.len() * 20,
-        KeysCommand::Hold { key, value, unless_prefix } => {
-            key.len() + value.len() + unless_prefix.len()
-        }
-        KeysCommand::Grant { .. } | KeysCommand::Revoke { .. } | KeysCommand::Compact { .. } => 0,
-        KeysCommand::GiveUp { key } => key.len(),
-    }
-}
-
-fn weigh_part(part: &Part) -> usize {
-    let compares = part.compares.iter().map(|compare| match &compare.with {
-        Operand::Value(value) => 32 + compare.keys.key.len() + value.len(),
-        _ => 32 + compare.keys.key.len(),
-    });
-    let operations = part.success.iter().chain(&part.failure).map(|operation| match operation {
-        Operation::Put(put) => {
-            32 + put.key.len() + put.value.as_ref().map_or(0, |value| value.len())
-        }
-        Operation::Range(query) => 64 + query.keys.key.len() + query.keys.end.len(),
-        Operation::Delete { keys } => 16 + keys.key.len() + keys.end.len(),
-        Operation::Part(_) => 4,
-    });
-    compares.chain(operations).sum()
-}
-
-fn weigh_change(change: &CatalogChange) -> usize {
-    match change {
-        CatalogChange::Collection(spec) => {
-            let (partitions, channels) = (spec.partitions.len(), spec.channels.len());
-            1_024 + spec.schema.len() + (partitions + channels + spec.aliases.len()) * 128
-        }
-        CatalogChange::Segments { put, grow, remove, .. } => {
-            64 + (put.len() + grow.len()) * 160 + remove.len() * 10
-        }
-        _ => 256,
     }
 }
 
@@ -203,24 +128,34 @@ async fn run(
 ) {
     let mut in_flight = FuturesUnordered::new();
     loop {
+        let mut batch = Batch::default();
         tokio::select! {
             biased;
-            Some(()) = in_flight.next(), if !in_flight.is_empty() => {}
+            Some(()) = in_flight.next(), if !in_flight.is_empty() => continue,
             next = waiting.recv(), if in_flight.len() < limits::ENTRIES_IN_FLIGHT_MAX => {
                 let Some(first) = next else { break };
-                let (entry, commands) = collect(first, &mut waiting);
-                counters.entries.fetch_add(1, Ordering::Relaxed);
-                counters.commands.fetch_add(commands, Ordering::Relaxed);
-                let stamp_ms = clock.stamp().0;
-                in_flight.push(propose(entry, raft.clone(), stamp_ms, Arc::clone(&counters)));
+                batch.add(first);
             }
         }
+        // Requests that came in the same packets are a moment behind the first.
+        tokio::task::yield_now().await;
+        batch.fill(&mut waiting);
+        if batch.bytes < LARGE_BYTES && !in_flight.is_empty() {
+            let _late = tokio::time::timeout(FOLLOW_AFTER, in_flight.next()).await;
+            batch.fill(&mut waiting);
+        }
+        let commands = u64::try_from(batch.requests.len()).unwrap_or(u64::MAX);
+        counters.entries.fetch_add(1, Ordering::Relaxed);
+        counters.commands.fetch_add(commands, Ordering::Relaxed);
+        in_flight.push(propose(batch, raft.clone(), clock.stamp().0, Arc::clone(&counters)));
     }
     while in_flight.next().await.is_some() {}
 }
 
-async fn propose(entry: Entry, raft: raft::Handle, stamp_ms: u64, counters: Arc<Counters>) {
-    let committed = match raft.propose(stamp_ms, entry.body).await {
+async fn propose(entry: Batch, raft: raft::Handle, stamp_ms: u64, counters: Arc<Counters>) {
+    let body = Bytes::from(state::codec::encode_batch(&entry.requests));
+    drop(entry.requests);
+    let committed = match raft.propose(stamp_ms, body).await {
         Ok(committed) => committed,
         Err(error) => {
             counters.failed.fetch_add(1, Ordering::Relaxed);

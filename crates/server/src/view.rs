@@ -87,8 +87,11 @@ impl Views {
     pub async fn wait_for(
         &self,
         wait: Duration,
-        ready: impl FnMut(&View) -> bool,
+        mut ready: impl FnMut(&View) -> bool,
     ) -> Result<View, WaitError> {
+        if let Some(present) = Some(self.now()).filter(&mut ready) {
+            return Ok(present);
+        }
         let mut receiver = self.receiver.clone();
         match timeout(wait, receiver.wait_for(ready)).await {
             Ok(Ok(view)) => Ok(view.clone()),

@@ -70,7 +70,8 @@ impl Concerned {
     /// The nodes that these records speak of, directly or through what they own or lead.
     pub(crate) fn of(state: &State, records: &[Recorded]) -> Self {
         let mut concerned = Self::default();
-        for event in records.iter().flat_map(|entry| &entry.record.events) {
+        let events = records.iter().flat_map(|entry| &entry.record.events);
+        for event in events.filter(|event| !is_routine(event)) {
             concerned.nodes.extend(event.node());
             if let Event::Query(event) = event {
                 concerned.query(state, event);
@@ -135,6 +136,43 @@ impl Concerned {
     fn loaded(&mut self, state: &State, collection: CollectionId) {
         let replicas = state.load(collection).into_iter().flat_map(|load| &load.replicas);
         self.nodes.extend(replicas.flat_map(|replica| state.holders(*replica)));
+    }
+}
+
+/// The two most frequent events. Neither changes what any node is told, and finding that out anew
+/// would take a look at every channel of the node.
+pub(crate) const fn is_routine(event: &Event) -> bool {
+    match event {
+        Event::MetaCommitted { .. } | Event::WatchCompleted { .. } => true,
+        Event::LeaderStarted { .. }
+        | Event::NodeCameUp { .. }
+        | Event::NodeBeganStopping { .. }
+        | Event::NodeStoppedStopping { .. }
+        | Event::NodeWentDown { .. }
+        | Event::NodeForgotten { .. }
+        | Event::SessionSilenceChanged { .. }
+        | Event::SilenceReported { .. }
+        | Event::NodeFroze { .. }
+        | Event::NodeThawed { .. }
+        | Event::ChannelAdded { .. }
+        | Event::ChannelPlaced { .. }
+        | Event::WatchDeadlineExtended { .. }
+        | Event::WatchFailed { .. }
+        | Event::ReleaseStarted { .. }
+        | Event::ChannelUnassigned { .. }
+        | Event::ChannelMarkedDropped { .. }
+        | Event::ChannelRemoved { .. }
+        | Event::FormerOwnerCleared { .. }
+        | Event::PolicyChanged { .. }
+        | Event::LevelRaised { .. }
+        | Event::RequestRemembered { .. }
+        | Event::CooldownCleared { .. }
+        | Event::ChoiceChanged { .. }
+        | Event::CleanerRegistered { .. }
+        | Event::CleanerDeregistered { .. }
+        | Event::Query(_)
+        | Event::Balance(_)
+        | Event::Keys(_) => false,
     }
 }
 

@@ -28,6 +28,7 @@ use crate::api::nodes::outbox::Outbox;
 use crate::api::nodes::strays;
 use crate::api::{ApiContext, convert, status};
 use crate::leader::LeaderTerm;
+use crate::leader::dispatch::is_routine;
 use crate::limits;
 
 mod hearing;
@@ -64,6 +65,8 @@ struct Session<'a> {
     /// Of query nodes: items; of all others: channels.
     role: Role,
     outbox: Outbox,
+    /// The last report only confirmed watches.
+    was_routine: bool,
     items: ItemOutbox,
     /// Told people that its figures cannot be.
     impossible_capacity_reports: bool,
@@ -112,6 +115,7 @@ impl<'a> Session<'a> {
             actor,
             role,
             outbox,
+            was_routine: false,
             items,
             impossible_capacity_reports,
             told,
@@ -184,7 +188,7 @@ impl<'a> Session<'a> {
     ) -> Result<(), Status> {
         loop {
             // Derived anew each time: a wake-up that is lost costs nothing but time.
-            if !self.push().await? {
+            if !std::mem::take(&mut self.was_routine) && !self.push().await? {
                 return Ok(());
             }
             tokio::select! {
@@ -310,7 +314,7 @@ impl<'a> Session<'a> {
     /// Logs the acknowledgements whose effect is not already in the view, and gives a verdict on
     /// each.
     async fn record_acks(
-        &self,
+        &mut self,
         state: &State,
         report: &v1::Report,
     ) -> Result<Vec<v1::AckVerdict>, Status> {
@@ -334,6 +338,9 @@ impl<'a> Session<'a> {
         }
         let (places, commands): (Vec<usize>, Vec<Command>) = open.into_iter().unzip();
         let outcomes = self.submit(commands).await?;
+        self.was_routine = outcomes.iter().all(|outcome| {
+            matches!(outcome, Outcome::Accepted(done) if done.record.events.iter().all(is_routine))
+        });
         for (at, outcome) in places.into_iter().zip(outcomes) {
             if let Some(verdict) = verdicts.get_mut(at) {
                 verdict.set_verdict(match outcome {
