@@ -11,6 +11,9 @@ use crate::codec;
 use crate::epoch::{Revision, Timestamp};
 use crate::event::Event;
 
+/// Holds most records without growing.
+const BUFFER_BYTES: usize = 1024;
+
 macro_rules! hash {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
@@ -37,7 +40,7 @@ hash!(
 impl Witness {
     /// The witness after one more accepted command.
     pub(crate) fn next(self, revision: Revision, now: Timestamp, events: &[Event]) -> Self {
-        let mut bytes = Vec::with_capacity(256);
+        let mut bytes = Vec::with_capacity(BUFFER_BYTES);
         bytes.extend_from_slice(&self.0);
         codec::append(&mut bytes, &(revision, now, events));
         Self(hash128(&bytes))
@@ -142,7 +145,7 @@ impl Sum {
 
     /// Adds records, in one buffer.
     pub(crate) fn add_all<T: Serialize>(&mut self, table: Table, records: impl Iterator<Item = T>) {
-        let mut bytes = Vec::with_capacity(256);
+        let mut bytes = Vec::with_capacity(BUFFER_BYTES);
         for record in records {
             bytes.clear();
             codec::append(&mut bytes, &record);
@@ -162,7 +165,7 @@ impl Sum {
 }
 
 fn hash_record<T: Serialize>(table: Table, record: &T) -> u128 {
-    let mut bytes = Vec::with_capacity(256);
+    let mut bytes = Vec::with_capacity(BUFFER_BYTES);
     bytes.push(table.tag());
     codec::append(&mut bytes, record);
     u128::from_le_bytes(hash128(&bytes))

@@ -115,7 +115,16 @@ impl Index {
             Change::Remove.in_set_of(&mut self.by_collection, old.spec.collection, name);
             Change::Add.in_set_of(&mut self.by_collection, new.spec.collection, name);
         }
-        if old.phase != new.phase {
+        let owner = old.phase.owner().filter(|owner| Some(*owner) == new.phase.owner());
+        if old.phase != new.phase
+            && let Some(load) = owner.and_then(|owner| self.by_node.get_mut(&owner.node))
+        {
+            // The owner's set of names stays as it is: touching it would copy parts of it.
+            load.counts.count(old.phase.kind(), Change::Remove);
+            load.counts.count(new.phase.kind(), Change::Add);
+            self.by_phase(name, &old.phase, Change::Remove);
+            self.by_phase(name, &new.phase, Change::Add);
+        } else if old.phase != new.phase {
             self.phase(name, &old.phase, Change::Remove);
             self.phase(name, &new.phase, Change::Add);
         }
@@ -136,10 +145,14 @@ impl Index {
     }
 
     fn phase(&mut self, name: &ChannelName, phase: &Phase, change: Change) {
-        self.counts.count(phase.kind(), change);
         if let Some(owner) = phase.owner() {
             self.owned(owner.node, name, phase.kind(), change);
         }
+        self.by_phase(name, phase, change);
+    }
+
+    fn by_phase(&mut self, name: &ChannelName, phase: &Phase, change: Change) {
+        self.counts.count(phase.kind(), change);
         match phase {
             Phase::Buffered { .. } => change.in_set(&mut self.buffered, name.clone()),
             Phase::ToWatch { started_at, .. } => {

@@ -178,10 +178,12 @@ impl Keys {
 /// For `evolve`.
 impl Keys {
     pub(super) fn put_entry(&mut self, sum: &mut Sum, key: &Octets, entry: Arc<Entry>) {
-        self.take_entry(sum, key);
+        if let Some(old) = self.entries.insert(key.clone(), Arc::clone(&entry)) {
+            sum.take(Table::KeyEntries, &(key, &old));
+            self.derived.entry(key, &old, false);
+        }
         sum.add(Table::KeyEntries, &(key, &entry));
         self.derived.entry(key, &entry, true);
-        self.entries.insert(key.clone(), entry);
     }
 
     pub(super) fn take_entry(&mut self, sum: &mut Sum, key: &Octets) {
@@ -261,9 +263,9 @@ impl Derived {
     }
 
     fn change(&mut self, change: &Change, there: bool) {
-        let value = |entry: &Option<Arc<Entry>>| entry.as_ref().map(|entry| entry.value.clone());
-        let (before, after) = (value(&change.before), value(&change.after));
-        let bytes = size(&[&change.key, &before.unwrap_or_default(), &after.unwrap_or_default()]);
+        let [before, after] =
+            [&change.before, &change.after].map(|entry| entry.as_ref().map(|entry| &*entry.value));
+        let bytes = size(&[&change.key, before.unwrap_or_default(), after.unwrap_or_default()]);
         if there {
             self.history_bytes = self.history_bytes.saturating_add(bytes);
         } else {
