@@ -32,7 +32,8 @@ impl Default for TransportOptions {
     fn default() -> Self {
         Self {
             connect_timeout: Duration::from_millis(500),
-            keepalive_interval: Duration::from_secs(2),
+            // Longer than between two renewals of a session, so that a healthy one needs no probe.
+            keepalive_interval: Duration::from_secs(3),
             keepalive_timeout: Duration::from_secs(2),
         }
     }
