@@ -43,13 +43,23 @@ use lab::{bench, dev, query_bench};
 
 use args::{Arguments, Command};
 
+/// Requests are made on one thread and dropped on another, which the C library's allocator is slow
+/// at.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let arguments = match Arguments::try_parse() {
         Ok(arguments) => arguments,
         Err(error) => return finish(args::refuse(&error)),
     };
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let result = match runtime {
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    if matches!(arguments.command, Command::Bench(_)) {
+        // The other half is for the servers that it measures.
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        runtime.worker_threads(processors.div_ceil(2));
+    }
+    let result = match runtime.enable_all().build() {
         Ok(runtime) => runtime.block_on(run(arguments)),
         Err(error) => Err(Failure::failed(format!("cannot start the async runtime: {error}"))),
     };

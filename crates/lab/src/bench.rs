@@ -5,6 +5,7 @@
 mod acks;
 mod closed_loop;
 mod compare;
+mod connection;
 mod etcd;
 mod failover;
 mod growth;

@@ -6,7 +6,6 @@ mod table;
 use std::path::Path;
 use std::time::Duration;
 
-use client::Operator;
 use client::proto::TakeSnapshotRequest;
 use console::{Failure, Global, Output, Progress, stop};
 
@@ -14,9 +13,8 @@ use self::table::{Comparison, Long, Pair, Ratio};
 use super::closed_loop::Shape;
 use super::etcd::cluster::{self, Cluster};
 use super::etcd::{self, Access, leases};
-use super::load::{self, Work};
 use super::report::Measured;
-use super::{Bench, acks, quiet, spawn};
+use super::{Bench, acks, load, quiet, spawn};
 use crate::group::Group;
 
 const PUT_CLIENTS: [u32; 5] = [1, 16, 64, 256, 1_024];
@@ -66,7 +64,7 @@ impl Contest<'_> {
         let progress = Progress::bar(self.output, "rounds", u64::from(arguments.rounds));
         let mut lines: Vec<Vec<Pair<Measured>>> = Vec::new();
         for number in 1..=arguments.rounds {
-            let round = self.round(&operators).await?;
+            let round = self.round().await?;
             lines.resize_with(round.len(), Vec::new);
             lines.iter_mut().zip(round).for_each(|(line, pair)| line.push(pair));
             progress.set(u64::from(number));
@@ -89,12 +87,12 @@ impl Contest<'_> {
     }
 
     /// Every short measurement once.
-    async fn round(&self, operators: &[Operator]) -> Result<Vec<Pair<Measured>>, Failure> {
+    async fn round(&self) -> Result<Vec<Pair<Measured>>, Failure> {
         let (mut puts, mut others) = (Vec::new(), Vec::new());
         for clients in PUT_CLIENTS {
             let pair = self.in_turns(Access::Put, clients).await?;
             if clients == CLIENTS {
-                let own = [self.commits(operators).await?, self.acks().await?];
+                let own = [self.commits().await?, self.acks().await?];
                 others.extend(own.map(|quorate| Pair { quorate, etcd: pair.etcd.clone() }));
             }
             puts.push(pair);
@@ -122,10 +120,11 @@ impl Contest<'_> {
         Ok(())
     }
 
-    async fn commits(&self, operators: &[Operator]) -> Result<Measured, Failure> {
-        let work = Work::Commit { position_bytes: self.arguments.position_bytes };
-        let addresses = self.group.addresses();
-        let measured = load::run(work, self.shape(CLIENTS), &addresses, operators).await?;
+    async fn commits(&self) -> Result<Measured, Failure> {
+        let (bytes, addresses) = (self.arguments.position_bytes, self.group.addresses());
+        let measured =
+            load::bare_commits(bytes, self.shape(CLIENTS), &addresses, &self.group.operator)
+                .await?;
         self.settle().await?;
         Ok(measured)
     }

@@ -1,7 +1,6 @@
 //! Loads in etcd's protocol. The same code drives etcd and Quorate, and talks to the leader.
 
 pub(super) mod cluster;
-mod connection;
 pub(super) mod leases;
 
 use std::sync::Arc;
@@ -13,8 +12,8 @@ use futures::future::{join_all, try_join_all};
 use proto::etcdserverpb as pb;
 use tokio::time::timeout;
 
-use self::connection::{Connection, Method};
 use super::closed_loop::{self, Client, Shape};
+use super::connection::{Connection, Method};
 use super::owner::run_name;
 use super::report::Measured;
 

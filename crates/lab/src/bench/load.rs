@@ -3,11 +3,13 @@
 
 use client::Operator;
 use client::proto::{
-    ChannelSpec, CommitMetaRequest, FindOwnerRequest, OwnerClaim, WatchChannelsRequest,
+    ChannelSpec, CommitMetaRequest, CommitMetaResponse, FindOwnerRequest, GetStatusRequest,
+    OwnerClaim, WatchChannelsRequest,
 };
 use console::{Code, Failure};
 
 use super::closed_loop::{self, Client, Shape};
+use super::connection::{Connection, Method};
 use super::owner::Owner;
 use super::report::Measured;
 
@@ -27,6 +29,22 @@ pub(super) enum Work {
 pub(super) struct Claim {
     pub(super) name: String,
     pub(super) claim: OwnerClaim,
+}
+
+impl Claim {
+    /// A position that differs from the last one, or nothing would be written.
+    fn commit(&self, count: u64, bytes: u32) -> CommitMetaRequest {
+        let mut positions = count.to_be_bytes().to_vec();
+        positions.resize(usize::try_from(bytes).unwrap_or(0).max(positions.len()), 7);
+        let (name, claim) = (self.name.clone(), Some(self.claim));
+        CommitMetaRequest { write: None, name, claim, positions: positions.into() }
+    }
+}
+
+struct Committer {
+    connection: Connection,
+    claim: Claim,
+    position_bytes: u32,
 }
 
 struct ChannelClient {
@@ -67,23 +85,46 @@ pub(super) async fn run(
     measured
 }
 
+/// Measures commits the way that puts are measured: straight to the leader, without the client
+/// library and its retries.
+pub(super) async fn bare_commits(
+    position_bytes: u32,
+    shape: Shape,
+    addresses: &[String],
+    operator: &Operator,
+) -> Result<Measured, Failure> {
+    let leader = operator.get_status(GetStatusRequest::default()).await?.leader_client_address;
+    let connections = (0..shape.connections).map(|_| Connection::open(&leader));
+    let connections = futures::future::try_join_all(connections).await?;
+    let owner = Owner::start(operator, addresses, shape.clients).await?;
+    let shared = connections.into_iter().cycle().zip(owner.claims().into_iter().cycle());
+    let clients = (0..shape.clients).zip(shared).map(|(_, (connection, claim))| Committer {
+        connection,
+        claim,
+        position_bytes,
+    });
+    let measured = closed_loop::run("writes", shape, clients).await;
+    owner.stop().await;
+    measured
+}
+
 /// The connection for everything but the load itself.
 pub(super) fn first(operators: &[Operator]) -> Result<&Operator, Failure> {
     operators.first().ok_or_else(|| Failure::usage("--connections: at least 1 is needed"))
 }
 
+impl Client for Committer {
+    async fn request(&mut self, count: u64) -> Result<(), Failure> {
+        let commit = self.claim.commit(count, self.position_bytes);
+        self.connection.call::<CommitMetaResponse>(Method::CommitMeta, &commit).await.map(drop)
+    }
+}
+
 impl Client for ChannelClient {
     async fn request(&mut self, count: u64) -> Result<(), Failure> {
-        let Claim { name, claim } = self.claim.clone();
         match self.work {
             Work::Commit { position_bytes } => {
-                let length = usize::try_from(position_bytes).unwrap_or(0);
-                // A position that differs from the last one, or nothing would be written.
-                let mut positions = count.to_be_bytes().to_vec();
-                positions.resize(length.max(positions.len()), 7);
-                let (claim, positions) = (Some(claim), positions.into());
-                let request = CommitMetaRequest { write: None, name, claim, positions };
-                self.operator.commit_meta(request).await?;
+                self.operator.commit_meta(self.claim.commit(count, position_bytes)).await?;
             }
             Work::Announce { batch } => {
                 let name = |item| format!("{}-{count}-{item}", self.prefix);
@@ -92,6 +133,7 @@ impl Client for ChannelClient {
                 self.operator.watch_channels(request).await?;
             }
             Work::Find => {
+                let name = self.claim.name.clone();
                 self.operator.find_owner(FindOwnerRequest { read: None, name }).await?;
             }
         }

@@ -1,13 +1,18 @@
 //! Unary gRPC calls straight on HTTP/2. The generator shares its processors with the servers that
 //! it measures, so it does without the queues and tasks that a full client spends on each call.
 
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes};
 use console::{Code, Failure};
 use h2::client::SendRequest;
 use prost::Message;
+use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
+use tokio::net::tcp::OwnedWriteHalf;
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::codegen::http::uri::{Authority, PathAndQuery, Scheme};
@@ -29,6 +34,7 @@ pub(super) enum Method {
     Range,
     DeleteRange,
     Status,
+    CommitMeta,
 }
 
 impl Method {
@@ -37,6 +43,7 @@ impl Method {
             Self::Put => "/etcdserverpb.KV/Put",
             Self::Range => "/etcdserverpb.KV/Range",
             Self::DeleteRange => "/etcdserverpb.KV/DeleteRange",
+            Self::CommitMeta => "/quorate.v1.ChannelService/CommitMeta",
             Self::Status => "/etcdserverpb.Maintenance/Status",
         })
     }
@@ -68,13 +75,14 @@ impl Connection {
         let authority = address.parse()?;
         let socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;
+        let (reading, writing) = socket.into_split();
         let (requests, connection) = h2::client::Builder::new()
             .initial_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
-            .handshake(socket)
+            .handshake(tokio::io::join(reading, Unvectored(writing)))
             .await?;
         // It ends with the last clone; if it breaks before, the calls say so.
-        tokio::spawn(connection);
+        tokio::spawn(after_others(connection));
         Ok(Self { authority, requests })
     }
 
@@ -109,6 +117,43 @@ impl Connection {
             return Err(status.message().into());
         }
         Ok(Answer::decode(answer.get(PREFIX_BYTES..).ok_or("the answer is empty")?)?)
+    }
+}
+
+/// Lets the tasks that are ready run before each step of a connection, so that it sends what all of
+/// them have to say at once.
+async fn after_others<T>(connection: impl Future<Output = T>) -> T {
+    let (mut connection, mut gives_way) = (std::pin::pin!(connection), false);
+    std::future::poll_fn(|context| {
+        gives_way = !gives_way;
+        if gives_way {
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        connection.as_mut().poll(context)
+    })
+    .await
+}
+
+/// On a socket that takes vectors, h2 makes one write for each message of 256 bytes or more. On
+/// this one it collects them.
+struct Unvectored(OwnedWriteHalf);
+
+impl AsyncWrite for Unvectored {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(cx)
     }
 }
 
