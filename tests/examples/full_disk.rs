@@ -19,7 +19,10 @@ fn trial(group: &mut Group, disks: &[Disk], of_leader: bool, number: u64) {
     let disk = &disks[usize::from(full) - 1];
     let waited = group.member(full).log().matches(NO_ROOM).count();
     let writer = Writer::start(group, other);
+    let operator = group.member(full).operator.clone();
     disk.fill(0);
+    // Before the member has looked at its disk again, it begins a snapshot.
+    group.runtime.spawn(async move { operator.take_snapshot(Default::default()).await });
     if number % 2 == 1 {
         // A vote needs room as well. A leader may have given up by itself already.
         group.ask(&["member", "transfer-leader", "--to", &other.to_string()]);

@@ -38,7 +38,7 @@ async fn write(endpoints: Endpoints, written: Arc<AtomicUsize>, end: Arc<AtomicB
 fn replace(group: &mut Group, number: u8, binary: &Path, flags: &[&str]) {
     let member = group.member(number);
     member.stop();
-    member.program = vec![binary.to_owned()];
+    member.binary = Some(binary.to_owned());
     member.flags = flags.iter().map(ToString::to_string).collect();
     member.start();
     group.agreed();
@@ -49,7 +49,7 @@ fn main() {
     let arguments: Vec<PathBuf> = std::env::args_os().skip(1).map(PathBuf::from).collect();
     let [old, new] = &arguments[..] else { panic!("give OLD_BINARY and NEW_BINARY") };
     let mut group = Group::found(None, |member| {
-        (member.program, member.flags) = (vec![old.clone()], Vec::new());
+        (member.binary, member.flags) = (Some(old.clone()), Vec::new());
     });
     let endpoints = group.coordinators().parse::<Endpoints>().unwrap();
     let (written, end) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));

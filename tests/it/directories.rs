@@ -14,7 +14,7 @@ fn a_group_is_founded_below_a_directory_that_may_not_be_read() {
         member.data = parent.path().join(member.number.to_string());
         if rustix::process::geteuid().is_root() {
             let plain = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"];
-            member.program.splice(..0, plain.map(Into::into));
+            member.launcher = plain.map(Into::into).into();
         }
     });
     Writer::start(&mut group, 1).finish(&mut group);

@@ -39,8 +39,10 @@ pub struct Member {
     pub number: u8,
     pub addresses: Addresses,
     pub data: PathBuf,
-    /// The binary, after whatever starts it.
-    pub program: Vec<PathBuf>,
+    /// None: the binary of this build.
+    pub binary: Option<PathBuf>,
+    /// A command that starts the binary, if any.
+    pub launcher: Vec<PathBuf>,
     /// Further flags of `serve`.
     pub flags: Vec<String>,
     /// Asks this one only.
@@ -59,8 +61,9 @@ pub struct Group {
 impl Member {
     pub fn start(&mut self) {
         let Addresses { client, peer, http, .. } = &self.addresses;
-        let mut serve = Command::new(&self.program[0]);
-        serve.args(&self.program[1..]).args(["serve", "--log-filter", "info,openraft=off"]);
+        let mut words = self.launcher.iter().map(PathBuf::as_path).chain([self.binary()]);
+        let mut serve = Command::new(words.next().unwrap());
+        serve.args(words).args(["serve", "--log-filter", "info,openraft=off"]);
         serve.args(["--member", &self.number.to_string()]).arg("--data-dir").arg(&self.data);
         serve.args(["--client-listen", client, "--peer-listen", peer, "--http-listen", http]);
         let log = File::options().create(true).append(true).open(&self.log).unwrap();
@@ -94,6 +97,10 @@ impl Member {
     /// All that it has logged.
     pub fn log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
+    }
+
+    fn binary(&self) -> &Path {
+        self.binary.as_deref().unwrap_or_else(|| quorate())
     }
 }
 
@@ -145,7 +152,7 @@ impl Group {
 
     /// Runs a command of the first member's binary against the group, with JSON as its output.
     pub fn ask(&self, arguments: &[&str]) -> Output {
-        let mut command = Command::new(self.members[0].program.last().unwrap());
+        let mut command = Command::new(self.members[0].binary());
         command.env("QUORATE_COORDINATORS", self.coordinators());
         command.args(arguments).args(["-o", "json"]).output().unwrap()
     }
@@ -182,13 +189,13 @@ pub fn others(number: u8) -> [u8; 2] {
 fn member(number: u8, ports: [u16; 4], network: Option<&Network>, folder: &Path) -> Member {
     let host = network.map_or_else(|| String::from("127.0.0.1"), |_| Network::host(number));
     let [client, peer, http, etcd] = ports.map(|port| format!("{host}:{port}"));
-    let mut program = network.map(|network| network.inside(number)).unwrap_or_default();
-    program.push(quorate().to_owned());
+    let launcher = network.map(|network| network.inside(number)).unwrap_or_default();
     let operator = Operator::connect(&client.parse().unwrap(), Options::default());
     Member {
         number,
         data: folder.join(number.to_string()),
-        program,
+        binary: None,
+        launcher,
         flags: vec![String::from("--insecure"), format!("--etcd-listen={etcd}")],
         operator: operator.pinned(&client).unwrap(),
         addresses: Addresses { client, peer, http, etcd },
