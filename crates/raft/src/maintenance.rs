@@ -47,7 +47,9 @@ pub(crate) async fn grow(replica: Arc<Replica>) {
     let mut applied = replica.status.applied.subscribe();
     let options = &replica.options;
     loop {
-        let worth = replica.log.grown_bytes() >= options.snapshot_quiet_bytes;
+        // Raft ignores the wish while it writes another snapshot, and no more entries may come.
+        let least = options.snapshot_quiet_bytes.min(options.snapshot_every_bytes);
+        let worth = replica.log.grown_bytes() >= least;
         let heavy = replica.log.newest(options.keep_log_bytes).is_some();
         let due = tokio::select! {
             biased;

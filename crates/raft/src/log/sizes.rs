@@ -43,7 +43,8 @@ impl Sizes {
         let mut first = None;
         for (begin, run) in self.runs.iter().rev() {
             kept = kept.saturating_add(*run);
-            if kept > bytes {
+            // The newest run stays, however large it is.
+            if kept > bytes && first.is_some() {
                 return first;
             }
             first = Some(*begin);
@@ -67,5 +68,6 @@ mod tests {
         sizes.forget(75);
         assert_eq!(sizes.newest(10 << 20), None);
         assert_eq!(sizes.newest(1 << 20), Some(88));
+        assert_eq!(sizes.newest(1), Some(88));
     }
 }
