@@ -30,7 +30,10 @@ const STEPS: [(&str, Check); 15] = [
         cargo(workspace, &[clippy.as_slice(), &["--", "-D", "warnings"]].concat())
     }),
     ("tests", |workspace| {
-        cargo(workspace, &["test", "--locked", "--workspace", "--exclude", "xtask"])
+        cargo(
+            workspace,
+            &["test", "--locked", "--no-fail-fast", "--workspace", "--exclude", "xtask"],
+        )
     }),
     // By itself: with the others it would share features, and be compiled a second time for that.
     ("tests of xtask", |workspace| cargo(workspace, &["test", "--locked", "--package", "xtask"])),

@@ -52,7 +52,10 @@ impl Workspace {
 
     /// The cargo that runs us.
     pub(crate) fn cargo(&self) -> Command {
-        self.command(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+        let mut cargo = self.command(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+        // Most of the gate's time is a first compilation, which both of these only slow down.
+        cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
+        cargo
     }
 }
 
