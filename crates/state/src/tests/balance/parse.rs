@@ -16,6 +16,14 @@ use crate::tests::parse::{Defaults, Words};
 use crate::tests::query::parse::{each, key};
 
 /// The command, if the word names one about balance.
+///
+/// - `Pin stay WORKER until MS OWNER ITEM; ...`: with `go` in place of `stay` the pin ends once the
+///   item is there
+/// - `Pause CHECKER [until MS] OWNER REASON`, `Resume CHECKER`
+/// - `LoadsObserved n1 e2 BYTES; ...`: memory in use
+/// - `KeepPlan [basis R] [drains W W] [set KEY=VALUE] [moves ITEM aE n1 n2; ...]`: from `n1` to
+///   `n2`; `FollowPlan` with the same words follows it
+/// - `Expire`
 pub(crate) fn command(
     kind: &str,
     words: &mut Words<'_>,

@@ -14,6 +14,16 @@ use crate::tests::parse::{Defaults, Words};
 use crate::tests::query::parse::each;
 
 /// The command, if the word names one about the key space.
+///
+/// `-` is an empty key or value; a lease is its number, and `7 at3` the one that revision 3
+/// granted.
+///
+/// - `Transact [if KEY version N and ...] then STEP and ... [else STEP and ...]`: a step is `put
+///   KEY VALUE [with LEASE or keep]`, `delete KEY [to END]`, `read KEY [at REVISION]` or `part N`
+/// - `Grant SECONDS [as LEASE]`, `RevokeLease LEASE`, `Compact REVISION`
+/// - `LeasesObserved seqN LEASE MS; ...`, `LeasesObserved seqN renewed LEASE 0; ...`, `ExpireLeases
+///   LEASE; ...`: what a leader reports
+/// - `Hold KEY VALUE [unless PREFIX]`, `GiveUp KEY`: keys of the coordinators themselves
 pub(crate) fn command(
     kind: &str,
     words: &mut Words<'_>,

@@ -24,6 +24,24 @@ use crate::tests::build::text;
 use crate::tests::parse::{Defaults, Words};
 
 /// The command, if the word names one of the query side.
+///
+/// `default` is the default resource group. An item is a channel (`c0 of r1`) or a segment (`s10 of
+/// r1`) of a replica; `a7` is the epoch of its assignment. Parts are separated by `;`.
+///
+/// - `PutCatalog CHANGE; ...`: `collection 1 NAME channels a b partitions 1=x`, `partition 1 2=x`,
+///   `drop_partition 1 2`, `drop_collection 1`, `database replicas 2 groups g`, `segments 1 put
+///   ID:CHANNEL:PARTITION[:BYTES[:LEVEL[:INDEX]]] grow ... remove ID ...`
+/// - `CreateGroup g requests 1 limits 2 [from g] [to g] [key=value]`: also each part of
+///   `UpdateGroups`
+/// - `Load 1 [replicas 2] [partitions 1 2] [into g g] [fields 1] [priority low]`
+/// - `Release collection 1 [partitions 1]`, `UpdateLoad 1 2 [replicas 2] [into g]`
+/// - `Arrange STEP; ...`: `n1 joins g`, `n1 goes from g to g`, `r1 uses whole`, `r1 uses n1 n2`,
+///   `r1 streams n1`
+/// - `PlaceItems MOVE; ...`: `ITEM [aE] load on n1`, `move from n1 to n2`, `again on n1`, `give up
+///   on n1`, then the cause
+/// - `Report n1 e2 SAID; ...`: `loaded ITEM aE [view R]`, `released ITEM aE`, `failed`, `exhausted`
+///   or `missing ITEM aE REASON`, `knows c0 of r1 R`
+/// - `Timeout load 1`, `Timeout target 1`, `Timeout ITEM aE`
 pub(crate) fn command(
     kind: &str,
     words: &mut Words<'_>,
