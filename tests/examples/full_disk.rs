@@ -4,6 +4,7 @@
 
 use std::time::{Duration, Instant};
 
+use client::proto::MemberState;
 use tests::members::{Disk, Group, MEMBERS, Writer, others};
 use tests::processes::wait_for;
 
@@ -39,6 +40,21 @@ fn trial(group: &mut Group, disks: &[Disk], of_leader: bool, number: u64) {
     writer.finish(group);
     let (who, back) = (if of_leader { "leader" } else { "follower" }, freed.elapsed());
     println!("{who} {number}: has all {written} writes {back:.1?} after there was room");
+}
+
+/// Nothing is being written when the leader's disk fills up: only its vote finds no room.
+fn at_rest(group: &mut Group, disks: &[Disk]) {
+    let (leader, _) = group.agreed();
+    let disk = &disks[usize::from(leader) - 1];
+    let first =
+        format!("{},{}", group.member(leader).addresses.client.clone(), group.coordinators());
+    disk.fill(0);
+    wait_for("the leader to give up", || {
+        group.status(leader).is_some_and(|status| status.state() != MemberState::Leader)
+    });
+    let write = group.ask(&["settings", "set", "ttl_ms=11000", "--coordinators", &first]);
+    assert!(write.status.success(), "a client that asks the former leader first: {write:?}");
+    disk.free();
 }
 
 /// A start that moves the log finds so much room. The next one, with enough, must succeed.
@@ -80,6 +96,7 @@ fn main() {
         trial(&mut group, &disks, false, number);
         trial(&mut group, &disks, true, number);
     }
+    at_rest(&mut group, &disks);
     for room_kib in [0, 4, 16, 64, 128, 256, 512, 1_024, 4_096, 16_384] {
         move_log(&mut group, &disks[0], room_kib << 10);
     }

@@ -261,7 +261,9 @@ impl Handle {
         if metrics.membership_config.nodes().next().is_none() {
             return MemberState::Waiting;
         }
+        let given_up = *replica.given_up.borrow() == Some(metrics.current_term);
         match metrics.state {
+            ServerState::Leader if given_up => MemberState::Follower,
             ServerState::Leader => MemberState::Leader,
             ServerState::Candidate => MemberState::Candidate,
             ServerState::Follower => MemberState::Follower,

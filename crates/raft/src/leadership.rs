@@ -79,10 +79,10 @@ fn judge(
 ) -> Leadership {
     let term = Ballot::of(&metrics.vote).term;
     let own = applied.is_some_and(|applied| applied.term == term);
-    match metrics.current_leader {
+    let given_up = *replica.given_up.borrow() == Some(term);
+    match metrics.current_leader.filter(|_| !given_up) {
         Some(leader) if leader == replica.me.member => {
-            let given_up = *replica.given_up.borrow() == Some(term);
-            if metrics.state == ServerState::Leader && own && !given_up {
+            if metrics.state == ServerState::Leader && own {
                 Leadership::Leader { term }
             } else {
                 Leadership::Unknown { term }

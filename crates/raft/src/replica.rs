@@ -44,7 +44,7 @@ pub(crate) struct Replica {
     /// Who asked this member for another one last: told once.
     pub(crate) stranger: Mutex<Option<PeerHeader>>,
     pub(crate) leadership: watch::Sender<Leadership>,
-    /// The term in which this member no longer leads, whatever raft says.
+    /// The term in which this member neither leads nor follows any more, whatever raft says.
     pub(crate) given_up: watch::Sender<Option<u64>>,
     pub(crate) transfers: Transfers,
     pub(crate) heard: Heard,

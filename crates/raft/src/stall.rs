@@ -36,6 +36,12 @@ pub(crate) async fn watch(replica: Arc<Replica>) {
         let now = flushed.get().and_then(|flushed| flushed.last_log_id).map(|at| at.index);
         let last = metrics.borrow_watched().last_log_index;
         match leadership {
+            // While raft waits for a vote to reach the disk, it goes on showing the term before.
+            Leadership::Leader { term } | Leadership::Follower { term, .. }
+                if replica.log.voted_term() > term =>
+            {
+                replica.given_up.send_replace(Some(term));
+            }
             Leadership::Leader { term } if last > now && now == durable => {
                 waited = waited.saturating_add(passed);
                 if waited >= STALL_MAX {

@@ -266,6 +266,7 @@ pub(crate) fn start_error(dir: &Path, error: LogError) -> StartError {
             StartError::Io { what: format!("cannot use {}", dir.display()), source }
         }
         LogError::Busy => StartError::Locked { dir: dir.to_owned() },
-        other => damaged(dir, &other.to_string()),
+        LogError::Damaged(detail) => damaged(dir, &detail),
+        LogError::Panicked(_) => damaged(dir, &error.to_string()),
     }
 }

@@ -53,6 +53,7 @@ struct Shared {
     inner: Arc<Mutex<Inner>>,
     ops: mpsc::Sender<Op>,
     grown_bytes: Counter,
+    voted_term: Counter,
     closing: Arc<Closing>,
 }
 
@@ -91,8 +92,8 @@ impl LogStore {
             closing: Arc::clone(&closing),
         };
         host::spawn_thread("raft-log", writer.run(queue))?;
-        let grown_bytes = Counter::default();
-        let shared = Shared { backend, inner, ops, grown_bytes, closing };
+        let (grown_bytes, voted_term) = (Counter::default(), Counter::default());
+        let shared = Shared { backend, inner, ops, grown_bytes, voted_term, closing };
         Ok(Self { shared: Arc::new(shared), applied: None })
     }
 
@@ -139,6 +140,11 @@ impl LogStore {
     pub(crate) fn end(&self) -> LogEnd {
         let last = self.lock().last;
         last.map_or(LogEnd::default(), |at| LogEnd { term: at.term, index: at.index })
+    }
+
+    /// The term of the last vote since the start, whether or not the disk has taken it yet.
+    pub(crate) fn voted_term(&self) -> u64 {
+        self.shared.voted_term.get()
     }
 
     /// Bytes on disk.
@@ -297,6 +303,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let ballot = Ballot::of(vote);
+        self.shared.voted_term.set(ballot.term);
         let (done, saved) = done();
         self.send(Op::Vote { ballot, done }).await?;
         saved.await.map_err(|_| stopped())??;

@@ -128,8 +128,8 @@ fn who_asked_a_leader_that_hangs_is_told_once_another_one_leads() {
     assert!(took < Duration::from_millis(1500), "told after {took:?}");
 }
 
-#[test]
-fn a_leader_whose_disk_hangs_gives_up_its_role() {
+/// A group at rest, on disks that can be made to hang.
+fn on_memory_disks() -> Group {
     let mut group = Group::bare(0, |_| {});
     group.disks = (0..3).map(|_| MemoryDisk::default()).collect();
     (1..=3).for_each(|number| group.add(number));
@@ -138,6 +138,32 @@ fn a_leader_whose_disk_hangs_gives_up_its_role() {
     group.block(1, |handle| async move { handle.bootstrap(members).await }).unwrap();
     let committed = group.propose(1);
     group.converge(committed.index);
+    group
+}
+
+#[test]
+fn a_member_that_cannot_store_a_newer_vote_no_longer_names_the_old_leader() {
+    for stuck_leads in [true, false] {
+        let group = on_memory_disks();
+        let (leader, [next, other]) = followers(&group);
+        let stuck = if stuck_leads { leader } else { other };
+        let disk = &group.disks[usize::try_from(stuck - 1).unwrap()];
+        disk.set_sync_delay(Duration::from_secs(3600));
+        let (runtime, handle) = group.node(leader).running.as_ref().unwrap();
+        let handle = handle.clone();
+        runtime.spawn(async move { handle.transfer_leader(Some(next)).await });
+        let leadership = group.handle(stuck).leadership();
+        wait_for("the old term to be over", || {
+            matches!(*leadership.borrow(), Leadership::Unknown { .. }).then_some(())
+        });
+        assert_ne!(group.handle(stuck).status().state, crate::MemberState::Leader);
+        disk.break_writes();
+    }
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_gives_up_its_role() {
+    let group = on_memory_disks();
     let (leader, others) = followers(&group);
     let disk = group.disks[usize::try_from(leader - 1).unwrap()].clone();
     disk.set_sync_delay(Duration::from_secs(3600));
