@@ -33,6 +33,7 @@ fn what_cannot_be_measured_is_refused_with_the_cause() {
     for (arguments, cause) in [
         ("--kind puts", "--etcd-endpoints or --spawn"),
         ("--etcd-endpoints 127.0.0.1:1", "--kind puts or gets"),
+        ("--spawn --kind puts --batch 5", "for writes and acks"),
         ("--spawn --against-etcd ./none", "install etcd"),
         ("--spawn --against-etcd true", "it is not etcd"),
         ("--spawn --against-etcd --round-duration 0s", "at least 100ms"),

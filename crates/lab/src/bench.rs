@@ -71,7 +71,7 @@ pub struct Bench {
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     keys: u32,
     /// Where a running etcd or Quorate serves etcd's protocol, for puts and gets. Name all members:
-    /// the load goes to the leader.
+    /// the load goes to the leader. A run that is cut short leaves keys that begin with `bench-`.
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT,...", conflicts_with = "spawn")]
     #[arg(value_parser = endpoint)]
     etcd_endpoints: Vec<String>,
@@ -94,7 +94,7 @@ pub struct Bench {
     /// Start a group of three processes for the measurement, and stop it afterwards.
     #[arg(long)]
     spawn: bool,
-    /// Directory of that group; emptied first.
+    /// Directory of that group; what an earlier run left there is deleted.
     #[arg(long, default_value = "quorate-bench", value_name = "DIR", requires = "spawn")]
     data_dir: PathBuf,
     /// Number of times to kill the leader and measure the time to the first acknowledged write.
@@ -154,6 +154,10 @@ impl Bench {
     /// Refuses loads that would go elsewhere than was meant.
     fn check(&self) -> Result<(), Failure> {
         let has_keys = self.kind.iter().any(|kind| matches!(kind, Kind::Puts | Kind::Gets));
+        let has_batches = self.kind.iter().any(|kind| matches!(kind, Kind::Writes | Kind::Acks));
+        if has_keys && !has_batches && self.batch.is_some() {
+            return Err(Failure::usage("--batch is for writes and acks, not for puts and gets"));
+        }
         match (has_keys, self.etcd_endpoints.is_empty()) {
             (true, true) if !self.spawn => {
                 Err(Failure::usage("puts and gets need --etcd-endpoints or --spawn"))

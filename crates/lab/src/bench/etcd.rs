@@ -51,7 +51,7 @@ pub(super) async fn leader(addresses: &[String]) -> Result<(String, pb::StatusRe
             Ok(Ok(status)) if status.header.is_some_and(|me| me.member_id == status.leader) => {
                 return Ok((address.clone(), status));
             }
-            Ok(Ok(_)) => reasons.push(format!("{address} does not lead")),
+            Ok(Ok(_)) => reasons.push(format!("{address} does not lead (name all members)")),
             Ok(Err(failure)) => reasons.extend(failure.reason().map(str::to_owned)),
             Err(_) => reasons.push(format!("{address} does not answer")),
         }

@@ -1,4 +1,4 @@
-//! The only file that makes a gRPC status. Every error carries `google.rpc.ErrorInfo` with a stable
+//! Makes the gRPC statuses of our own API. Every error carries `google.rpc.ErrorInfo` with a stable
 //! reason, bad fields also `BadRequest`, what may be tried again also `RetryInfo` (docs/errors.md).
 
 use std::collections::HashMap;
