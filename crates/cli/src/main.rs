@@ -55,7 +55,9 @@ fn main() -> ExitCode {
     };
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     if matches!(arguments.command, Command::Bench(_)) {
-        // The other half is for the servers that it measures.
+        // Each quiet session has a connection of its own.
+        server::raise_open_files();
+        // Half of the processors are left to the servers that it measures.
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         runtime.worker_threads(processors.div_ceil(2));
     }

@@ -185,7 +185,6 @@ fn length(text: &str) -> Result<Duration, String> {
 /// Runs it.
 pub async fn run(arguments: Bench, global: &Global, output: &Output) -> Result<(), Failure> {
     arguments.check()?;
-    raise_open_files();
     if let Some(program) = &arguments.against_etcd {
         return compare::run(program, &arguments, global, output).await;
     }
@@ -214,14 +213,6 @@ pub async fn run(arguments: Bench, global: &Global, output: &Output) -> Result<(
     };
     group.discard().await;
     ended
-}
-
-/// Each quiet session has a connection, and the usual soft limit is 1,024.
-fn raise_open_files() {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    // If it stays too low, the connection that fails says so.
-    let _kept = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
 /// Starts a group, and waits until it serves both protocols.

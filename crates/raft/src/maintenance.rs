@@ -12,7 +12,7 @@ use crate::{compare, operate, reads};
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 const COMPARE_AGAIN: Duration = Duration::from_secs(1);
 const HAND_OVER: Duration = Duration::from_millis(500);
-/// A busy log grows by 100 MB a second.
+/// A busy log grows by tens of megabytes a second.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// Reads once through the leader: then all that was committed at the start is applied. Who differs
@@ -60,8 +60,7 @@ pub(crate) async fn grow(replica: Arc<Replica>) {
                 }
                 replica.log.grown_bytes() >= options.snapshot_every_bytes
             }
-            () = tokio::time::sleep(options.snapshot_quiet), if worth => true,
-            () = tokio::time::sleep(options.snapshot_quiet), if heavy => false,
+            () = tokio::time::sleep(options.snapshot_quiet), if worth || heavy => worth,
         };
         if due
             && let Some(raft) = replica.raft()

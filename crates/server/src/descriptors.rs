@@ -8,7 +8,7 @@ use tracing::warn;
 const MANY: u64 = 1 << 20;
 
 /// Raises what is allowed to the most that may be had without a privilege.
-pub(crate) fn raise() {
+pub fn raise() {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let wanted = maximum.unwrap_or(MANY);
     if current.is_none_or(|current| current >= wanted) {

@@ -33,6 +33,7 @@ mod telemetry;
 mod tests;
 pub mod view;
 
+pub use descriptors::raise as raise_open_files;
 pub use error::Error;
 pub use health::{READ_SERVICE, WRITE_SERVICE};
 pub use node::{Bound, Coordinator};

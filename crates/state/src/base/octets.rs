@@ -7,7 +7,6 @@ use core::borrow::Borrow;
 use core::fmt;
 use core::ops::Deref;
 
-use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// Bytes that nobody here looks into. A clone shares them.
@@ -77,7 +76,7 @@ impl Serialize for Octets {
 
 impl<'de> Deserialize<'de> for Octets {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserialize(deserializer).map(Self::from)
+        <&[u8]>::deserialize(deserializer).map(Self::from)
     }
 }
 
@@ -85,23 +84,9 @@ pub(crate) fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S:
     serializer.serialize_bytes(bytes)
 }
 
-struct Whole;
-
-impl Visitor<'_> for Whole {
-    type Value = Vec<u8>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("bytes")
-    }
-
-    fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Vec<u8>, E> {
-        Ok(Vec::from(bytes))
-    }
-}
-
 pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
     // Borrowed: for a buffer, bincode reserves the claimed length before it reads a byte.
-    deserializer.deserialize_bytes(Whole)
+    <&[u8]>::deserialize(deserializer).map(Vec::from)
 }
 
 #[cfg(test)]
