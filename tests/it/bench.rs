@@ -1,8 +1,14 @@
 //! Goal: the load generator measures what it is asked to, in both protocols, and leaves nothing.
 
-use std::process::{Command, Output};
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Command, Output, Stdio};
 
-use tests::processes::{json, quorate};
+use proto::etcdserverpb::RangeRequest;
+use proto::etcdserverpb::kv_client::KvClient;
+use rustix::process::{Pid, Signal, kill_process};
+use tests::members::{Group, Writer, others};
+use tests::processes::{json, quorate, wait_for};
 
 fn bench(arguments: &str) -> Output {
     let folder = tempfile::tempdir().unwrap();
@@ -42,5 +48,64 @@ fn what_cannot_be_measured_is_refused_with_the_cause() {
         let output = bench(arguments);
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.code() == Some(2) && said.contains(cause), "{arguments}: {said}");
+    }
+}
+
+/// Keys of benchmarks, as this member counts them.
+fn keys(group: &mut Group, member: u8) -> i64 {
+    let address = format!("http://{}", group.member(member).addresses.etcd);
+    let (key, range_end) = ("bench-".into(), "bench.".into());
+    let range = RangeRequest { key, range_end, count_only: true, ..Default::default() };
+    group.runtime.block_on(async {
+        let channel = tonic::transport::Endpoint::from_shared(address).unwrap().connect_lazy();
+        KvClient::new(channel).range(range).await.unwrap().into_inner().count
+    })
+}
+
+#[test]
+fn no_key_stays_however_a_run_ends() {
+    let mut group = Group::found(None, |_| {});
+    Writer::start(&mut group, 1).finish(&mut group);
+    let all: Vec<&str> = group.members.iter().map(|one| &*one.addresses.etcd).collect();
+    let load = format!("--kind puts --clients 4 --warm-up 0s --etcd-endpoints {}", all.join(","));
+    assert!(bench(&format!("{load} --duration 200ms")).status.success());
+    assert_eq!(keys(&mut group, 1), 0, "after the whole time");
+    // Without a signal for the benchmark, the leader dies.
+    for signal in [Some(Signal::INT), Some(Signal::TERM), None] {
+        let (leader, _) = group.agreed();
+        let [follower, _] = others(leader);
+        let mut command = Command::new(quorate());
+        command.args(["bench", "--duration", "60s"]).args(load.split(' ')).stderr(Stdio::null());
+        let mut running = command.spawn().unwrap();
+        wait_for("keys", || keys(&mut group, follower) > 0);
+        match signal {
+            Some(signal) => kill_process(Pid::from_child(&running), signal).unwrap(),
+            None => group.member(leader).kill(),
+        }
+        running.wait().unwrap();
+        assert_eq!(keys(&mut group, follower), 0, "after {signal:?}");
+    }
+}
+
+#[test]
+fn no_etcd_outlives_a_comparison() {
+    // It notes its process, and never becomes ready.
+    const ETCD: &str = "#!/bin/sh\n[ $1 = --version ] && exec echo 'etcd Version: 0'\n\
+                        echo $$ >>pids; exec sleep 90\n";
+    for signal in [Signal::INT, Signal::KILL] {
+        let folder = tempfile::tempdir().unwrap();
+        let etcd = folder.path().join("etcd");
+        fs::write(&etcd, ETCD).unwrap();
+        fs::set_permissions(&etcd, fs::Permissions::from_mode(0o755)).unwrap();
+        let mut command = Command::new(quorate());
+        command.current_dir(folder.path()).args(["bench", "--spawn", "--against-etcd", "./etcd"]);
+        let mut running = command.spawn().unwrap();
+        let pids = || fs::read_to_string(folder.path().join("pids")).unwrap_or_default();
+        wait_for("three processes", || pids().lines().count() == 3);
+        kill_process(Pid::from_child(&running), signal).unwrap();
+        running.wait().unwrap();
+        let runs = |pid| fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|it| !it.is_empty());
+        let pids = pids();
+        wait_for("them to end", || !pids.lines().map(str::to_owned).any(runs));
     }
 }

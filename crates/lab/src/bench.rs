@@ -71,7 +71,7 @@ pub struct Bench {
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     keys: u32,
     /// Where a running etcd or Quorate serves etcd's protocol, for puts and gets. Name all members:
-    /// the load goes to the leader. A run that is cut short leaves keys that begin with `bench-`.
+    /// the load goes to the leader. Its keys begin with `bench-`, and are deleted at the end.
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT,...", conflicts_with = "spawn")]
     #[arg(value_parser = endpoint)]
     etcd_endpoints: Vec<String>,
@@ -121,6 +121,9 @@ pub struct Bench {
     /// Skip the measurement under load.
     #[arg(long)]
     no_load: bool,
+    /// Begins the keys of this run.
+    #[arg(skip)]
+    key_prefix: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -143,8 +146,8 @@ impl Bench {
         Shape { clients, connections: usize::from(self.connections), batch: 1, warm_up, duration }
     }
 
-    fn key_space(&self) -> KeySpace {
-        KeySpace { keys: self.keys, value_bytes: self.value_bytes }
+    fn key_space(&self) -> KeySpace<'_> {
+        KeySpace { prefix: &self.key_prefix, keys: self.keys, value_bytes: self.value_bytes }
     }
 
     fn connect(&self, addresses: &[String], global: &Global) -> Result<Vec<Operator>, Failure> {
@@ -183,16 +186,14 @@ fn length(text: &str) -> Result<Duration, String> {
 }
 
 /// Runs it.
-pub async fn run(arguments: Bench, global: &Global, output: &Output) -> Result<(), Failure> {
+pub async fn run(mut arguments: Bench, global: &Global, output: &Output) -> Result<(), Failure> {
     arguments.check()?;
+    arguments.key_prefix = format!("bench-{}", owner::run_name()?);
     if let Some(program) = &arguments.against_etcd {
         return compare::run(program, &arguments, global, output).await;
     }
     if !arguments.spawn {
-        return tokio::select! {
-            ended = measure(&arguments, None, &global.coordinators, global, output) => ended,
-            stopped = stop::requested(false) => stopped,
-        };
+        return on_running(&arguments, global, output).await;
     }
     if !arguments.growth.is_empty() {
         return tokio::select! {
@@ -212,6 +213,25 @@ pub async fn run(arguments: Bench, global: &Global, output: &Output) -> Result<(
         stopped = stop::requested(false) => stopped,
     };
     group.discard().await;
+    ended
+}
+
+/// Measures servers that somebody else started. However that ends, its keys are deleted.
+async fn on_running(arguments: &Bench, global: &Global, output: &Output) -> Result<(), Failure> {
+    let endpoints = &arguments.etcd_endpoints;
+    if !endpoints.is_empty() {
+        // Where nothing can be written, nothing has to be deleted.
+        etcd::leader(endpoints).await?;
+    }
+    let ended = tokio::select! {
+        ended = measure(arguments, None, &global.coordinators, global, output) => ended,
+        stopped = stop::requested(false) => stopped,
+    };
+    if !endpoints.is_empty()
+        && let Err(failure) = etcd::delete_keys(arguments.key_space(), endpoints).await
+    {
+        output.note(failure.reason().unwrap_or_default());
+    }
     ended
 }
 

@@ -10,14 +10,15 @@ use bytes::Bytes;
 use console::{Code, Failure};
 use futures::future::{join_all, try_join_all};
 use proto::etcdserverpb as pb;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::closed_loop::{self, Client, Shape};
 use super::connection::{Connection, Method};
-use super::owner::run_name;
 use super::report::Measured;
+use crate::group::wait;
 
 const STATUS_WAIT: Duration = Duration::from_secs(2);
+const ELECTION_WAIT: Duration = Duration::from_secs(5);
 /// Values are cut from this many random bytes: more than a compressor looks back.
 const NOISE_BYTES: usize = 4 << 20;
 /// Steps from one value to the next within them; a prime, so that all places are used.
@@ -33,7 +34,9 @@ pub(super) enum Access {
 
 /// The keys of a load.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct KeySpace {
+pub(super) struct KeySpace<'a> {
+    /// No other run has it.
+    pub(super) prefix: &'a str,
     pub(super) keys: u32,
     pub(super) value_bytes: u32,
 }
@@ -59,18 +62,17 @@ pub(super) async fn leader(addresses: &[String]) -> Result<(String, pb::StatusRe
     Err(Failure::new(Code::Unavailable, format!("no leader found: {}", reasons.join("; "))))
 }
 
-/// Measures one load, on keys of its own that it deletes afterwards.
+/// Measures one load; its keys stay until [`delete_keys`].
 pub(super) async fn run(
     access: Access,
-    space: KeySpace,
+    space: KeySpace<'_>,
     shape: Shape,
     addresses: &[String],
 ) -> Result<Measured, Failure> {
     let (address, _) = leader(addresses).await?;
     let connections = (0..shape.connections).map(|_| Connection::open(&address));
     let connections = try_join_all(connections).await?;
-    let prefix = format!("bench-{}", run_name()?);
-    let data = Arc::new(Data::new(&prefix, space));
+    let data = Arc::new(Data::new(space));
     let step = usize::try_from(shape.clients).unwrap_or(1);
     let clients = |access| {
         let data = &data;
@@ -85,13 +87,24 @@ pub(super) async fn run(
             "gets"
         }
     };
-    let measured = closed_loop::run(kind, Shape { batch: 1, ..shape }, clients(access)).await?;
+    closed_loop::run(kind, Shape { batch: 1, ..shape }, clients(access)).await
+}
+
+/// Deletes the keys of a run. The leader that it talked to may be gone, so another is waited for.
+pub(super) async fn delete_keys(space: KeySpace<'_>, addresses: &[String]) -> Result<(), Failure> {
     // `0` follows `/`, so the range ends right behind the prefix.
-    let (key, range_end) = (format!("{prefix}/").into(), format!("{prefix}0").into());
-    let delete = pb::DeleteRangeRequest { key, range_end, prev_kv: false };
-    let mut connection = Connection::open(&address).await?;
-    connection.call::<pb::DeleteRangeResponse>(Method::DeleteRange, &delete).await?;
-    Ok(measured)
+    let [key, range_end] = ['/', '0'].map(|end| format!("{}{end}", space.prefix).into());
+    let request = pb::DeleteRangeRequest { key, range_end, prev_kv: false };
+    let delete = async || {
+        let mut connection = Connection::open(&leader(addresses).await?.0).await?;
+        connection.call::<pb::DeleteRangeResponse>(Method::DeleteRange, &request).await
+    };
+    let until = Instant::now() + ELECTION_WAIT;
+    // Puts of a run that was cut short may still be on their way.
+    while !delete().await.is_ok_and(|answer| answer.deleted == 0) {
+        wait(until, &format!("the deletion of the keys under {}/", space.prefix)).await?;
+    }
+    Ok(())
 }
 
 /// Keys and values, made before the clock runs.
@@ -102,7 +115,8 @@ struct Data {
 }
 
 impl Data {
-    fn new(prefix: &str, space: KeySpace) -> Self {
+    fn new(space: KeySpace<'_>) -> Self {
+        let prefix = space.prefix;
         let value_bytes = usize::try_from(space.value_bytes).unwrap_or(0);
         let mut noise = vec![0; NOISE_BYTES + value_bytes];
         blake3::Hasher::new().update(prefix.as_bytes()).finalize_xof().fill(&mut noise);

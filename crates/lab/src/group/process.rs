@@ -11,6 +11,10 @@ use console::Failure;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 
+/// Becomes another program, and watches standard input on its behalf: when that closes, the child's
+/// own process group is killed.
+const WATCH_INPUT: &str = r#"exec 3<&0; (read -r _ <&3; kill -KILL 0) & exec "$0" "$@""#;
+
 /// A child with what is needed to start it again.
 #[derive(Debug)]
 pub(crate) struct Process {
@@ -29,7 +33,7 @@ impl Process {
         Self { name: name.to_owned(), program: None, arguments, log, child: None }
     }
 
-    /// The same with another program. It does not watch its input: it outlives a `kill -9` of ours.
+    /// The same with another program.
     pub(crate) fn of_program(self, program: &Path) -> Self {
         Self { program: Some(program.to_owned()), ..self }
     }
@@ -53,8 +57,14 @@ impl Process {
         let failed =
             |error: std::io::Error| Failure::failed(format!("cannot start {}: {error}", self.name));
         let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(failed)?;
-        let program = self.program.clone().map_or_else(std::env::current_exe, Ok);
-        let mut command = Command::new(program.map_err(failed)?);
+        let mut command = match &self.program {
+            None => Command::new(std::env::current_exe().map_err(failed)?),
+            Some(program) => {
+                let mut shell = Command::new("sh");
+                shell.args(["-c", WATCH_INPUT]).arg(program);
+                shell
+            }
+        };
         for (variable, _) in std::env::vars_os() {
             let name = variable.to_string_lossy();
             if name.starts_with("QUORATE_") || name.starts_with("ETCD_") {
