@@ -131,7 +131,46 @@ impl Table {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Sum(u128);
 
+/// A value with the hash of its record, for tables in which every write replaces a record: taking
+/// it out of the sum costs no second hash.
+#[derive(Debug, Clone)]
+pub(crate) struct Hashed<T> {
+    pub(crate) value: T,
+    /// None for what came from a snapshot, so that a start does not hash everything twice.
+    hash: Option<[u8; 16]>,
+}
+
+impl<T> From<T> for Hashed<T> {
+    fn from(value: T) -> Self {
+        Self { value, hash: None }
+    }
+}
+
 impl Sum {
+    /// Adds the record of a key and a value.
+    pub(crate) fn add_hashed<T: Serialize>(
+        &mut self,
+        table: Table,
+        key: impl Serialize,
+        value: T,
+    ) -> Hashed<T> {
+        let hash = hash_record(table, &(key, &value));
+        self.0 = self.0.wrapping_add(hash);
+        Hashed { value, hash: Some(hash.to_le_bytes()) }
+    }
+
+    pub(crate) fn take_hashed<T: Serialize>(
+        &mut self,
+        table: Table,
+        key: impl Serialize,
+        old: &Hashed<T>,
+    ) {
+        match old.hash {
+            Some(hash) => self.0 = self.0.wrapping_sub(u128::from_le_bytes(hash)),
+            None => self.take(table, &(key, &old.value)),
+        }
+    }
+
     pub(crate) fn add<T: Serialize>(&mut self, table: Table, record: &T) {
         self.0 = self.0.wrapping_add(hash_record(table, record));
     }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::command::Bounds;
 use super::record::{Change, ChangeId, Entry, KeyRevision, Lease, LeaseId};
 use crate::codec::CodecError;
-use crate::digest::{Sum, Table};
+use crate::digest::{Hashed, Sum, Table};
 use crate::octets::Octets;
 use crate::snapshot::{self, Out};
 
@@ -45,10 +45,10 @@ pub(crate) enum Counter {
 /// All records of the key space and what is derived from them.
 #[derive(Debug, Clone, Default)]
 pub struct Keys {
-    entries: OrdMap<Octets, Arc<Entry>>,
-    changes: OrdMap<ChangeId, Arc<Change>>,
+    entries: OrdMap<Octets, Hashed<Arc<Entry>>>,
+    changes: OrdMap<ChangeId, Hashed<Arc<Change>>>,
     leases: OrdMap<LeaseId, Lease>,
-    counters: OrdMap<Counter, u64>,
+    counters: OrdMap<Counter, Hashed<u64>>,
     derived: Derived,
 }
 
@@ -85,19 +85,19 @@ impl Keys {
 
     fn counted(&self, counter: Counter) -> Option<KeyRevision> {
         let count = self.counters.get(&counter)?;
-        Some(KeyRevision(i64::try_from(*count).unwrap_or(i64::MAX)))
+        Some(KeyRevision(i64::try_from(count.value).unwrap_or(i64::MAX)))
     }
 
     /// Term and number of the last counted report of silence.
     pub(crate) fn last_report(&self) -> (u64, u64) {
-        let counter = |counter| self.counters.get(&counter).copied().unwrap_or_default();
+        let counter = |counter| self.counters.get(&counter).map_or(0, |count| count.value);
         (counter(Counter::ReportTerm), counter(Counter::ReportSeq))
     }
 
     /// What a key holds.
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<&Arc<Entry>> {
-        self.entries.get(key)
+        self.entries.get(key).map(|entry| &entry.value)
     }
 
     /// How many keys there are.
@@ -129,7 +129,7 @@ impl Keys {
         &'a self,
         bounds: Bounds<'a>,
     ) -> impl DoubleEndedIterator<Item = (&'a Octets, &'a Arc<Entry>)> {
-        self.entries.range::<_, [u8]>(bounds)
+        self.entries.range::<_, [u8]>(bounds).map(plain)
     }
 
     /// Keys that begin so, ascending.
@@ -147,7 +147,7 @@ impl Keys {
         revision: KeyRevision,
     ) -> impl DoubleEndedIterator<Item = (&ChangeId, &Arc<Change>)> {
         let last = ChangeId { revision, order: u32::MAX };
-        self.changes.range((Bound::Excluded(last), Bound::Unbounded))
+        self.changes.range((Bound::Excluded(last), Bound::Unbounded)).map(plain)
     }
 
     /// A lease by its number.
@@ -178,40 +178,39 @@ impl Keys {
 /// For `evolve`.
 impl Keys {
     pub(super) fn put_entry(&mut self, sum: &mut Sum, key: &Octets, entry: Arc<Entry>) {
-        if let Some(old) = self.entries.insert(key.clone(), Arc::clone(&entry)) {
-            sum.take(Table::KeyEntries, &(key, &old));
-            self.derived.entry(key, &old, false);
+        let hashed = sum.add_hashed(Table::KeyEntries, key, Arc::clone(&entry));
+        if let Some(old) = self.entries.insert(key.clone(), hashed) {
+            sum.take_hashed(Table::KeyEntries, key, &old);
+            self.derived.entry(key, &old.value, false);
         }
-        sum.add(Table::KeyEntries, &(key, &entry));
         self.derived.entry(key, &entry, true);
     }
 
     pub(super) fn take_entry(&mut self, sum: &mut Sum, key: &Octets) {
         if let Some(old) = self.entries.remove(key) {
-            sum.take(Table::KeyEntries, &(key, &old));
-            self.derived.entry(key, &old, false);
+            sum.take_hashed(Table::KeyEntries, key, &old);
+            self.derived.entry(key, &old.value, false);
         }
     }
 
     pub(super) fn put_change(&mut self, sum: &mut Sum, at: ChangeId, change: Change) {
-        sum.add(Table::KeyChanges, &(at, &change));
         self.derived.change(&change, true);
-        if let Some(old) = self.changes.insert(at, Arc::new(change)) {
-            sum.take(Table::KeyChanges, &(at, &old));
-            self.derived.change(&old, false);
+        let hashed = sum.add_hashed(Table::KeyChanges, at, Arc::new(change));
+        if let Some(old) = self.changes.insert(at, hashed) {
+            sum.take_hashed(Table::KeyChanges, at, &old);
+            self.derived.change(&old.value, false);
         }
     }
 
     /// Takes out all changes of the oldest write; returns its revision.
     pub(super) fn take_oldest_write(&mut self, sum: &mut Sum) -> Option<KeyRevision> {
-        let oldest = self.changes.get_min().map(|(at, _)| at.revision)?;
-        while let Some((at, old)) = self.changes.get_min().cloned() {
-            if at.revision > oldest {
-                break;
-            }
-            self.changes.remove(&at);
-            sum.take(Table::KeyChanges, &(at, &old));
-            self.derived.change(&old, false);
+        let oldest = self.oldest_write()?;
+        while let Some(&(at, _)) = self.changes.get_min()
+            && at.revision == oldest
+            && let Some(old) = self.changes.remove(&at)
+        {
+            sum.take_hashed(Table::KeyChanges, at, &old);
+            self.derived.change(&old.value, false);
         }
         Some(oldest)
     }
@@ -238,9 +237,9 @@ impl Keys {
     }
 
     pub(super) fn put_counter(&mut self, sum: &mut Sum, counter: Counter, count: u64) {
-        sum.add(Table::KeyCounters, &(counter, count));
+        let count = sum.add_hashed(Table::KeyCounters, counter, count);
         if let Some(old) = self.counters.insert(counter, count) {
-            sum.take(Table::KeyCounters, &(counter, old));
+            sum.take_hashed(Table::KeyCounters, counter, &old);
         }
     }
 }
@@ -274,6 +273,10 @@ impl Derived {
     }
 }
 
+fn plain<'a, K, T>((key, hashed): (&'a K, &'a Hashed<T>)) -> (&'a K, &'a T) {
+    (key, &hashed.value)
+}
+
 /// What a record of these takes, in bytes, about.
 pub(super) fn size(parts: &[&[u8]]) -> u64 {
     let bytes = parts.iter().map(|part| part.len()).fold(RECORD_BYTES, usize::saturating_add);
@@ -284,8 +287,8 @@ pub(super) fn size(parts: &[&[u8]]) -> u64 {
 impl Keys {
     /// A key space of these records.
     pub(crate) fn from_records(records: Records) -> Self {
-        let entries = records.entries.into_iter().map(|(key, entry)| (key, Arc::new(entry)));
-        let changes = records.changes.into_iter().map(|(at, change)| (at, Arc::new(change)));
+        let entries = records.entries.into_iter().map(|(key, entry)| (key, Arc::new(entry).into()));
+        let changes = records.changes.into_iter().map(|(at, change)| (at, Arc::new(change).into()));
         let mut keys = Self {
             entries: crate::maps::from_sorted(entries),
             changes: crate::maps::from_sorted(changes),
@@ -300,8 +303,8 @@ impl Keys {
     /// What is derived, as it must be.
     pub(crate) fn derived_of_records(&self) -> Derived {
         let mut derived = Derived::default();
-        self.entries.iter().for_each(|(key, entry)| derived.entry(key, entry, true));
-        self.changes.values().for_each(|change| derived.change(change, true));
+        self.entries().for_each(|(key, entry)| derived.entry(key, entry, true));
+        self.changes().for_each(|(_, change)| derived.change(change, true));
         derived
     }
 
@@ -310,40 +313,40 @@ impl Keys {
     }
 
     pub(super) fn entries(&self) -> impl Iterator<Item = (&Octets, &Arc<Entry>)> {
-        self.entries.iter()
+        self.entries.iter().map(plain)
     }
 
     pub(super) fn changes(&self) -> impl Iterator<Item = (&ChangeId, &Arc<Change>)> {
-        self.changes.iter()
+        self.changes.iter().map(plain)
     }
 
     /// Adds all records to a sum.
     pub(crate) fn sum(&self, sum: &mut Sum) {
-        sum.add_all(Table::KeyEntries, self.entries.iter());
-        sum.add_all(Table::KeyChanges, self.changes.iter());
+        sum.add_all(Table::KeyEntries, self.entries());
+        sum.add_all(Table::KeyChanges, self.changes());
         sum.add_all(Table::Leases, self.leases.iter());
-        sum.add_all(Table::KeyCounters, self.counters.iter());
+        sum.add_all(Table::KeyCounters, self.counters.iter().map(plain));
     }
 
     /// Hands out all tables in order.
     pub(crate) fn write<E>(&self, out: &mut Out<'_, E>, sum: &mut Sum) -> Result<(), E> {
-        snapshot::table(out, ENTRIES, sum, Table::KeyEntries, self.entries.iter())?;
-        snapshot::table(out, CHANGES, sum, Table::KeyChanges, self.changes.iter())?;
+        snapshot::table(out, ENTRIES, sum, Table::KeyEntries, self.entries())?;
+        snapshot::table(out, CHANGES, sum, Table::KeyChanges, self.changes())?;
         snapshot::table(out, LEASES, sum, Table::Leases, self.leases.iter())?;
-        snapshot::table(out, COUNTERS, sum, Table::KeyCounters, self.counters.iter())?;
+        snapshot::table(out, COUNTERS, sum, Table::KeyCounters, self.counters.iter().map(plain))?;
         Ok(())
     }
 
     /// All records, to build another state from.
     #[cfg(test)]
     pub(crate) fn to_records(&self) -> Records {
-        let entries = self.entries.iter().map(|(key, entry)| (key.clone(), Entry::clone(entry)));
-        let changes = self.changes.iter().map(|(at, change)| (*at, Change::clone(change)));
+        let entries = self.entries().map(|(key, entry)| (key.clone(), Entry::clone(entry)));
+        let changes = self.changes().map(|(at, change)| (*at, Change::clone(change)));
         Records {
             entries: entries.collect(),
             changes: changes.collect(),
             leases: self.leases.iter().map(|(id, lease)| (*id, *lease)).collect(),
-            counters: self.counters.iter().map(|(counter, count)| (*counter, *count)).collect(),
+            counters: self.counters.iter().map(|(counter, count)| (*counter, count.value)).collect(),
         }
     }
 }
