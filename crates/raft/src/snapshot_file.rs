@@ -20,6 +20,9 @@ const SECTION_MAX: usize = 64 << 20;
 const STORED_MAX: usize = SECTION_MAX + (SECTION_MAX >> 4);
 const HEAD_MAX: usize = 1 << 20;
 const PREFIX: usize = 6;
+/// A file goes to the disk in steps of this size: a sync of the log waits behind one step, not
+/// behind the whole file.
+const SYNC_BYTES: usize = 1 << 20;
 
 /// The head of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -217,13 +220,14 @@ pub(crate) struct FileWriter {
     out: BufWriter<File>,
     sum: crc32fast::Hasher,
     counted: Foot,
+    unsynced_bytes: usize,
 }
 
 impl FileWriter {
     pub(crate) fn create(path: &Path, head: &Head) -> Result<Self, SnapshotError> {
         let out = BufWriter::with_capacity(1 << 18, File::create(path)?);
         let counted = Foot { sections: 0, raw_bytes: 0, file_bytes: 0, checksum: 0 };
-        let mut writer = Self { out, sum: crc32fast::Hasher::new(), counted };
+        let mut writer = Self { out, sum: crc32fast::Hasher::new(), counted, unsynced_bytes: 0 };
         writer.put(&encode_small(Kind::SNAPSHOT_HEAD, head))?;
         Ok(writer)
     }
@@ -241,6 +245,11 @@ impl FileWriter {
         self.sum.update(bytes);
         self.counted.file_bytes += u64::try_from(bytes.len()).unwrap_or(0);
         self.out.write_all(bytes)?;
+        self.unsynced_bytes += bytes.len();
+        if self.unsynced_bytes >= SYNC_BYTES {
+            self.out.get_ref().sync_data()?;
+            self.unsynced_bytes = 0;
+        }
         Ok(())
     }
 }

@@ -15,6 +15,8 @@ use crate::log::record::{HEADER, Kind, decode_small, encode_small, head};
 const FRAMES: u64 = 4096;
 const HEAD_MAX: usize = 512;
 const GROW: u64 = 256 << 10;
+/// Behind frames this large, zeros would double what is written and spare few syncs.
+const LARGE_FRAME: u64 = GROW / 8;
 const SUFFIX: &str = ".journal";
 
 /// What a file says of itself, written once.
@@ -173,7 +175,7 @@ impl Segment {
         let end = self.end.saturating_add(bytes);
         self.file.write(self.end, frame)?;
         if end > self.length {
-            let length = end.next_multiple_of(GROW);
+            let length = if bytes < LARGE_FRAME { end.next_multiple_of(GROW) } else { end };
             let zeros = usize::try_from(length - end).unwrap_or(usize::MAX);
             self.file.write(end, &vec![0_u8; zeros])?;
             self.length = length;
