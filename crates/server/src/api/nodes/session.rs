@@ -12,6 +12,7 @@ use proto::v1::session_response::Body as Down;
 use state::State;
 use state::channel::Phase;
 use state::command::{Command, NodeAck, Request};
+use state::epoch::Revision;
 use state::event::Event;
 use state::ids::Text;
 use state::node::{DownCause, NodeRef, NodeStatus, Role};
@@ -67,6 +68,8 @@ struct Session<'a> {
     outbox: Outbox,
     /// The last report only confirmed watches.
     was_routine: bool,
+    /// The state from which directives were derived last.
+    derived_at: Option<Revision>,
     items: ItemOutbox,
     /// Told people that its figures cannot be.
     impossible_capacity_reports: bool,
@@ -116,6 +119,7 @@ impl<'a> Session<'a> {
             role,
             outbox,
             was_routine: false,
+            derived_at: None,
             items,
             impossible_capacity_reports,
             told,
@@ -216,6 +220,9 @@ impl<'a> Session<'a> {
         }
         if self.role == Role::Query {
             self.push_items(&state).await?;
+            return Ok(true);
+        }
+        if self.derived_at.replace(state.revision()) == Some(state.revision()) {
             return Ok(true);
         }
         let desired = directives_for(&state, self.node.node);
@@ -395,6 +402,11 @@ async fn send(
         revision: state.revision().0,
         body: Some(body),
     };
+    // There is nearly always room, and then no timer is needed.
+    if let Ok(place) = out.try_reserve() {
+        place.send(Ok(message));
+        return Ok(());
+    }
     match timeout(PATIENCE, out.send(Ok(message))).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(_)) | Err(_) => Err(Status::cancelled("the worker does not read its stream")),
