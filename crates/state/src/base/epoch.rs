@@ -27,6 +27,9 @@ fn show(f: &mut fmt::Formatter<'_>, raw: u64) -> fmt::Result {
 pub struct Revision(pub u64);
 
 impl Revision {
+    /// Numbers of leases are revisions, and positive as signed numbers.
+    pub const GENERATION_MAX: u16 = 0x7fff;
+
     /// The revision of an empty state of this generation.
     #[must_use]
     pub const fn first(generation: u16) -> Self {
@@ -39,6 +42,12 @@ impl Revision {
     #[must_use]
     pub const fn next(self) -> Option<Self> {
         if self.count() == COUNT_MASK { None } else { Some(Self(self.0.saturating_add(1))) }
+    }
+
+    /// The same count in another generation.
+    #[must_use]
+    pub const fn in_generation(self, generation: u16) -> Self {
+        Self(Self::first(generation).0 | self.count())
     }
 
     /// How often the group was restored from a backup.

@@ -80,6 +80,7 @@ impl State {
 /// Whether the node was told, under this epoch, to do what it speaks of.
 fn is_in_force(state: &State, node: NodeId, ack: &ItemAck) -> bool {
     match ack.result {
+        ItemResult::Failed { .. } if is_served_by_backup(state, node, ack) => true,
         ItemResult::Loaded { .. } | ItemResult::Failed { .. } => {
             let told =
                 |item: &Assignment| item.place.loading() == Some(node) && item.epoch == ack.epoch;
@@ -90,6 +91,16 @@ fn is_in_force(state: &State, node: NodeId, ack: &ItemAck) -> bool {
             leaving.is_some_and(|leaving| leaving.told && leaving.epoch == ack.epoch)
         }
     }
+}
+
+/// Whether only an earlier generation heard that the node serves it. If the node gave it up after
+/// the backup, it has to load it again, which may fail.
+fn is_served_by_backup(state: &State, node: NodeId, ack: &ItemAck) -> bool {
+    let served =
+        |item: &Assignment| item.place == Place::Serving { on: node } && item.epoch == ack.epoch;
+    ack.epoch.revision().generation() < state.revision().generation()
+        && state.level() >= level::RESTORED_ITEMS
+        && state.item(ack.key).is_some_and(served)
 }
 
 /// Items that the node was told to load under this epoch and has loaded.

@@ -134,7 +134,12 @@ impl Writer<'_> {
             reason: reason.clone(),
         };
         self.query.put_trouble(self.sum, key, Arc::new(trouble));
-        self.give_up(*key, *kind == FailureKind::Late);
+        match self.query.items.get(key).map(|item| item.place) {
+            Some(Place::Serving { .. }) => self.lost_item(*node, *key),
+            Some(Place::Loading { .. } | Place::Moving { .. }) | None => {
+                self.give_up(*key, *kind == FailureKind::Late);
+            }
+        }
     }
 
     /// A node is gone with everything it had.

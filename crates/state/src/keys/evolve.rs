@@ -2,6 +2,7 @@
 //! there changes nothing. The history is kept within its bounds here: that follows from each write.
 
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use super::events::KeysEvent;
 use super::record::{Change, ChangeId, Entry, KeyRevision, Lease, LeaseId};
@@ -59,6 +60,15 @@ impl Writer<'_> {
                 self.keys.put_counter(self.sum, Counter::ReportSeq, *seq);
             }
         }
+    }
+
+    /// Goes on so many revisions later, without a history; every lease has all its time again.
+    pub(crate) fn skip(&mut self, revisions: i64) {
+        let revision = KeyRevision(self.keys.revision().0.saturating_add(revisions));
+        self.count(Counter::Revision, revision);
+        self.evolve(&KeysEvent::HistoryCompacted { revision });
+        let leases: Vec<LeaseId> = self.keys.leases().map(|(lease, _)| *lease).collect();
+        leases.into_iter().for_each(|lease| self.silent(lease, 0));
     }
 
     fn silent(&mut self, id: LeaseId, silent_ms: u64) {

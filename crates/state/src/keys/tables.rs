@@ -1,6 +1,8 @@
 //! The tables of the key space. Putting records in and taking them out keeps what is derived and
 //! the digest in step. No rule and no event lives here; called by `evolve` alone.
 
+use alloc::format;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Bound;
@@ -328,6 +330,16 @@ impl Keys {
         sum.add_all(Table::KeyCounters, self.counters.iter().map(plain));
     }
 
+    /// Every record with all its fields, behind the name of its table.
+    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
+        let entries = self.entries().map(|(key, entry)| format!("keys {key:?}: {entry:?}"));
+        let changes = self.changes().map(|(at, change)| format!("key_changes {at}: {change:?}"));
+        let leases = self.leases().map(|(lease, found)| format!("{lease}: {found:?}"));
+        let counters = self.counters.iter().map(plain);
+        let counters = counters.map(|(name, count)| format!("key_counters {name:?}: {count}"));
+        entries.chain(changes).chain(leases).chain(counters)
+    }
+
     /// Hands out all tables in order.
     pub(crate) fn write<E>(&self, out: &mut Out<'_, E>, sum: &mut Sum) -> Result<(), E> {
         snapshot::table(out, ENTRIES, sum, Table::KeyEntries, self.entries())?;
@@ -346,7 +358,11 @@ impl Keys {
             entries: entries.collect(),
             changes: changes.collect(),
             leases: self.leases.iter().map(|(id, lease)| (*id, *lease)).collect(),
-            counters: self.counters.iter().map(|(counter, count)| (*counter, count.value)).collect(),
+            counters: self
+                .counters
+                .iter()
+                .map(|(counter, count)| (*counter, count.value))
+                .collect(),
         }
     }
 }

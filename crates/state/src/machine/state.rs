@@ -3,9 +3,12 @@
 //! snapshots never block apply.
 
 mod evolve;
+mod generation;
 mod tables;
 
+use alloc::string::String;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::ops::Bound;
 
 use imbl::OrdMap;
@@ -173,6 +176,17 @@ impl State {
     #[must_use]
     pub fn recompute_digest(&self) -> Digest {
         self.sum_of_records().with_scalars(&self.scalars)
+    }
+}
+
+/// Records without words of their own.
+impl State {
+    /// One line for each record of collections, their placement and the key space.
+    #[must_use]
+    pub fn serving_and_key_lines(&self) -> Vec<String> {
+        let mut lines = self.query.lines();
+        lines.extend(self.keys.lines());
+        lines
     }
 }
 

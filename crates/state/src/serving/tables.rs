@@ -1,6 +1,8 @@
 //! The tables of the query side. Putting records in and taking them out keeps the derived counts
 //! and the digest in step. No rule and no event lives here; called by `evolve` alone.
 
+use alloc::format;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -79,6 +81,15 @@ macro_rules! tables {
             /// Adds all records to a sum.
             pub(crate) fn sum(&self, sum: &mut Sum) {
                 $(sum.add_all(Table::$table, self.$field.iter());)*
+            }
+
+            /// Every record with all its fields, behind the name of its table.
+            pub(crate) fn lines(&self) -> Vec<String> {
+                let mut lines = Vec::new();
+                $(lines.extend(self.$field.iter().map(|(key, record)| {
+                    format!("{} {key:?}: {record:?}", stringify!($field))
+                }));)*
+                lines
             }
 
             /// Hands out all tables in order.

@@ -10,6 +10,7 @@ mod coverage;
 mod dice;
 mod faults;
 mod generate;
+mod generation;
 mod golden;
 mod hostile;
 mod invariants;

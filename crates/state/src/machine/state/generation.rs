@@ -1,0 +1,69 @@
+//! The state with which a new group takes the place of a lost one. The lost group may have gone on
+//! after this state, so every number that fences begins above all that it can have handed out.
+//! This happens once, before the new group has a log: its members all get the result.
+
+use super::{State, keep_former};
+use crate::channel::{Channel, Phase};
+use crate::epoch::{ChannelTerm, Op, Revision, Term, Timestamp};
+use crate::items::ShardView;
+use crate::node::Node;
+use crate::{keys, level};
+
+/// Revisions of the key space, and terms of leaders, that are left out for each generation.
+const GAP: u32 = 1_000_000_000;
+
+impl State {
+    /// This state in a later generation; none if that is not later, or beyond the last.
+    /// Owners have their usual time from `now` on.
+    #[must_use]
+    pub fn in_generation(mut self, generation: u16, now: Timestamp) -> Option<Self> {
+        let steps = generation.checked_sub(self.revision().generation())?;
+        if steps == 0 || generation > Revision::GENERATION_MAX {
+            return None;
+        }
+        let revision = self.revision().in_generation(generation);
+        self.begin(revision);
+        self.advance(now);
+        let least = Term(u64::from(generation).saturating_mul(GAP.into()));
+        self.scalars.leader.term = self.leader().term.max(least);
+        // They may have been renewed since.
+        for node in self.nodes.clone().values() {
+            self.put_node(Node { silent_ms: 0, ..Node::clone(node) });
+        }
+        for channel in self.channels.clone().values() {
+            self.put_channel(self.with_new_term(Channel::clone(channel)));
+        }
+        // Items keep their epochs, so nothing is loaded again; but shard leaders may know routes
+        // that this state does not have.
+        for (shard, view) in &self.query.views.clone() {
+            self.query.put_view(&mut self.sum, shard, ShardView { changed: revision, ..*view });
+        }
+        if self.level() >= level::KEYS {
+            let revisions = i64::from(steps).saturating_mul(GAP.into());
+            keys::Writer { keys: &mut self.keys, sum: &mut self.sum }.skip(revisions);
+        }
+        Some(self)
+    }
+
+    /// The owner stays, and takes the channel up again.
+    ///
+    /// 1. A channel is with worker A under term 5 when the backup is made, then with B under 9.
+    /// 2. Its store has seen 9. Under 5 it would refuse A for ever, and go on to trust B.
+    fn with_new_term(&self, mut channel: Channel) -> Channel {
+        let (op, started_at) = (Op::at(self.revision()), self.now());
+        if let Some(owner) = channel.phase.owner() {
+            keep_former(&mut channel.former_owners, owner, channel.term);
+        }
+        channel.term = ChannelTerm::at(self.revision());
+        channel.phase = match channel.phase {
+            Phase::Buffered { planned } => Phase::Buffered { planned },
+            Phase::ToWatch { owner, .. } | Phase::Watched { owner, .. } => {
+                Phase::ToWatch { owner, op, started_at, progress: 0 }
+            }
+            Phase::ToRelease { owner, cause, planned, dropping, .. } => {
+                Phase::ToRelease { owner, op, started_at, cause, planned, dropping }
+            }
+        };
+        channel
+    }
+}
