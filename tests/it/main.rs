@@ -3,6 +3,7 @@
 
 mod api;
 mod audit;
+mod backups;
 mod bad_input;
 mod bench;
 mod cleaners;
@@ -19,6 +20,7 @@ mod hangs;
 mod history;
 mod leases;
 mod levels;
+mod members;
 mod observability;
 mod outlooks;
 mod ownership;
@@ -34,6 +36,7 @@ mod query_scenarios;
 mod query_sessions;
 mod query_sim;
 mod query_watch;
+mod recovery;
 mod released;
 mod sessions;
 mod shard_views;

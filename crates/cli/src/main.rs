@@ -12,6 +12,7 @@ mod drain;
 mod events;
 mod explain;
 mod explain_item;
+mod generation;
 mod key_flags;
 mod level;
 mod log;
@@ -19,6 +20,7 @@ mod member;
 mod moves;
 mod node;
 mod offline;
+mod one_group;
 mod operator;
 mod placement;
 mod plan;
@@ -69,8 +71,9 @@ fn main() -> ExitCode {
 }
 
 async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let global = arguments.global;
+    let mut global = arguments.global;
     let output = Output::new(&global);
+    one_group::check(&arguments.command, &mut global, &output).await?;
     match arguments.command {
         Command::Serve(serve) => serve::run(*serve).await,
         Command::Dev(dev) => dev::run(dev, &global, &output).await,

@@ -1,8 +1,12 @@
 //! `member ...`: the coordinator group itself.
 
+mod change;
+pub(crate) mod found;
+mod recover;
+
 use clap::Subcommand;
 use client::proto::{
-    BootstrapRequest, GetWitnessRequest, ListMembersRequest, Member as ProtoMember, MemberAddress,
+    GetWitnessRequest, ListMembersRequest, Member as ProtoMember, MemberAddress,
     TransferLeaderRequest,
 };
 use console::{Code, Failure, Global, Output, Progress, connect, parse::address, render, table};
@@ -13,12 +17,16 @@ use crate::level;
 /// Commands about members.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Member {
-    /// Form a group out of coordinators without data. Done once.
+    /// Form a group out of coordinators without data; repeating it changes nothing.
     Bootstrap {
         /// All members, each as NUMBER=PEER_ADDRESS,CLIENT_ADDRESS.
         #[arg(required = true, value_parser = member_address, value_name = "N=PEER,CLIENT")]
         members: Vec<MemberAddress>,
     },
+    #[command(flatten)]
+    Change(change::Change),
+    /// After the loss of most members: make a stopped survivor a new group of its own.
+    Recover(recover::Recover),
     /// List the members.
     List,
     /// Hand leadership over to another member.
@@ -90,11 +98,6 @@ pub(crate) struct Witness {
 }
 
 #[derive(Serialize)]
-struct Bootstrapped {
-    cluster_id: String,
-}
-
-#[derive(Serialize)]
 struct Transferred {
     leader: u64,
     term: u64,
@@ -104,13 +107,9 @@ struct Transferred {
 pub(crate) async fn run(command: Member, global: &Global, output: &Output) -> Result<(), Failure> {
     let operator = connect(global)?;
     match command {
-        Member::Bootstrap { members } => {
-            let progress = Progress::spinner(output, "forming the group");
-            let answer = operator.bootstrap(BootstrapRequest { members }).await?;
-            drop(progress);
-            let shown = Bootstrapped { cluster_id: answer.cluster_id };
-            output.show(&shown, |shown| format!("group {} exists", shown.cluster_id))
-        }
+        Member::Bootstrap { members } => found::bootstrap(members, global, output).await,
+        Member::Change(change) => change::run(change, &operator, output).await,
+        Member::Recover(recover) => recover::run(recover, output).await,
         Member::List => {
             let answer = operator.list_members(ListMembersRequest { read: global.read() }).await?;
             let rows: Vec<Row> = answer.members.into_iter().map(Row::from).collect();
@@ -183,6 +182,10 @@ pub(crate) fn judge(shown: &Witnesses) -> Result<(), Failure> {
     }
 }
 
+fn numbers(members: &[u64]) -> String {
+    members.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")
+}
+
 fn list(rows: &[Row]) -> String {
     let mut table = table(["member", "state", "voter", "client", "peer", "applied", "matched"]);
     for row in rows {
@@ -222,11 +225,15 @@ fn witness_table(shown: &Witnesses) -> String {
     format!("{table}\n{}", verdict(shown))
 }
 
-fn member_address(text: &str) -> Result<MemberAddress, String> {
+pub(crate) fn member_address(text: &str) -> Result<MemberAddress, String> {
     let allowed = "must be NUMBER=PEER_ADDRESS,CLIENT_ADDRESS with addresses as host:port";
     let parsed = text.split_once('=').and_then(|(member, addresses)| {
         let (peer, client) = addresses.split_once(',')?;
-        Some((member.parse().ok()?, address(peer).ok()?, address(client).ok()?))
+        Some((
+            member.trim().parse().ok()?,
+            address(peer.trim()).ok()?,
+            address(client.trim()).ok()?,
+        ))
     });
     match parsed {
         Some((member, peer_address, client_address)) if member != 0 => {

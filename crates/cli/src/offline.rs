@@ -18,8 +18,7 @@ pub(crate) fn snapshot_inspect(file: &Path, output: &Output) -> Result<(), Failu
 
 /// Checks a snapshot, and says what it holds.
 pub(crate) fn snapshot_verify(file: &Path, output: &Output) -> Result<(), Failure> {
-    let mut report = server::offline::snapshot_inspect(file).map_err(refused)?;
-    report.records.clear();
+    let report = server::offline::snapshot_verify(file).map_err(refused)?;
     output.show(&report, head)?;
     judge(&report)
 }
@@ -34,7 +33,7 @@ pub(crate) fn log_inspect(directory: &Path, output: &Output) -> Result<(), Failu
     output.show(&report, log_text)
 }
 
-fn refused(error: Error) -> Failure {
+pub(crate) fn refused(error: Error) -> Failure {
     let code = match &error {
         error if error.is_integrity() => Code::Integrity,
         error if error.is_missing() => Code::NotFound,

@@ -1,11 +1,13 @@
-//! `snapshot ...`: take and save one online, look into one offline. Offline verbs only read.
+//! `snapshot ...`: take, save and restore one online; look into one offline, which only reads.
 
-use std::io::Write;
+mod restore;
+mod save;
+
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use client::proto::TakeSnapshotRequest;
-use console::{Code, Failure, Global, Output, Progress, connect, pairs, render};
+use console::{Failure, Global, Output, Progress, connect, pairs, render};
 use serde::Serialize;
 
 use crate::offline;
@@ -15,11 +17,10 @@ use crate::offline;
 pub(crate) enum Snapshot {
     /// Write a snapshot now, on the first of `--coordinators`.
     Take,
-    /// Save the newest snapshot of a coordinator to a file.
-    Save {
-        /// Path of the new file.
-        file: PathBuf,
-    },
+    /// Save a backup that holds every write acknowledged so far.
+    Save(save::Save),
+    /// Form a new group from a backup, out of running coordinators without data.
+    Restore(restore::Restore),
     /// Print every record of a snapshot file in words.
     Inspect {
         /// Path of the snapshot file.
@@ -41,13 +42,6 @@ struct Taken {
     digest: String,
 }
 
-#[derive(Serialize)]
-struct Saved {
-    file: String,
-    index: u64,
-    bytes: u64,
-}
-
 /// Runs one of them.
 pub(crate) async fn run(
     command: Snapshot,
@@ -56,7 +50,8 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     match command {
         Snapshot::Take => take(global, output).await,
-        Snapshot::Save { file } => save(&file, global, output).await,
+        Snapshot::Save(save) => save::run(save, global, output).await,
+        Snapshot::Restore(restore) => restore::run(restore, global, output).await,
         Snapshot::Inspect { file } => offline::snapshot_inspect(&file, output),
         Snapshot::Verify { file } => offline::snapshot_verify(&file, output),
     }
@@ -88,37 +83,7 @@ async fn take(global: &Global, output: &Output) -> Result<(), Failure> {
     })
 }
 
-async fn save(file: &Path, global: &Global, output: &Output) -> Result<(), Failure> {
-    let broken = |error: std::io::Error| {
-        Failure::failed(format!("file {}: cannot be written: {error}", file.display()))
-    };
-    if file.exists() {
-        let reason = format!("file {} exists: give a new name", file.display());
-        return Err(Failure::new(Code::Conflict, reason));
-    }
-    let progress = Progress::bar(output, "saving", 0);
-    let mut stream = connect(global)?.save_snapshot().await?;
-    let mut partial_name = file.as_os_str().to_owned();
-    partial_name.push(".partial");
-    let partial = PathBuf::from(partial_name);
-    let mut out = std::fs::File::create(&partial).map_err(broken)?;
-    let (mut index, mut bytes, mut total) = (0, 0, 0);
-    while let Some(piece) = stream.next().await? {
-        out.write_all(&piece.chunk).map_err(broken)?;
-        bytes += u64::try_from(piece.chunk.len()).unwrap_or(0);
-        (index, total) = (piece.index, piece.total_bytes);
-        progress.length(total);
-        progress.set(bytes);
-    }
-    drop(progress);
-    if bytes != total || bytes == 0 {
-        let reason = format!("the stream ended after {bytes} of {total} bytes: save it again");
-        return Err(Failure::new(Code::Unavailable, reason));
-    }
-    out.sync_all().map_err(broken)?;
-    std::fs::rename(&partial, file).map_err(broken)?;
-    let saved = Saved { file: file.display().to_string(), index, bytes };
-    output.show(&saved, |saved| {
-        format!("saved {} up to index {}, {}", saved.file, saved.index, render::bytes(saved.bytes))
-    })
+fn folder_of(file: &Path) -> PathBuf {
+    let parent = file.parent().filter(|parent| !parent.as_os_str().is_empty());
+    parent.unwrap_or(Path::new(".")).to_owned()
 }

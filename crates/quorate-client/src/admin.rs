@@ -62,7 +62,8 @@ plain! {
 }
 
 impl Operator {
-    /// The newest snapshot file of the coordinator that answers, piece by piece.
+    /// A snapshot file of the coordinator that answers, piece by piece; see also
+    /// [`Operator::backup`].
     pub async fn save_snapshot(&self) -> Result<SnapshotStream, Error> {
         let request = proto::SaveSnapshotRequest {};
         let stream = self
@@ -75,8 +76,12 @@ impl Operator {
                     .await
             })
             .await?;
+        Ok(self.pieces(stream))
+    }
+
+    pub(crate) fn pieces(&self, stream: Streaming<proto::SaveSnapshotResponse>) -> SnapshotStream {
         let address = self.preferred().unwrap_or_default();
-        Ok(SnapshotStream { stream, address, piece_timeout: self.options.deadline })
+        SnapshotStream { stream, address, piece_timeout: self.options.deadline }
     }
 }
 

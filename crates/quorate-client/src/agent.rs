@@ -3,6 +3,7 @@
 //! `Worker`'s business. Called by programs that are workers, and by the command line's demo worker.
 
 pub(crate) mod acks;
+mod belonging;
 pub(crate) mod clock;
 mod data;
 mod desired;

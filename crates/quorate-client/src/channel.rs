@@ -9,7 +9,7 @@ use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::endpoints;
-use crate::error::Error;
+use crate::error::{Error, Refused};
 
 /// Largest message accepted from a coordinator, in bytes. Lists come in pages, but what one node
 /// serves and the routes of one shard must be of one moment, and may name millions of segments.
@@ -63,6 +63,14 @@ impl ChannelPool {
         }
         channels.insert(address.to_owned(), channel.clone());
         Ok(channel)
+    }
+
+    /// A follower that names the very address at which it was asked as the leader's has that name
+    /// no more. Only a new connection resolves it again.
+    pub(crate) fn failed(&self, address: &str, error: &Error) {
+        if error.refused().and_then(Refused::leader_address) == Some(address) {
+            self.channels.lock().unwrap_or_else(PoisonError::into_inner).remove(address);
+        }
     }
 }
 

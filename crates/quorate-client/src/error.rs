@@ -154,6 +154,11 @@ impl Error {
         }
     }
 
+    /// Whether the coordinator is of a version that does not have the call.
+    pub(crate) fn is_unimplemented(&self) -> bool {
+        self.refused().is_some_and(|refused| refused.code == Code::Unimplemented)
+    }
+
     pub(crate) fn unreachable(address: &str, detail: impl Into<String>) -> Self {
         Self::Unreachable { address: address.to_owned(), detail: detail.into(), sent: true }
     }

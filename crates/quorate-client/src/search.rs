@@ -156,6 +156,7 @@ impl<'a> Search<'a> {
     /// Takes the failure of an attempt in; an error comes back if it is final.
     pub(crate) fn failed(&mut self, address: &str, error: Error) -> Result<(), Error> {
         self.silent.retain(|silent| silent != address);
+        self.operator.pool.failed(address, &error);
         if self.once {
             return Err(error);
         }

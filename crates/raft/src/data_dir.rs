@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use crate::error::StartError;
+use crate::log::record::{Kind, Position, decode_small, encode_small};
 use crate::log::stores::Store;
 use crate::member::ClusterId;
+use crate::recovery;
 
 /// Newest format of the directory that is known here.
 const FORMAT: u32 = 2;
@@ -30,6 +32,9 @@ impl Layout {
         }
     }
 }
+
+/// How far the group had committed when this member was added to it.
+pub(crate) const JOINED: &str = "joined";
 const TITLE: &str = "quorate data directory";
 
 /// What the FORMAT file says.
@@ -75,6 +80,7 @@ impl DataDir {
             TryLockError::WouldBlock => StartError::Locked { dir: path.to_owned() },
             TryLockError::Error(source) => unwritable(path, source),
         })?;
+        recovery::finish(path).map_err(|source| unwritable(path, source))?;
         let format = match read_format(path)? {
             Some(format) => format,
             None if holds_data(path) => {
@@ -122,14 +128,30 @@ impl DataDir {
         Ok(())
     }
 
+    /// How far the group had committed when this member was added; none for a founder.
+    pub(crate) fn joined_at(&self) -> Result<Option<Position>, StartError> {
+        let file = self.path.join(JOINED);
+        match fs::read(&file) {
+            // Without a group, the file is of an admission that broke off.
+            Ok(_) if self.cluster().is_none() => Ok(None),
+            Ok(record) => decode_small(Kind::POSITION, &record)
+                .map(Some)
+                .map_err(|error| StartError::Damaged { file, detail: error.to_string() }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(source) => Err(unwritable(&self.path, source)),
+        }
+    }
+
     /// Makes this a member of a group; durable when it returns. The same group twice is fine.
-    pub(crate) fn found(&self, cluster: &ClusterId) -> io::Result<()> {
+    pub(crate) fn found(&self, cluster: &ClusterId, joins_at: Option<Position>) -> io::Result<()> {
         let mut format = self.format.lock().unwrap_or_else(PoisonError::into_inner);
-        match &format.cluster {
-            Some(present) if present == cluster => return Ok(()),
-            Some(present) => {
-                return Err(io::Error::other(format!("it belongs to group {present}")));
-            }
+        if let Some(present) = format.cluster.as_ref().filter(|present| *present != cluster) {
+            return Err(io::Error::other(format!("it belongs to group {present}")));
+        }
+        let joined = self.path.join(JOINED);
+        match joins_at {
+            Some(at) => write_whole(&self.path, JOINED, &encode_small(Kind::POSITION, &at))?,
+            None if format.cluster.is_none() && joined.exists() => fs::remove_file(joined)?,
             None => {}
         }
         let founded = Format { cluster: Some(cluster.clone()), ..format.clone() };
@@ -200,13 +222,18 @@ fn checksum(text: &str) -> String {
 
 fn write_format(dir: &Path, format: &Format) -> io::Result<()> {
     let text = body(format);
-    let temporary = dir.join("FORMAT.tmp");
-    let mut file = File::create(&temporary)?;
-    file.write_all(format!("{text}checksum {}\n", checksum(&text)).as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&temporary, format_file(dir))?;
-    File::open(dir)?.sync_all()?;
+    write_whole(dir, "FORMAT", format!("{text}checksum {}\n", checksum(&text)).as_bytes())?;
     sync_name(dir)
+}
+
+/// Writes a small file durably, whole or not at all.
+fn write_whole(dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    let temporary = dir.join(format!("{name}.tmp"));
+    let mut file = File::create(&temporary)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename(&temporary, dir.join(name))?;
+    File::open(dir)?.sync_all()
 }
 
 /// Makes the name of the directory itself durable.

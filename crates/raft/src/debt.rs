@@ -1,5 +1,6 @@
-//! A member whose log ends before what it had acknowledged: its directory is an older copy. Until
-//! it holds all of that again, it calls no election and votes for nobody who lacks it as well.
+//! A member whose log ends before what was acknowledged under its number: its directory is an older
+//! copy, or it has just joined. Until it holds all of that, it calls no election and votes for
+//! nobody who lacks it as well.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -34,25 +35,42 @@ impl Debt {
 
 /// The leader says that this member had acknowledged this entry, which is not in its log.
 pub(crate) fn found(replica: &Arc<Replica>, owed: Position) {
-    let known = replica.debt.lock().replace(owed).is_some();
-    if known {
-        return;
-    }
-    tracing::error!(
-        acknowledged = owed.index,
-        log_end = replica.log.end().index,
-        "this member lost entries that it had acknowledged: its directory is an older copy. It \
+    if replica.debt.is_none() {
+        tracing::error!(
+            acknowledged = owed.index,
+            log_end = replica.log.end().index,
+            "this member lost entries that it had acknowledged: its directory is an older copy. It \
          does not vote before it has them again"
-    );
+        );
+    }
+    incur(replica, owed);
+}
+
+/// Keeps this member out of elections until its log reaches this entry.
+///
+/// 1. Member 1 founds a group alone, which grows. It loses its disk and joins again.
+/// 2. It has received only the first entries, in which it is the only voter, when its link breaks.
+/// 3. If it elected itself, the group would have two leaders and two histories.
+pub(crate) fn incur(replica: &Arc<Replica>, owed: Position) {
+    {
+        let mut known = replica.debt.lock();
+        if let Some(known) = &mut *known {
+            *known = std::cmp::max_by_key(*known, owed, |at| (at.term, at.index));
+            return;
+        }
+        *known = Some(owed);
+    }
+    if let Some(raft) = replica.raft() {
+        raft.runtime_config().elect(false);
+    }
     let replica = Arc::clone(replica);
     tokio::spawn(async move {
         let Some(raft) = replica.raft() else { return };
-        raft.runtime_config().elect(false);
         while !replica.tasks_end.is_cancelled() {
             let end = replica.log.end();
             let end = Position { index: end.index, term: end.term }.log_id();
             if !replica.debt.forbids(Some(&end)) {
-                tracing::info!(index = end.index, "this member holds all that it had acknowledged");
+                tracing::info!(index = end.index, "this member takes part in elections");
                 *replica.debt.lock() = None;
                 raft.runtime_config().elect(true);
                 return;

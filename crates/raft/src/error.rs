@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use crate::member::{Member, hex};
+use crate::trouble::Trouble;
 
 /// A proposal has no outcome.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -291,6 +292,9 @@ pub enum BootstrapError {
         /// Its group.
         cluster_id: String,
     },
+    /// A running group counts on a member that has lost its data.
+    #[error("{0}")]
+    Wiped(Trouble),
     /// A member holds data.
     #[error("member {member} already holds data")]
     HasData {
@@ -361,12 +365,52 @@ pub enum MembershipError {
         /// The leader, when one is known.
         hint: Option<Member>,
     },
+    /// No member has this number.
+    #[error(
+        "the group has no member {member}, only {members:?}; `quorate member add` adds a new one"
+    )]
+    NoSuchMember {
+        /// The number.
+        member: u64,
+        /// Those of all members.
+        members: Vec<u64>,
+    },
     /// The change makes no sense in this group.
-    #[error("refused: {0}")]
+    #[error("{0}")]
     Refused(String),
-    /// The new member did not take part.
-    #[error("the new member cannot join: {0}")]
-    Join(String),
+    /// A member that is needed does not answer.
+    #[error("member {member} does not answer, start it first: {detail}")]
+    Unreachable {
+        /// The member.
+        member: Member,
+        /// Why.
+        detail: String,
+    },
+    /// Too few of those that would vote afterwards are there.
+    #[error(
+        "the quorum is at risk: of the voters {voters:?}, {missing:?} would be away or behind; \
+         bring those back, or replace or remove them first"
+    )]
+    QuorumAtRisk {
+        /// Who would vote.
+        voters: Vec<u64>,
+        /// Who of them cannot.
+        missing: Vec<u64>,
+    },
+    /// A new member did not catch up in time.
+    #[error(
+        "member {member} lags {entries} entries behind and stays a learner: repeat the command to \
+         wait longer, or remove it"
+    )]
+    Lagging {
+        /// The member.
+        member: u64,
+        /// What it lacks.
+        entries: u64,
+    },
+    /// One change at a time.
+    #[error("another change of the members is under way")]
+    Busy,
     /// The change may still happen.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
@@ -389,6 +433,9 @@ pub enum OfflineError {
         /// Why.
         source: std::io::Error,
     },
+    /// It is sound, but what was asked is not to be done with it.
+    #[error("{0}")]
+    Refused(String),
     /// Its bytes are not what was written.
     #[error("{file} is damaged: {detail}")]
     Damaged {

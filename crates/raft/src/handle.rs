@@ -8,21 +8,21 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::async_runtime::watch::WatchReceiver;
 use openraft::error::{ClientWriteError, RaftError};
 use openraft::{Instant, ServerState};
 use tokio::sync::watch;
 
 use crate::ask::{Answerer, Patience};
-use crate::bootstrap;
+use crate::bootstrap::{self, Seed};
 use crate::error::{
     AskError, BootstrapError, Fault, MembershipError, ProposeError, ReadError, TakeSnapshotError,
     TransferError,
 };
-use crate::evidence;
+use crate::export;
 use crate::log::record::Position;
-use crate::machine::Reply;
+use crate::machine::{Reply, SnapshotError, SnapshotJob};
 use crate::member::{ClusterId, Member};
+use crate::membership::{self, MemberChange, Requirements};
 use crate::operate;
 use crate::past::{self, PastError, Replay};
 use crate::proposal::{Attestation, Proposal};
@@ -30,6 +30,7 @@ use crate::replica::Replica;
 use crate::status::{
     Leadership, MemberState, MemberWitness, PeerStatus, Place, SnapshotInfo, Status,
 };
+use crate::trouble::{self, Trouble};
 use crate::types::{Body, Metrics, TypeConfig, term_of};
 
 const HAND_OVER: Duration = Duration::from_secs(1);
@@ -206,15 +207,7 @@ impl Handle {
 
     /// On the leader: time since a quorum last answered.
     pub fn quorum_age(&self) -> Option<Duration> {
-        let metrics = self.replica.raft()?.metrics();
-        let now = metrics.borrow_watched();
-        if now.state != ServerState::Leader {
-            return None;
-        }
-        if now.membership_config.voter_ids().count() <= 1 {
-            return Some(Duration::ZERO);
-        }
-        now.last_quorum_acked.map(|at| at.elapsed())
+        self.replica.quorum_age()
     }
 
     /// The state of this member.
@@ -294,23 +287,7 @@ impl Handle {
 
     /// Where this member stands in its group. Cheap: it is called for every read.
     pub fn place(&self) -> Place {
-        let replica = &self.replica;
-        let leadership = replica.leadership.borrow().clone();
-        let me = replica.me.member;
-        // What was true last is not said for ever. A leader just elected was heard by a quorum.
-        let lease = evidence::lease(&replica.options.timers);
-        let (term, leader, leader_age) = match leadership {
-            Leadership::Leader { term } => {
-                let age = self.quorum_age();
-                (term, Some(me).filter(|_| age.is_none_or(|age| age <= lease)), age)
-            }
-            Leadership::Follower { term, leader } => {
-                let age = replica.heard.age();
-                (term, Some(leader.member).filter(|_| age.is_some_and(|age| age <= lease)), age)
-            }
-            Leadership::Unknown { term } => (term, None, None),
-        };
-        Place { cluster_id: replica.dir.cluster(), member: me, term, leader, leader_age }
+        self.replica.place()
     }
 
     /// True once everything that was committed when this member started is applied, and the member
@@ -330,6 +307,41 @@ impl Handle {
         bootstrap::bootstrap(&self.replica, members).await
     }
 
+    /// Fails where [`Handle::restore`] would refuse these members; changes nothing.
+    ///
+    /// # Errors
+    /// As [`Handle::bootstrap`].
+    pub async fn check_founders(&self, members: &[Member]) -> Result<(), BootstrapError> {
+        bootstrap::check_founders(&self.replica, members).await.map(drop)
+    }
+
+    /// Founds a group that begins with a given state.
+    ///
+    /// # Errors
+    /// As [`Handle::bootstrap`].
+    pub async fn restore(
+        &self,
+        members: Vec<Member>,
+        seed: Seed,
+    ) -> Result<ClusterId, BootstrapError> {
+        bootstrap::restore(&self.replica, members, seed).await
+    }
+
+    /// Resolves once this member belongs to a group and, if it is just being added, has caught up.
+    pub async fn joined(&self) {
+        trouble::joined(&self.replica).await;
+    }
+
+    /// Resolves once this member knows that it was removed from its group.
+    pub async fn removed(&self) {
+        self.replica.removed.cancelled().await;
+    }
+
+    /// Why this member cannot take part in its group, if that is known.
+    pub fn trouble(&self) -> Option<Trouble> {
+        self.replica.trouble()
+    }
+
     /// Hands the leadership over, to the given member or to the one that holds most.
     /// Returns the new leader and its term.
     ///
@@ -339,21 +351,28 @@ impl Handle {
         operate::transfer_leader(&self.replica, to).await
     }
 
-    /// Adds a member under a number that was never used; it becomes a voter once it holds the log.
-    /// It must run already, empty and waiting.
+    /// Changes the members, on the leader. False: they were so already.
     ///
     /// # Errors
     /// See [`MembershipError`].
-    pub async fn add_member(&self, member: Member) -> Result<(), MembershipError> {
-        operate::add(&self.replica, member).await
+    pub async fn change_members(
+        &self,
+        change: MemberChange,
+        requirements: Requirements,
+    ) -> Result<bool, MembershipError> {
+        membership::change(&self.replica, change, requirements).await
     }
 
-    /// Removes a member for ever.
+    /// The bytes of a snapshot file of a state that this member had after an entry. Needs no disk.
     ///
     /// # Errors
-    /// See [`MembershipError`].
-    pub async fn remove_member(&self, member: u64) -> Result<(), MembershipError> {
-        operate::remove(&self.replica, member).await
+    /// When the state cannot be encoded.
+    pub async fn export(
+        &self,
+        (index, term): (u64, u64),
+        job: Box<dyn SnapshotJob>,
+    ) -> Result<Bytes, SnapshotError> {
+        export::export(&self.replica, Position { index, term }, job).await
     }
 
     /// Writes a snapshot of the applied state now.
@@ -371,11 +390,6 @@ impl Handle {
     /// [`PastError`] when this member does not reach back so far, or a file cannot be read.
     pub async fn replay<R: Replay>(&self, past: R, index: u64) -> Result<R, PastError> {
         past::replay(&self.replica, past, index).await
-    }
-
-    /// The newest snapshot file.
-    pub fn latest_snapshot(&self) -> Option<SnapshotInfo> {
-        self.replica.snapshots.newest().map(|file| file.info)
     }
 
     /// What each member has at an index; 0 asks for the newest that all have applied.

@@ -126,6 +126,8 @@ impl Taken {
         let socket = if v4 { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         socket.set_reuseaddr(true)?;
         socket.bind(wanted)?;
+        // Two sockets that both allow reuse can hold one address for as long as neither listens.
+        socket.set_reuseaddr(false)?;
         Ok(Self { address: socket.local_addr()?, socket: Some(socket) })
     }
 
@@ -142,6 +144,7 @@ impl Taken {
     pub fn listen(self) -> io::Result<Listener> {
         let address = self.address;
         if let Some(socket) = self.socket {
+            socket.set_reuseaddr(true)?;
             return Ok(Listener::Tcp(socket.listen(BACKLOG)?));
         }
         let incoming = simulated(|host| host.listen(address));

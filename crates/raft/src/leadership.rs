@@ -23,8 +23,8 @@ pub(crate) async fn follow(replica: Arc<Replica>, raft: Raft) {
         let now = metrics.borrow_and_update().clone();
         if members_at.as_ref() != Some(now.membership_config.log_id()) {
             members_at = Some(*now.membership_config.log_id());
-            replica.status.learn(&now.membership_config);
-            tell_if_moved(&replica);
+            replica.status.adopt(&now.membership_config);
+            replica.peers.retain(&replica.others().0);
         }
         let leadership = judge(&replica, &now, *applied.borrow_and_update());
         let waits =
@@ -51,17 +51,6 @@ pub(crate) async fn follow(replica: Arc<Replica>, raft: Raft) {
         *present = Leadership::Unknown { term };
         changed
     });
-}
-
-/// The others look for this member where it was when it joined. At another address nobody finds it,
-/// and all it would say is that it knows no leader.
-fn tell_if_moved(replica: &Replica) {
-    let here = &replica.me.peer_address;
-    let known = replica.status.member(replica.me.member);
-    if let Some(known) = known.filter(|known| known.peer_address != *here) {
-        let expected = known.peer_address;
-        tracing::error!(%expected, %here, "the group expects this member at another address");
-    }
 }
 
 fn term(leadership: &Leadership) -> u64 {

@@ -16,6 +16,7 @@ mod disk;
 mod diverge;
 mod error;
 mod evidence;
+mod export;
 mod failover;
 mod faults;
 #[doc(hidden)]
@@ -28,16 +29,19 @@ mod machine;
 mod maintenance;
 mod member;
 mod member_status;
+mod membership;
 mod network;
 pub mod offline;
 mod operate;
 mod options;
+mod paced_file;
 mod past;
 mod peers;
 mod piggyback;
 mod proposal;
 mod reads;
 mod receive;
+mod recovery;
 mod replica;
 mod room;
 mod service;
@@ -49,12 +53,14 @@ mod state_machine;
 mod status;
 #[cfg(test)]
 mod tests;
+mod trouble;
 mod types;
 mod verdict;
 mod wire;
 mod witness;
 
 pub use ask::{Answerer, Patience};
+pub use bootstrap::Seed;
 pub use error::{
     AnswerError, AskError, BootstrapError, Fault, MembershipError, OfflineError, ProposeError,
     ReadError, StartError, TakeSnapshotError, TransferError,
@@ -67,9 +73,12 @@ pub use machine::{
     SnapshotJob,
 };
 pub use member::{ClusterId, Member};
+pub use membership::{MemberChange, Requirements};
 pub use options::{BackendKind, Options, Timers};
 pub use past::{PastError, Replay};
+pub use recovery::Survivor;
 pub use start::start;
 pub use status::{
     Counters, Leadership, MemberState, MemberWitness, PeerStatus, Place, SnapshotInfo, Status,
 };
+pub use trouble::Trouble;

@@ -1,12 +1,12 @@
 //! Who belongs to a group: members, their addresses, and the identity of the group.
-//! No membership change happens here; see `bootstrap.rs` and `handle.rs`.
+//! No membership change happens here; see `bootstrap.rs` and `membership.rs`.
 
 use std::fmt;
 
 /// One member of a group and where it is reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Member {
-    /// Number of the member, unique in the group and never used again.
+    /// Number of the member, unique in the group.
     pub member: u64,
     /// `host:port` for the other members.
     pub peer_address: String,

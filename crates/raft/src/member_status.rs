@@ -20,10 +20,20 @@ pub(crate) struct Seat {
     pub(crate) voter: bool,
 }
 
+/// The members, by the newer of two sources.
+#[derive(Default)]
+struct Seats {
+    present: BTreeMap<u64, Seat>,
+    /// The last change that was applied, with its index.
+    applied: Option<(u64, BTreeMap<u64, Seat>)>,
+    /// Index of the change that raft goes by.
+    adopted: Option<u64>,
+}
+
 /// See the head of the file.
 pub(crate) struct MemberStatus {
     ring: Mutex<Ring>,
-    seats: Mutex<(Option<Position>, BTreeMap<u64, Seat>)>,
+    seats: Mutex<Seats>,
     pub(crate) applied: watch::Sender<Option<Position>>,
     pub(crate) fault: watch::Sender<Option<Fault>>,
     pub(crate) suspect: AtomicBool,
@@ -72,26 +82,41 @@ impl MemberStatus {
         self.suspect.load(Ordering::Relaxed)
     }
 
-    /// Takes over the members, unless newer ones are known.
+    /// Takes over members that were applied, unless newer ones are known.
     pub(crate) fn learn(&self, stored: &StoredMembership) {
+        let index = stored.log_id().map_or(0, |at| at.index);
+        let applied = seats_of(stored.membership());
+        let mut seats = self.seats.lock().unwrap_or_else(PoisonError::into_inner);
+        if Some(index) >= seats.adopted {
+            seats.present = applied.clone();
+        }
+        seats.applied = Some((index, applied));
+    }
+
+    /// Takes over the members that raft goes by. They may be older than those known: a change that
+    /// was not committed is lost with its leader.
+    pub(crate) fn adopt(&self, stored: &StoredMembership) {
         let at = stored.log_id().as_ref().map(Position::of);
         let mut seats = self.seats.lock().unwrap_or_else(PoisonError::into_inner);
-        let newer = |(old, new): (Position, Position)| new.index >= old.index;
-        if seats.0.zip(at).is_none_or(newer) {
-            *seats = (at, seats_of(stored.membership()));
-        }
+        // What raft tells may also be late; what is applied is never taken back.
+        let is_late = at.map(|at| at.index) < seats.applied.as_ref().map(|(index, _)| *index);
+        seats.present = match &seats.applied {
+            Some((_, applied)) if is_late => applied.clone(),
+            _ => seats_of(stored.membership()),
+        };
+        seats.adopted = at.map(|at| at.index);
     }
 
     /// All members.
     pub(crate) fn seats(&self) -> Vec<Seat> {
         let seats = self.seats.lock().unwrap_or_else(PoisonError::into_inner);
-        seats.1.values().cloned().collect()
+        seats.present.values().cloned().collect()
     }
 
     /// One member.
     pub(crate) fn member(&self, member: u64) -> Option<Member> {
         let seats = self.seats.lock().unwrap_or_else(PoisonError::into_inner);
-        seats.1.get(&member).map(|seat| seat.member.clone())
+        seats.present.get(&member).map(|seat| seat.member.clone())
     }
 }
 

@@ -20,6 +20,7 @@ use tonic::{Code, Status};
 
 use crate::host;
 use crate::member::Member;
+use crate::member_status::MemberStatus;
 use crate::peers::{Client, Peers, Purpose};
 use crate::snapshot_file::SnapshotFile;
 use crate::state_machine::RaftSnapshot;
@@ -41,27 +42,29 @@ const CALL_MIN: Duration = Duration::from_millis(50);
 /// Makes links to members.
 pub(crate) struct Network {
     pub(crate) peers: Arc<Peers>,
+    pub(crate) status: Arc<MemberStatus>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Link;
 
     async fn new_client(&mut self, target: u64, node: &Member) -> Link {
-        Link::new(Arc::clone(&self.peers), target, node, Purpose::Append)
+        Link::new(self, target, node, Purpose::Append)
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> Link {
-        Link::new(Arc::clone(&self.peers), target, node, Purpose::Control)
+        Link::new(self, target, node, Purpose::Control)
     }
 
     async fn new_snapshot_client(&mut self, target: u64, node: &Member) -> Link {
-        Link::new(Arc::clone(&self.peers), target, node, Purpose::Snapshot)
+        Link::new(self, target, node, Purpose::Snapshot)
     }
 }
 
 /// What one task of openraft uses to reach one member.
 pub(crate) struct Link {
     peers: Arc<Peers>,
+    status: Arc<MemberStatus>,
     to: Member,
     purpose: Purpose,
     /// A heartbeat that has no answer yet.
@@ -71,13 +74,19 @@ pub(crate) struct Link {
 type ResponseStream<'s> = BoxStream<'s, Result<AppendResult, RpcError>>;
 
 impl Link {
-    fn new(peers: Arc<Peers>, target: u64, node: &Member, purpose: Purpose) -> Self {
+    fn new(network: &Network, target: u64, node: &Member, purpose: Purpose) -> Self {
         let to = Member { member: target, ..node.clone() };
-        Self { peers, to, purpose, under_way: None }
+        let (peers, status) = (Arc::clone(&network.peers), Arc::clone(&network.status));
+        Self { peers, status, to, purpose, under_way: None }
+    }
+
+    /// Where the member is now: openraft keeps its links when addresses change.
+    fn target(&self) -> Member {
+        self.status.member(self.to.member).unwrap_or_else(|| self.to.clone())
     }
 
     fn client(&self, purpose: Purpose) -> Result<Client, RpcError> {
-        self.peers.client(&self.to, purpose).map_err(|status| rpc_error(&status))
+        self.peers.client(&self.target(), purpose).map_err(|status| rpc_error(&status))
     }
 
     async fn call<T>(
@@ -88,7 +97,7 @@ impl Link {
     ) -> Result<T, RpcError> {
         let deadline = option.soft_ttl().max(CALL_MIN);
         let answer = self.peers.call(self.to.member, deadline, call).await;
-        let answer = self.peers.answered(&self.to, answer);
+        let answer = self.peers.answered(&self.target(), answer);
         answer.map_err(|status| match status.code() {
             Code::DeadlineExceeded => RpcError::Timeout(Timeout {
                 action: kind,
@@ -111,7 +120,7 @@ impl Link {
         let mut client = self.client(Purpose::Control)?;
         let header = Some(self.peers.header(self.to.member));
         let message = pb::AppendRequest { header, record: wire::encode_append(request) };
-        let (peers, to) = (Arc::clone(&self.peers), self.to.clone());
+        let (peers, to) = (Arc::clone(&self.peers), self.target());
         let call = self.under_way.insert(tokio::spawn(async move {
             let answer = peers.call(to.member, STREAM_STALL, client.heartbeat(message)).await;
             peers.answered(&to, answer)

@@ -12,8 +12,9 @@ use crate::log::record::{
     Ballot, Kind, MembershipRecord, Position, RecordError, decode_entry, decode_small,
 };
 use crate::log::stores::Store;
-use crate::machine::{RestoreError, SectionReader};
+use crate::machine::{EntryMeta, RestoreError, SectionReader};
 use crate::member::{Member, hex};
+use crate::past::{self, PastError, Replay};
 use crate::proposal::Proposal;
 use crate::snapshot_file::{Sections, SnapshotFile};
 use crate::snapshot_store::SnapshotStore;
@@ -70,6 +71,8 @@ pub struct LogReport {
     pub high_water: Option<u64>,
     /// All entries, oldest first.
     pub entries: Vec<LogEntry>,
+    /// The last change of the members among them.
+    pub(crate) membership: Option<MembershipRecord>,
 }
 
 /// Head of a snapshot file.
@@ -113,6 +116,36 @@ impl SectionReader for OpenSnapshot {
 /// When the directory is in use, cannot be read, or is damaged.
 pub fn inspect_log(dir: &Path) -> Result<LogReport, OfflineError> {
     refuse_locked(dir)?;
+    read_dir(dir)
+}
+
+/// Brings `past` through all that a stopped member has. The end of its log counts as well: it may
+/// have been acknowledged before this member heard that it was committed.
+///
+/// # Errors
+/// As [`inspect_log`]; also when the member does not reach back as far as `past` needs.
+pub fn replay<R: Replay>(dir: &Path, log: &LogReport, past: R) -> Result<R, OfflineError> {
+    let first = log.purged.map_or(0, |purged| purged.saturating_add(1));
+    let begun = past::begin(&data_dir::snapshot_dir(dir), past, first, u64::MAX);
+    let (mut past, next) = begun.map_err(|error| match error {
+        PastError::Unreadable(detail) => damaged(dir, detail),
+        PastError::Gone { .. } => OfflineError::Refused(format!(
+            "{}: neither a whole snapshot nor the log reaches back so far",
+            dir.display()
+        )),
+    })?;
+    for &LogEntry { index, term, ref body } in &log.entries {
+        if let LogBody::Proposal { stamp_ms, body, .. } = body
+            && index >= next
+        {
+            let meta = EntryMeta { index, term, stamp_ms: *stamp_ms };
+            past.apply(&meta, body).map_err(|fault| damaged(dir, fault.to_string()))?;
+        }
+    }
+    Ok(past)
+}
+
+pub(crate) fn read_dir(dir: &Path) -> Result<LogReport, OfflineError> {
     let format = data_dir::read_format(dir)
         .map_err(|error| damaged(dir, error.to_string()))?
         .ok_or_else(|| damaged(dir, "it has no FORMAT file: not a data directory".into()))?;
@@ -128,6 +161,7 @@ pub fn inspect_log(dir: &Path) -> Result<LogReport, OfflineError> {
         range: None,
         high_water: mark.and_then(|mark| mark.position).map(|at| at.index),
         entries: Vec::new(),
+        membership: None,
     };
     if let Some(store) = Store::find(dir) {
         let log_dir = store.dir(dir);
@@ -156,6 +190,9 @@ fn read_log(log: &dyn LogBackend, report: &mut LogReport) -> Result<(), LogError
     log.scan(from, &mut |index, record| {
         let entry = decode_entry(&record)
             .map_err(|error| LogError::Damaged(format!("entry {index}: {error}")))?;
+        if let Payload::Membership(membership) = &entry.payload {
+            report.membership = Some(MembershipRecord::of(membership));
+        }
         report.entries.push(log_entry(&entry)?);
         Ok(())
     })?;

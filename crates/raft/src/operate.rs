@@ -1,25 +1,22 @@
-//! What operators do to a running group: hand over the leadership, change the members, take a
-//! snapshot, compare witnesses. `handle.rs` exposes it.
+//! What operators do to a running group: hand over the leadership, take a snapshot, compare
+//! witnesses. `handle.rs` exposes it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use openraft::ChangeMembers;
-use openraft::error::{ClientWriteError, RaftError};
+use openraft::Instant as _;
 
-use crate::error::{MembershipError, TakeSnapshotError, TransferError};
+use crate::error::{TakeSnapshotError, TransferError};
+use crate::evidence::lease;
 use crate::member::Member;
 use crate::replica::Replica;
 use crate::status::{Leadership, MemberWitness, SnapshotInfo};
-use crate::types::TypeConfig;
 
 const TRANSFER_DEADLINE: Duration = Duration::from_secs(5);
 const SNAPSHOT_DEADLINE: Duration = Duration::from_secs(120);
 const SNAPSHOT_AGAIN: Duration = Duration::from_millis(200);
-const JOIN_DEADLINE: Duration = Duration::from_secs(120);
-const PROBE_DEADLINE: Duration = Duration::from_secs(2);
 const ADDRESS_DEADLINE: Duration = Duration::from_millis(400);
 const WITNESS_DEADLINE: Duration = Duration::from_millis(400);
 
@@ -66,11 +63,18 @@ pub(crate) async fn transfer(
     }
     let (_, voters) = replica.others();
     let matched = metrics.replication.unwrap_or_default();
+    let (answered, lease) = (metrics.heartbeat.unwrap_or_default(), lease(&replica.options.timers));
+    // In an idle group a member that is away holds as much as any other.
+    let answers = |member: &u64| {
+        answered.get(member).copied().flatten().is_some_and(|at| at.elapsed() < lease)
+    };
     let best = || {
         let voting = matched.iter().filter(|(member, _)| voters.contains(member));
         let others = voting.filter(|(member, _)| **member != me);
         others
-            .max_by_key(|(member, at)| (at.map(|at| at.index), std::cmp::Reverse(**member)))
+            .max_by_key(|(member, at)| {
+                (answers(member), at.map(|at| at.index), std::cmp::Reverse(**member))
+            })
             .map(|(member, _)| *member)
     };
     let to =
@@ -102,89 +106,6 @@ pub(crate) async fn transfer_leader(
     to: Option<u64>,
 ) -> Result<(u64, u64), TransferError> {
     transfer(replica, to, TRANSFER_DEADLINE).await
-}
-
-/// See `Handle::add_member`.
-pub(crate) async fn add(replica: &Replica, member: Member) -> Result<(), MembershipError> {
-    let refused = |what: &str| Err(MembershipError::Refused(what.to_owned()));
-    let Ok(_one) = replica.changing.try_acquire() else {
-        return refused("another change is under way");
-    };
-    if !matches!(&*replica.leadership.borrow(), Leadership::Leader { .. }) {
-        return Err(MembershipError::NotLeader { hint: replica.leader() });
-    }
-    let raft = replica.raft().ok_or(MembershipError::NotLeader { hint: None })?;
-    let known = replica.status.member(member.member);
-    if known.as_ref().is_some_and(|known| *known != member) {
-        return refused("the number is taken; a lost member rejoins under a new one");
-    }
-    let cluster = replica.dir.cluster().ok_or(MembershipError::NotLeader { hint: None })?;
-    if known.is_none() {
-        let answer = replica.peers.probe(&member, Some(&cluster), PROBE_DEADLINE).await;
-        let answer = answer.map_err(|status| MembershipError::Join(status.message().to_owned()))?;
-        if answer.cluster_id != cluster.as_str() || answer.has_data {
-            return Err(MembershipError::Join("it is not empty".into()));
-        }
-    }
-    let change = async {
-        raft.add_learner(member.member, member.clone(), true).await.map_err(change_error)?;
-        let voters = ChangeMembers::AddVoterIds(BTreeSet::from([member.member]));
-        raft.change_membership(voters, true).await.map_err(change_error)?;
-        Ok(())
-    };
-    tokio::time::timeout(JOIN_DEADLINE, change)
-        .await
-        .unwrap_or_else(|_| Err(MembershipError::Unknown("timed out".into())))
-}
-
-/// See `Handle::remove_member`.
-pub(crate) async fn remove(replica: &Replica, member: u64) -> Result<(), MembershipError> {
-    let refused = |what: &str| Err(MembershipError::Refused(what.to_owned()));
-    let Ok(_one) = replica.changing.try_acquire() else {
-        return refused("another change is under way");
-    };
-    if !matches!(&*replica.leadership.borrow(), Leadership::Leader { .. }) {
-        return Err(MembershipError::NotLeader { hint: replica.leader() });
-    }
-    let raft = replica.raft().ok_or(MembershipError::NotLeader { hint: None })?;
-    let seats = replica.status.seats();
-    let Some(seat) = seats.iter().find(|seat| seat.member.member == member) else {
-        return refused("there is no such member");
-    };
-    if seats.iter().filter(|seat| seat.voter).count() <= 1 && seat.voter {
-        return refused("it is the last one");
-    }
-    let change = async {
-        if seat.voter {
-            let voters = ChangeMembers::RemoveVoters(BTreeSet::from([member]));
-            raft.change_membership(voters, false).await.map_err(change_error)?;
-        } else {
-            let nodes = ChangeMembers::RemoveNodes(BTreeSet::from([member]));
-            raft.change_membership(nodes, false).await.map_err(change_error)?;
-        }
-        Ok(())
-    };
-    tokio::time::timeout(JOIN_DEADLINE, change)
-        .await
-        .unwrap_or_else(|_| Err(MembershipError::Unknown("timed out".into())))
-}
-
-fn change_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> MembershipError {
-    match error {
-        RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
-            MembershipError::NotLeader { hint: forward.leader_node }
-        }
-        RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => {
-            MembershipError::Refused(error.to_string())
-        }
-        RaftError::APIError(ClientWriteError::PreconditionFailed(error)) => {
-            MembershipError::Refused(error.to_string())
-        }
-        RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
-            MembershipError::Unknown("the leader changed".into())
-        }
-        RaftError::Fatal(error) => MembershipError::Unknown(error.to_string()),
-    }
 }
 
 /// See `Handle::take_snapshot`.

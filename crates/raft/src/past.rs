@@ -85,7 +85,7 @@ pub(crate) async fn replay<R: Replay>(
 }
 
 /// Restores the newest snapshot that is not too late; with the entry that follows it.
-fn begin<R: Replay>(
+pub(crate) fn begin<R: Replay>(
     dir: &std::path::Path,
     mut past: R,
     first: u64,
@@ -95,7 +95,8 @@ fn begin<R: Replay>(
     let paths = SnapshotStore::paths(dir).map_err(|error| unreadable(error.to_string()))?;
     let mut oldest = first;
     for path in paths {
-        let file = SnapshotFile::open(&path).map_err(|error| unreadable(error.to_string()))?;
+        // As at a start, an older one may do in place of one that is damaged.
+        let Ok(file) = SnapshotFile::open(&path) else { continue };
         let at = file.info.index;
         if at.saturating_add(1) < first {
             break;

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures::future::join_all;
 use proto::raft::v1::raft_service_client::RaftServiceClient;
 use proto::raft::v1::{
-    LeaderDoubt, PeerHeader, ProbeRequest, ProbeResponse, WitnessRequest, WitnessResponse,
+    LeaderDoubt, LogEnd, PeerHeader, ProbeRequest, ProbeResponse, WitnessRequest, WitnessResponse,
 };
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
@@ -117,6 +118,8 @@ impl Peers {
         match &answer {
             Ok(_) => _ = strangers.remove(&by.member),
             Err(status) if status.code() == Code::FailedPrecondition => {
+                // The name may resolve to another address by now; only a new connection asks.
+                self.disconnect(|address| address == by.peer_address);
                 let says = status.message();
                 if strangers.insert(by.member, says.to_owned()).is_none_or(|before| before != says)
                 {
@@ -126,6 +129,18 @@ impl Peers {
             Err(_) => {}
         }
         answer
+    }
+
+    /// Forgets all but these members.
+    pub(crate) fn retain(&self, members: &[Member]) {
+        self.disconnect(|address| members.iter().all(|member| member.peer_address != address));
+        let mut strangers = self.strangers.lock().unwrap_or_else(PoisonError::into_inner);
+        strangers.retain(|number, _| members.iter().any(|member| member.member == *number));
+    }
+
+    fn disconnect(&self, from: impl Fn(&str) -> bool) {
+        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        channels.retain(|(address, _), _| !from(address));
     }
 
     /// Members at whose address another one answers, and what that one says.
@@ -146,7 +161,46 @@ impl Peers {
             to_member: to.member,
         };
         let found = found.is_some();
-        self.ask(to, ProbeRequest { header: Some(header), found, doubt: None }, deadline).await
+        let request = ProbeRequest { header: Some(header), found, ..ProbeRequest::default() };
+        self.ask(to, request, deadline).await
+    }
+
+    /// Asks an empty member to belong to this group, which has committed up to `joins_at`.
+    pub(crate) async fn admit(
+        &self,
+        to: &Member,
+        joins_at: LogEnd,
+        deadline: Duration,
+    ) -> Result<(), Status> {
+        let (header, joins_at) = (Some(self.header(to.member)), Some(joins_at));
+        let request = ProbeRequest { header, found: true, joins_at, ..ProbeRequest::default() };
+        self.ask(to, request, deadline).await.map(drop)
+    }
+
+    /// Tells a member that it was removed. One that does not hear it finds out by asking.
+    pub(crate) async fn dismiss(&self, to: &Member) {
+        let header = Some(self.header(to.member));
+        let request = ProbeRequest { header, removed: true, ..ProbeRequest::default() };
+        let _unheard = self.ask(to, request, CONNECT_TIMEOUT).await;
+    }
+
+    /// Whether an answer is of that very member of this group.
+    pub(crate) fn is_ours(&self, member: &Member, told: &ProbeResponse) -> bool {
+        told.member == member.member
+            && self.dir.cluster().is_some_and(|ours| ours.as_str() == told.cluster_id)
+    }
+
+    /// Those of these members that answer and hold data of this group, with what they say.
+    pub(crate) async fn survey(
+        &self,
+        members: &[Member],
+        deadline: Duration,
+    ) -> Vec<ProbeResponse> {
+        let asked = members.iter().map(|member| async move {
+            let told = self.probe(member, None, deadline).await.ok()?;
+            (self.is_ours(member, &told) && told.has_data).then_some(told)
+        });
+        join_all(asked).await.into_iter().flatten().collect()
     }
 
     /// Asks what a member knows of a leader that seems to be gone; that leader itself may be asked.
@@ -157,11 +211,13 @@ impl Peers {
         deadline: Duration,
     ) -> Result<ProbeResponse, Status> {
         let header = Some(self.header(to.member));
-        let told =
-            self.ask(to, ProbeRequest { header, found: false, doubt: Some(doubt) }, deadline);
+        let told = self.ask(
+            to,
+            ProbeRequest { header, doubt: Some(doubt), ..ProbeRequest::default() },
+            deadline,
+        );
         told.await.and_then(|told| {
-            let ours = self.dir.cluster().is_some_and(|ours| ours.as_str() == told.cluster_id);
-            if ours && told.member == to.member {
+            if self.is_ours(to, &told) {
                 Ok(told)
             } else {
                 Err(Status::failed_precondition("another member answers there"))
@@ -176,7 +232,11 @@ impl Peers {
         deadline: Duration,
     ) -> Result<ProbeResponse, Status> {
         let mut client = self.client(to, Purpose::Control)?;
-        self.call(to.member, deadline, client.probe(request)).await
+        let told = self.call(to.member, deadline, client.probe(request)).await?;
+        if told.member != to.member {
+            self.disconnect(|address| address == to.peer_address);
+        }
+        Ok(told)
     }
 
     /// Asks what a member had at an index; tells what this member had, when `mine` is not empty.

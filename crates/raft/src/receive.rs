@@ -1,7 +1,6 @@
 //! Receives a snapshot from a leader: pieces into a temporary file, verified as a whole, and only
 //! then handed to raft. One at a time. Called by `service.rs`.
 
-use std::fs::File;
 use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +9,7 @@ use proto::raft::v1::InstallSnapshotRequest;
 use tonic::{Status, Streaming};
 
 use crate::host;
+use crate::paced_file::PacedFile;
 use crate::replica::Replica;
 use crate::snapshot_file::SnapshotFile;
 use crate::state_machine::raft_snapshot;
@@ -37,7 +37,7 @@ pub(crate) async fn receive(
         return Err(Status::resource_exhausted("the disk is nearly full"));
     }
     let path = replica.snapshots.incoming();
-    let mut file = File::create(&path).map_err(|error| internal(&error))?;
+    let mut file = PacedFile::create(&path).map_err(|error| internal(&error))?;
     let total = first.total_bytes;
     let mut next = Some(first).filter(|message| !message.chunk.is_empty());
     let mut offset = 0_u64;
@@ -68,7 +68,7 @@ pub(crate) async fn receive(
         return Err(Status::data_loss(format!("only {offset} of {total} bytes arrived")));
     }
     let opened = host::spawn_blocking(move || {
-        file.sync_all()?;
+        file.flush()?;
         SnapshotFile::open(&path)
     });
     let snapshot = opened

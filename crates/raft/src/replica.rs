@@ -4,10 +4,13 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::{Instant as _, ServerState};
 use proto::raft::v1::PeerHeader;
 use tokio::sync::{Semaphore, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::ask::Asks;
@@ -16,7 +19,7 @@ use crate::data_dir::DataDir;
 use crate::debt::Debt;
 use crate::disk::DiskWatch;
 use crate::diverge::DivergenceCheck;
-use crate::evidence::{Heard, Transfers};
+use crate::evidence::{self, Heard, Transfers};
 use crate::log::store::LogStore;
 use crate::member::Member;
 use crate::member_status::MemberStatus;
@@ -24,7 +27,8 @@ use crate::options::Options;
 use crate::peers::Peers;
 use crate::reads::Rounds;
 use crate::snapshot_store::SnapshotStore;
-use crate::status::Leadership;
+use crate::status::{Leadership, Place};
+use crate::trouble::Trouble;
 use crate::types::{Metrics, Raft};
 
 /// See the head of the file.
@@ -43,6 +47,11 @@ pub(crate) struct Replica {
     pub(crate) disk: Arc<DiskWatch>,
     /// Who asked this member for another one last: told once.
     pub(crate) stranger: Mutex<Option<PeerHeader>>,
+    /// Why this member cannot take part, and when that was seen last.
+    pub(crate) trouble: Mutex<Option<(Trouble, Instant)>>,
+    /// Cancelled once this member knows that its group goes on without it.
+    pub(crate) removed: CancellationToken,
+    pub(crate) started: Instant,
     pub(crate) leadership: watch::Sender<Leadership>,
     /// The term in which this member neither leads nor follows any more, whatever raft says.
     pub(crate) given_up: watch::Sender<Option<u64>>,
@@ -90,6 +99,39 @@ impl Replica {
             Leadership::Follower { leader, .. } => Some(leader.clone()),
             Leadership::Unknown { .. } => None,
         }
+    }
+
+    /// See `Handle::quorum_age`.
+    pub(crate) fn quorum_age(&self) -> Option<Duration> {
+        let metrics = self.raft()?.metrics();
+        let now = metrics.borrow_watched();
+        if now.state != ServerState::Leader {
+            return None;
+        }
+        if now.membership_config.voter_ids().count() <= 1 {
+            return Some(Duration::ZERO);
+        }
+        now.last_quorum_acked.map(|at| at.elapsed())
+    }
+
+    /// See `Handle::place`.
+    pub(crate) fn place(&self) -> Place {
+        let leadership = self.leadership.borrow().clone();
+        let me = self.me.member;
+        // What was true last is not said for ever. A leader just elected was heard by a quorum.
+        let lease = evidence::lease(&self.options.timers);
+        let (term, leader, leader_age) = match leadership {
+            Leadership::Leader { term } => {
+                let age = self.quorum_age();
+                (term, Some(me).filter(|_| age.is_none_or(|age| age <= lease)), age)
+            }
+            Leadership::Follower { term, leader } => {
+                let age = self.heard.age();
+                (term, Some(leader.member).filter(|_| age.is_some_and(|age| age <= lease)), age)
+            }
+            Leadership::Unknown { term } => (term, None, None),
+        };
+        Place { cluster_id: self.dir.cluster(), member: me, term, leader, leader_age }
     }
 
     /// Says once that somebody looks for another member here.

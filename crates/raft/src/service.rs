@@ -18,6 +18,7 @@ use crate::log::record::{Ballot, Position, RecordError};
 use crate::member::ClusterId;
 use crate::replica::Replica;
 use crate::status::Leadership;
+use crate::trouble::Trouble;
 use crate::types::{AppendRequest, LogId, Raft, Vote, VoteRequest};
 use crate::{debt, receive, wire};
 
@@ -27,14 +28,14 @@ pub(crate) struct Service {
     pub(crate) replica: Arc<Replica>,
 }
 
-const NO_GROUP: &str = "this member belongs to no group: it waits for a bootstrap; if its \
-    directory was lost, see \"A member does not come back\" in docs/repair.md";
+const NO_GROUP: &str = "this member has no data: if it lost them, run `quorate member replace`";
 
 impl Service {
     /// Refuses calls that are not meant for this member of this group.
     fn check(&self, header: Option<pb::PeerHeader>) -> Result<u64, Status> {
         let header = header.ok_or_else(|| Status::invalid_argument("no header"))?;
         let Some(cluster) = self.replica.dir.cluster() else {
+            self.replica.note_wanted(&header);
             return Err(Status::failed_precondition(NO_GROUP));
         };
         if header.cluster_id != cluster.as_str() {
@@ -352,8 +353,15 @@ impl pb::raft_service_server::RaftService for Service {
             return Err(Status::unavailable("the link is cut"));
         }
         if message.found {
-            self.found(&header).await?;
+            self.found(&header, message.joins_at).await?;
+        } else if self.replica.dir.cluster().is_none() {
+            self.replica.note_wanted(&header);
         }
+        if message.removed && self.replica.has_data().await {
+            self.check(Some(header.clone()))?;
+            self.replica.note_trouble(Some(Trouble::Removed { member: header.to_member }));
+        }
+        let caller = self.replica.status.member(header.from_member);
         let sighting = match message.doubt {
             Some(doubt) => Some(self.sighting(doubt).await),
             None => None,
@@ -368,6 +376,9 @@ impl pb::raft_service_server::RaftService for Service {
             known_level: self.replica.options.known_level,
             disk_low: self.replica.disk.is_low(),
             sighting,
+            wanted_by: self.replica.wanted_by().map(|id| id.to_string()).unwrap_or_default(),
+            leader: self.replica.place().leader.unwrap_or_default(),
+            caller_address: caller.map(|caller| caller.peer_address).unwrap_or_default(),
         }))
     }
 }
@@ -383,7 +394,11 @@ impl Service {
     }
 
     /// An empty member becomes one of a group. One that holds data, or belongs elsewhere, refuses.
-    async fn found(&self, header: &pb::PeerHeader) -> Result<(), Status> {
+    async fn found(
+        &self,
+        header: &pb::PeerHeader,
+        joins_at: Option<pb::LogEnd>,
+    ) -> Result<(), Status> {
         if header.to_member != self.replica.me.member {
             let me = self.replica.me.member;
             return Err(Status::failed_precondition(format!("this is member {me}")));
@@ -394,10 +409,15 @@ impl Service {
             return Err(Status::failed_precondition("this member holds data"));
         }
         let dir = Arc::clone(&self.replica.dir);
-        host::spawn_blocking(move || dir.found(&cluster))
+        let joins_at = joins_at.map(|end| Position { index: end.index, term: end.term });
+        host::spawn_blocking(move || dir.found(&cluster, joins_at))
             .await
             .map_err(|error| Status::internal(error.to_string()))?
-            .map_err(|error| Status::failed_precondition(error.to_string()))
+            .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        if let Some(owed) = joins_at {
+            debt::incur(&self.replica, owed);
+        }
+        Ok(())
     }
 
     /// Another member had something else at an entry: checks whether the fault is here.

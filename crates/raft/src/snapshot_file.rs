@@ -2,7 +2,7 @@
 //! the checksum of everything before it. `snapshot_store.rs` names, keeps and deletes files.
 
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::log::record::{self, HEADER, Kind, RecordError, decode_small, encode_small};
-use crate::machine::{RestoreError, SectionReader, SectionWriter, SnapshotError};
+use crate::machine::{RestoreError, SectionReader, SectionWriter, SnapshotError, SnapshotJob};
 use crate::status::SnapshotInfo;
 use crate::wire::MetaRecord;
 
@@ -20,9 +20,6 @@ const SECTION_MAX: usize = 64 << 20;
 const STORED_MAX: usize = SECTION_MAX + (SECTION_MAX >> 4);
 const HEAD_MAX: usize = 1 << 20;
 const PREFIX: usize = 6;
-/// A file goes to the disk in steps of this size: a sync of the log waits behind one step, not
-/// behind the whole file.
-const SYNC_BYTES: usize = 1 << 20;
 
 /// The head of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -215,46 +212,39 @@ fn rest_of(
     Ok(bytes)
 }
 
-/// Writes one file. Nothing is durable before `finish` returns.
-pub(crate) struct FileWriter {
-    out: BufWriter<File>,
+/// Writes a whole snapshot.
+pub(crate) fn write(
+    out: &mut dyn Write,
+    cluster: &str,
+    meta: MetaRecord,
+    job: Box<dyn SnapshotJob>,
+) -> Result<(), SnapshotError> {
+    let (digest, witness) = (job.digest(), job.witness());
+    let head = Head { cluster: cluster.to_owned(), meta, digest, witness };
+    let counted = Foot { sections: 0, raw_bytes: 0, file_bytes: 0, checksum: 0 };
+    let mut writer = FileWriter { out, sum: crc32fast::Hasher::new(), counted };
+    writer.put(&encode_small(Kind::SNAPSHOT_HEAD, &head))?;
+    job.write(&mut writer)?;
+    let foot = Foot { checksum: writer.sum.finalize(), ..writer.counted };
+    out.write_all(&encode_small(Kind::SNAPSHOT_FOOT, &foot))?;
+    Ok(out.flush()?)
+}
+
+struct FileWriter<'a> {
+    out: &'a mut dyn Write,
     sum: crc32fast::Hasher,
     counted: Foot,
-    unsynced_bytes: usize,
 }
 
-impl FileWriter {
-    pub(crate) fn create(path: &Path, head: &Head) -> Result<Self, SnapshotError> {
-        let out = BufWriter::with_capacity(1 << 18, File::create(path)?);
-        let counted = Foot { sections: 0, raw_bytes: 0, file_bytes: 0, checksum: 0 };
-        let mut writer = Self { out, sum: crc32fast::Hasher::new(), counted, unsynced_bytes: 0 };
-        writer.put(&encode_small(Kind::SNAPSHOT_HEAD, head))?;
-        Ok(writer)
-    }
-
-    /// Ends the file and makes it durable.
-    pub(crate) fn finish(mut self) -> Result<(), SnapshotError> {
-        let foot = Foot { checksum: self.sum.clone().finalize(), ..self.counted };
-        self.out.write_all(&encode_small(Kind::SNAPSHOT_FOOT, &foot))?;
-        let file = self.out.into_inner().map_err(io::IntoInnerError::into_error)?;
-        file.sync_all()?;
-        Ok(())
-    }
-
-    fn put(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
+impl FileWriter<'_> {
+    fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.sum.update(bytes);
         self.counted.file_bytes += u64::try_from(bytes.len()).unwrap_or(0);
-        self.out.write_all(bytes)?;
-        self.unsynced_bytes += bytes.len();
-        if self.unsynced_bytes >= SYNC_BYTES {
-            self.out.get_ref().sync_data()?;
-            self.unsynced_bytes = 0;
-        }
-        Ok(())
+        self.out.write_all(bytes)
     }
 }
 
-impl SectionWriter for FileWriter {
+impl SectionWriter for FileWriter<'_> {
     fn section(&mut self, kind: u16, bytes: &[u8]) -> Result<(), SnapshotError> {
         let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         if bytes.len() > SECTION_MAX {

@@ -8,7 +8,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::error::StartError;
 use crate::machine::{SnapshotError, SnapshotJob};
-use crate::snapshot_file::{FileWriter, Head, SnapshotFile};
+use crate::paced_file::PacedFile;
+use crate::snapshot_file::{self, SnapshotFile};
 use crate::status::SnapshotInfo;
 use crate::wire::MetaRecord;
 
@@ -65,25 +66,24 @@ impl SnapshotStore {
         meta: MetaRecord,
         job: Box<dyn SnapshotJob>,
     ) -> Result<SnapshotFile, SnapshotError> {
-        let head = Head {
-            cluster: cluster.to_owned(),
-            meta,
-            digest: job.digest(),
-            witness: job.witness(),
-        };
+        Ok(self.keep(self.draft(cluster, meta, job)?)?)
+    }
+
+    /// Writes a snapshot that does not count before it is kept.
+    pub(crate) fn draft(
+        &self,
+        cluster: &str,
+        meta: MetaRecord,
+        job: Box<dyn SnapshotJob>,
+    ) -> Result<SnapshotFile, SnapshotError> {
         let temporary = self.dir.join(format!("written{TEMPORARY}"));
-        let write = || {
-            let mut writer = FileWriter::create(&temporary, &head)?;
-            job.write(&mut writer)?;
-            writer.finish()?;
-            Ok::<(), SnapshotError>(())
-        };
+        let write =
+            || snapshot_file::write(&mut PacedFile::create(&temporary)?, cluster, meta, job);
         // Half a file would take the room that the log needs. The next start removes it as well.
         write().inspect_err(|_| _ = fs::remove_file(&temporary))?;
         // Read back what was written: a purge will rely on it.
-        let file = SnapshotFile::open(&temporary)
-            .map_err(|error| SnapshotError::Inconsistent(error.to_string()))?;
-        Ok(self.keep(file)?)
+        SnapshotFile::open(&temporary)
+            .map_err(|error| SnapshotError::Inconsistent(error.to_string()))
     }
 
     /// A name for a file that is being received; a second receiver would get the same.

@@ -46,7 +46,7 @@ use crate::status::Leadership;
 use crate::types::Raft;
 use crate::verdict::Verdicts;
 use crate::wire::MESSAGE_MAX;
-use crate::{compare, failover, leadership, maintenance, room, stall};
+use crate::{compare, debt, failover, leadership, maintenance, membership, room, stall, trouble};
 
 const INSTALL_TIMEOUT_MS: u64 = 30_000;
 const LOCK_DEADLINE: Duration = Duration::from_secs(3);
@@ -67,12 +67,15 @@ pub async fn start(options: Options, machine: Box<dyn Machine>) -> Result<Handle
     let (path, member) = (options.data_dir.clone(), options.member);
     let dir = unlocked(move || DataDir::open(&path, member)).await?;
     let dir = Arc::new(dir);
+    let joined_at = dir.joined_at()?;
     let (listener, address) = listen(options.peer_listen)?;
     let parts = Parts::open(&options, &dir, machine).await?;
     let replica = Arc::new(parts.replica(options, dir, address));
     serve(&replica, listener);
-    let config = config(&replica.options)?;
-    let network = Network { peers: Arc::clone(&replica.peers) };
+    let owed = joined_at.filter(|joined| joined.index > replica.log.end().index);
+    let config = Config { enable_elect: owed.is_none(), ..config(&replica.options)? };
+    let network =
+        Network { peers: Arc::clone(&replica.peers), status: Arc::clone(&replica.status) };
     let log = replica.log.keeping_what_is_applied(&replica.status);
     let raft = Raft::new(member, Arc::new(config), network, log, parts.machine).await;
     let raft = raft.map_err(|fatal| {
@@ -81,11 +84,16 @@ pub async fn start(options: Options, machine: Box<dyn Machine>) -> Result<Handle
         fault.unwrap_or_else(|| Fault::Log(fatal.to_string()))
     })?;
     let _ = replica.raft.set(raft.clone());
+    if let Some(owed) = owed {
+        debt::incur(&replica, owed);
+    }
     let _ = replica.local_reads.set(Rounds::start(&replica, Scope::Local));
     let _ = replica.remote_reads.set(Rounds::start(&replica, Scope::Remote));
     tokio::spawn(leadership::follow(Arc::clone(&replica), raft));
     tokio::spawn(failover::watch_leader(Arc::clone(&replica)));
     tokio::spawn(stall::watch(Arc::clone(&replica)));
+    tokio::spawn(trouble::watch(Arc::clone(&replica)));
+    tokio::spawn(membership::finish_changes(Arc::clone(&replica)));
     tokio::spawn(room::watch(Arc::clone(&replica)));
     tokio::spawn(compare::watch(Arc::clone(&replica)));
     tokio::spawn(maintenance::catch_up(Arc::clone(&replica)));
@@ -208,6 +216,9 @@ impl Parts {
             leadership: watch::Sender::new(Leadership::Unknown { term: 0 }),
             given_up: watch::Sender::new(None),
             stranger: Mutex::default(),
+            trouble: Mutex::default(),
+            removed: CancellationToken::new(),
+            started: tokio::time::Instant::now(),
             transfers: Transfers::default(),
             heard: Heard::default(),
             debt: Debt::default(),

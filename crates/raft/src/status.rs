@@ -31,7 +31,7 @@ pub enum Leadership {
 /// What a member is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberState {
-    /// It belongs to no group yet: waits for a bootstrap, or to be added under a new number.
+    /// It belongs to no group yet: waits for a bootstrap, or to be added.
     Waiting,
     /// It reads its log and its snapshot.
     Starting,

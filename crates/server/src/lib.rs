@@ -27,6 +27,7 @@ pub mod offline;
 pub mod proposer;
 mod querycoord;
 mod records;
+pub mod restore;
 pub mod shutdown;
 mod telemetry;
 #[cfg(test)]

@@ -94,7 +94,7 @@ impl Machine for StateMachine {
     }
 
     fn snapshot(&self) -> Box<dyn SnapshotJob> {
-        Box::new(Job { state: self.state.clone() })
+        job(self.state.clone())
     }
 
     fn restore(
@@ -145,6 +145,11 @@ impl From<DigestMismatch> for Unwritten {
     fn from(error: DigestMismatch) -> Self {
         Self(SnapshotError::Inconsistent(error.to_string()))
     }
+}
+
+/// What writes this state as a snapshot.
+pub(crate) fn job(state: State) -> Box<dyn SnapshotJob> {
+    Box::new(Job { state })
 }
 
 struct Job {

@@ -25,6 +25,7 @@ use tonic::transport::Server;
 use tracing::{info, warn};
 
 use crate::api::issued::Past;
+use crate::api::maintenance;
 use crate::api::placement::{self, resource_groups};
 use crate::api::{ApiContext, admin, channels, collections, events, nodes, read, unserved, write};
 use crate::clock::{self, Clock};
@@ -149,7 +150,7 @@ impl Coordinator {
         let listeners = Listeners {
             client: client.listen()?,
             http: http.listen()?,
-            etcd: etcd.map(Taken::listen).transpose()?,
+            etcd,
             milvus: milvus
                 .map(|taken| Ok::<_, Error>((taken.address, taken.listen()?)))
                 .transpose()?,
@@ -202,7 +203,7 @@ impl Coordinator {
 struct Listeners {
     client: Listener,
     http: Listener,
-    etcd: Option<Listener>,
+    etcd: Option<Taken>,
     milvus: Option<(SocketAddr, Listener)>,
 }
 
@@ -242,8 +243,8 @@ impl Started<'_> {
         ));
         self.raft.answer_with(asked::answerer(Arc::clone(&api)));
         tasks.spawn(serve_clients(listeners.client, Arc::clone(&api), stop.clone()));
-        if let Some(listener) = listeners.etcd {
-            tasks.spawn(etcd::serve(listener, Arc::clone(&api), stop.clone()));
+        if let Some(taken) = listeners.etcd {
+            tasks.spawn(serve_etcd(taken, Arc::clone(&api), stop.child_token()));
         }
         if let Some((address, listener)) = listeners.milvus {
             let root = self.config.milvus.root.clone();
@@ -303,6 +304,24 @@ impl Started<'_> {
     }
 }
 
+/// Clients of etcd spread their calls over all members that take a connection, and repeat no write.
+/// So the port is open only while this member is part of a group.
+async fn serve_etcd(taken: Taken, api: Arc<ApiContext>, stop: CancellationToken) {
+    if stop.run_until_cancelled(api.raft.joined()).await.is_none() {
+        return;
+    }
+    let close = async {
+        stop.run_until_cancelled(api.raft.removed()).await;
+        stop.cancel();
+    };
+    match taken.listen() {
+        Ok(listener) => {
+            _ = tokio::join!(etcd::serve(listener, Arc::clone(&api), stop.clone()), close)
+        }
+        Err(error) => tracing::error!(%error, "the port for clients of etcd stays closed"),
+    }
+}
+
 /// Serves the client port until `stop`.
 async fn serve_clients(listener: Listener, api: Arc<ApiContext>, stop: CancellationToken) {
     let max = limits::CLIENT_MESSAGE_BYTES_MAX;
@@ -340,6 +359,7 @@ async fn serve_clients(listener: Listener, api: Arc<ApiContext>, stop: Cancellat
         .add_service(collections.max_decoding_message_size(max))
         .add_service(groups.max_decoding_message_size(max))
         .add_service(placement.max_decoding_message_size(max))
+        .add_service(maintenance::service(Arc::clone(&api)))
         .add_service(AdminServiceServer::new(admin::Admin(api)).max_decoding_message_size(max))
         .add_service(health_service)
         .add_service(reflection)

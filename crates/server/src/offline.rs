@@ -151,6 +151,30 @@ fn snapshot_file(path: &Path) -> Result<PathBuf, Error> {
 /// When the file cannot be read or is damaged. A digest or invariant that does not hold is in the
 /// report.
 pub fn snapshot_inspect(path: &Path) -> Result<SnapshotReport, Error> {
+    snapshot_report(path, records)
+}
+
+/// The same without the records in words.
+///
+/// # Errors
+/// As [`snapshot_inspect`].
+pub fn snapshot_verify(path: &Path) -> Result<SnapshotReport, Error> {
+    snapshot_report(path, |_| Vec::new())
+}
+
+/// The group and the last entry of a snapshot file, once every checksum in it was compared.
+///
+/// # Errors
+/// When the file cannot be read or is damaged.
+pub fn snapshot_origin(path: &Path) -> Result<(String, u64), Error> {
+    let header = open_snapshot(path)?.header;
+    Ok((header.cluster_id, header.index))
+}
+
+fn snapshot_report(
+    path: &Path,
+    records: fn(&State) -> Vec<String>,
+) -> Result<SnapshotReport, Error> {
     let path = snapshot_file(path)?;
     let mut open = open_snapshot(&path)?;
     let state =
@@ -200,6 +224,8 @@ fn records(state: &State) -> Vec<String> {
             remembered.issued_at, remembered.revision
         )
     }));
+    lines.extend(state.balanced_at().map(|at| format!("balanced at {at}")));
+    lines.extend(state.serving_and_key_lines());
     lines
 }
 

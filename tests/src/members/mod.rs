@@ -1,14 +1,18 @@
-//! A group of three real processes that a test starts, signals and restarts one by one.
-//! Used by the tools in `tests/examples`.
+//! A group of real processes that a test starts, signals and restarts one by one.
+//! Used by tests of mending and by the tools in `tests/examples`.
 
+mod crowd;
 mod disk;
 mod network;
+pub mod turnover;
+mod workers;
 mod writer;
 
 use std::fs::File;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output};
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use client::proto::{Consistency, GetStatusRequest, GetStatusResponse, ReadOptions};
@@ -16,10 +20,12 @@ use client::{Operator, Options};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::runtime::Runtime;
 
+pub use self::crowd::Crowd;
 pub use self::disk::Disk;
 pub use self::network::Network;
+pub use self::workers::{Workers, placement};
 pub use self::writer::{Write, Writer};
-use crate::processes::{quorate, wait_for};
+use crate::processes::{json, quorate, wait_for};
 
 /// The numbers of the members.
 pub const MEMBERS: [u8; 3] = [1, 2, 3];
@@ -55,7 +61,15 @@ pub struct Member {
 pub struct Group {
     pub members: Vec<Member>,
     pub runtime: Runtime,
-    _folder: tempfile::TempDir,
+    /// Has their directories; commands run in it.
+    pub folder: tempfile::TempDir,
+}
+
+impl Default for Group {
+    fn default() -> Self {
+        let (runtime, folder) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
+        Self { members: Vec::new(), runtime, folder }
+    }
 }
 
 impl Member {
@@ -89,6 +103,12 @@ impl Member {
         }
     }
 
+    /// Ends it if it runs, and loses its disk.
+    pub fn wipe(&mut self) {
+        self.kill();
+        std::fs::remove_dir_all(&self.data).unwrap();
+    }
+
     /// How it ended by itself, if it did.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         self.process.as_mut()?.try_wait().unwrap()
@@ -118,26 +138,73 @@ impl Drop for Member {
 impl Group {
     /// Starts and founds a group, on loopback or in this network. `prepare` sees each member first.
     pub fn found(network: Option<&Network>, prepare: impl Fn(&mut Member)) -> Self {
-        let (runtime, folder) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
-        let free = MEMBERS.map(|_| [(); 4].map(|()| TcpListener::bind("127.0.0.1:0").unwrap()));
-        let ports = free.map(|four| four.map(|one| one.local_addr().unwrap().port()));
-        let members = MEMBERS.into_iter().zip(ports).map(|(number, ports)| {
-            let _inside = runtime.enter();
-            let mut member = member(number, ports, network, folder.path());
-            prepare(&mut member);
+        let mut group = Self::default();
+        for _ in MEMBERS {
+            let member = group.add(network);
+            prepare(member);
             member.start();
-            member
-        });
-        let mut group = Self { members: members.collect(), runtime, _folder: folder };
-        let listed = group.members.iter().map(|Member { number, addresses, .. }| {
-            format!("{number}={},{}", addresses.peer, addresses.client)
-        });
-        let listed: Vec<String> = listed.collect();
-        let found = ["member", "bootstrap"].into_iter().chain(listed.iter().map(String::as_str));
-        let found: Vec<&str> = found.collect();
-        wait_for("the group to be founded", || group.ask(&found).status.success());
+        }
+        let found = format!("member bootstrap {}", group.listed(&MEMBERS));
+        wait_for("the group to be founded", || group.run(&found).status.success());
         group.agreed();
         group
+    }
+
+    /// One more member, with the next number; it is not started.
+    pub fn add(&mut self, network: Option<&Network>) -> &mut Member {
+        let number = u8::try_from(self.members.len() + 1).unwrap();
+        let _inside = self.runtime.enter();
+        self.members.push(member(number, network, self.folder.path()));
+        self.member(number)
+    }
+
+    /// Starts these members, new ones too, and waits until they answer.
+    pub fn start(&mut self, numbers: &[u8]) {
+        for number in numbers {
+            while self.members.len() < usize::from(*number) {
+                self.add(None);
+            }
+            self.member(*number).start();
+        }
+        wait_for("members to start", || numbers.iter().all(|one| self.status(*one).is_some()));
+    }
+
+    /// Gives a stopped member other addresses.
+    pub fn relocate(&mut self, number: u8) {
+        let _inside = self.runtime.enter();
+        self.members[usize::from(number) - 1] = member(number, None, self.folder.path());
+    }
+
+    /// These members as commands name them.
+    pub fn listed(&self, numbers: &[u8]) -> String {
+        let listed = numbers.iter().map(|number| {
+            let Addresses { peer, client, .. } = &self.members[usize::from(*number) - 1].addresses;
+            format!("{number}={peer},{client}")
+        });
+        listed.collect::<Vec<_>>().join(" ")
+    }
+
+    /// Runs a line of words, as [`Group::ask`] does.
+    pub fn run(&self, line: &str) -> Output {
+        self.ask(&line.split_whitespace().collect::<Vec<_>>())
+    }
+
+    /// Runs a line that must succeed.
+    #[track_caller]
+    pub fn must(&self, line: &str) -> serde_json::Value {
+        let output = self.run(line);
+        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+        json(&output)
+    }
+
+    /// Runs a line that must end with this code, and say this on standard error.
+    #[track_caller]
+    pub fn says(&self, line: &str, code: i32, text: &str) -> Output {
+        let output = self.run(line);
+        let said = String::from_utf8_lossy(&output.stderr);
+        let status = output.status;
+        assert!(status.code() == Some(code) && said.contains(text), "{line}: {status}: {said}");
+        output
     }
 
     pub fn member(&mut self, number: u8) -> &mut Member {
@@ -152,8 +219,8 @@ impl Group {
 
     /// Runs a command of the first member's binary against the group, with JSON as its output.
     pub fn ask(&self, arguments: &[&str]) -> Output {
-        let mut command = Command::new(self.members[0].binary());
-        command.env("QUORATE_COORDINATORS", self.coordinators());
+        let mut command = Command::new(std::path::absolute(self.members[0].binary()).unwrap());
+        command.env("QUORATE_COORDINATORS", self.coordinators()).current_dir(&self.folder);
         command.args(arguments).args(["-o", "json"]).output().unwrap()
     }
 
@@ -165,15 +232,21 @@ impl Group {
         self.runtime.block_on(async { tokio::time::timeout(STATUS_WAIT, status).await.ok()?.ok() })
     }
 
-    /// The leader and its term, once all members know it and are ready.
+    /// The members that were started and not stopped.
+    pub fn running(&self) -> Vec<u8> {
+        self.members.iter().filter(|one| one.process.is_some()).map(|one| one.number).collect()
+    }
+
+    /// The leader and its term, once all running members know it and are ready.
     pub fn agreed(&mut self) -> (u8, u64) {
         let mut found = None;
         wait_for("all members to agree", || {
-            let told = MEMBERS.map(|number| {
+            let told = self.running().into_iter().map(|number| {
                 assert_eq!(self.member(number).ended(), None, "member {number} runs");
                 let header = self.status(number).filter(|status| status.ready)?.header?;
                 (header.leader != 0).then(|| (u8::try_from(header.leader).unwrap(), header.term))
             });
+            let told: Vec<_> = told.collect();
             found = told[0].filter(|_| told.iter().all(|one| *one == told[0]));
             found.is_some()
         });
@@ -186,8 +259,17 @@ pub fn others(number: u8) -> [u8; 2] {
     [number % 3 + 1, (number + 1) % 3 + 1]
 }
 
-fn member(number: u8, ports: [u16; 4], network: Option<&Network>, folder: &Path) -> Member {
-    let host = network.map_or_else(|| String::from("127.0.0.1"), |_| Network::host(number));
+/// A loopback address that nothing else uses: no connection takes a port of a stopped member.
+fn own_host() -> String {
+    static TAKEN: AtomicU8 = AtomicU8::new(0);
+    let [low, high, ..] = std::process::id().to_le_bytes();
+    format!("127.{}.{low}.{}", high % 254 + 1, TAKEN.fetch_add(1, Ordering::Relaxed) % 254 + 1)
+}
+
+fn member(number: u8, network: Option<&Network>, folder: &Path) -> Member {
+    let host = network.map_or_else(own_host, |_| Network::host(number));
+    let free = [(); 4].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let ports = free.map(|one| one.local_addr().unwrap().port());
     let [client, peer, http, etcd] = ports.map(|port| format!("{host}:{port}"));
     let launcher = network.map(|network| network.inside(number)).unwrap_or_default();
     let operator = Operator::connect(&client.parse().unwrap(), Options::default());

@@ -11,7 +11,7 @@ use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 use tokio::task::JoinHandle;
 use tonic::transport::{Channel, Endpoint};
 
-use super::{Group, MEMBERS};
+use super::Group;
 use crate::processes::wait_for;
 
 const VALUE: [u8; 256] = [7; 256];
@@ -30,17 +30,37 @@ pub struct Writer {
     task: JoinHandle<()>,
 }
 
-fn connect(group: &mut Group, member: u8) -> KvClient<Channel> {
-    let address = format!("http://{}", group.member(member).addresses.etcd);
-    let endpoint = Endpoint::from_shared(address).unwrap().timeout(Duration::from_secs(15));
-    let _inside = group.runtime.enter();
-    KvClient::new(endpoint.connect_lazy()).max_decoding_message_size(usize::MAX)
+impl Group {
+    /// A client of etcd that talks to one member.
+    pub fn keys(&mut self, member: u8) -> KvClient<Channel> {
+        let address = format!("http://{}", self.member(member).addresses.etcd);
+        let endpoint = Endpoint::from_shared(address).unwrap().timeout(Duration::from_secs(15));
+        let _inside = self.runtime.enter();
+        KvClient::new(endpoint.connect_lazy()).max_decoding_message_size(usize::MAX)
+    }
+
+    /// Every running member must have these keys, which begin with `k`.
+    pub fn must_have<'a>(&mut self, written: impl Iterator<Item = &'a Bytes> + Clone) {
+        let (key, range_end) = (Bytes::from("k"), Bytes::from("l"));
+        let all = RangeRequest { key, range_end, keys_only: true, ..RangeRequest::default() };
+        for member in self.running() {
+            let (mut keys, mut answer) = (self.keys(member), None);
+            wait_for("a member to catch up", || {
+                answer = self.runtime.block_on(keys.range(all.clone())).ok();
+                answer.is_some()
+            });
+            let found = answer.unwrap().into_inner().kvs;
+            let found: BTreeSet<Bytes> = found.into_iter().map(|one| one.key).collect();
+            let lost = written.clone().filter(|key| !found.contains(*key)).count();
+            assert_eq!(lost, 0, "acknowledged writes that member {member} lacks");
+        }
+    }
 }
 
 impl Writer {
     /// Returns once writes succeed; what failed until then is not counted.
     pub fn start(group: &mut Group, through: u8) -> Self {
-        let mut keys = connect(group, through);
+        let mut keys = group.keys(through);
         let (written, failed) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicUsize::new(0)));
         let (writes, failures) = (Arc::clone(&written), Arc::clone(&failed));
         let task = group.runtime.spawn(async move {
@@ -82,22 +102,9 @@ impl Writer {
     pub fn finish(self, group: &mut Group) {
         self.task.abort();
         let (leader, _) = group.agreed();
-        let written = self.writes();
+        group.must_have(self.writes().iter().map(|write| &write.key));
         let (key, range_end) = (Bytes::from("k"), Bytes::from("l"));
-        for member in MEMBERS {
-            let (key, range_end) = (key.clone(), range_end.clone());
-            let all = RangeRequest { key, range_end, keys_only: true, ..RangeRequest::default() };
-            let (mut keys, mut answer) = (connect(group, member), None);
-            wait_for("a member to catch up", || {
-                answer = group.runtime.block_on(keys.range(all.clone())).ok();
-                answer.is_some()
-            });
-            let found = answer.unwrap().into_inner().kvs;
-            let found: BTreeSet<Bytes> = found.into_iter().map(|one| one.key).collect();
-            let lost = written.iter().filter(|write| !found.contains(&write.key)).count();
-            assert_eq!(lost, 0, "acknowledged writes that member {member} lacks");
-        }
-        let mut keys = connect(group, leader);
+        let mut keys = group.keys(leader);
         let delete = keys.delete_range(DeleteRangeRequest { key, range_end, prev_kv: false });
         group.runtime.block_on(delete).unwrap();
     }

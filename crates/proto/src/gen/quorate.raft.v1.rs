@@ -118,6 +118,12 @@ pub struct ProbeRequest {
     /// Asks what the receiver knows of this leader; absent: the caller does not doubt one.
     #[prost(message, optional, tag = "3")]
     pub doubt: ::core::option::Option<LeaderDoubt>,
+    /// With `found`: the group runs already, and has committed this much. The receiver takes no part in elections with less.
+    #[prost(message, optional, tag = "4")]
+    pub joins_at: ::core::option::Option<LogEnd>,
+    /// The group has committed the removal of the receiver.
+    #[prost(bool, tag = "5")]
+    pub removed: bool,
 }
 /// A leader that the caller believes to be gone.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -166,6 +172,15 @@ pub struct ProbeResponse {
     /// It can take no writes: its disk is nearly full.
     #[prost(bool, tag = "9")]
     pub disk_low: bool,
+    /// Of a member without a group: the group that looks for it here.
+    #[prost(string, tag = "10")]
+    pub wanted_by: ::prost::alloc::string::String,
+    /// The leader that it has heard lately; 0: none.
+    #[prost(uint64, tag = "11")]
+    pub leader: u64,
+    /// Where it looks for the caller; empty: it knows no member of that number.
+    #[prost(string, tag = "12")]
+    pub caller_address: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ServiceAddress {

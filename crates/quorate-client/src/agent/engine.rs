@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::agent::AgentOptions;
+use crate::agent::belonging::Belonging;
 use crate::agent::clock::Clock;
 use crate::agent::dialer::Dialer;
 use crate::agent::duties::Duties;
@@ -43,6 +44,7 @@ pub(crate) struct Engine<D: Duties> {
     pub(crate) ttl: Duration,
     pub(crate) leader_term: u64,
     incarnation: String,
+    pub(crate) belonging: Belonging,
 
     pub(crate) dialer: Dialer,
     dial: Option<BoxFuture<'static, Dialed>>,
@@ -83,6 +85,7 @@ impl<D: Duties> Engine<D> {
             ttl: Duration::ZERO,
             leader_term: 0,
             incarnation: incarnation()?,
+            belonging: Belonging::default(),
             dialer: Dialer::new(&options.endpoints, options.calls.pause_min),
             dial: None,
             link: None,
@@ -115,6 +118,9 @@ impl<D: Duties> Engine<D> {
             if let Some(drained) = self.may_leave() {
                 self.leave(drained).await;
                 return Ok(());
+            }
+            if !self.belonging.is_settled {
+                stop.run_until_cancelled(self.belonging.settle(&self.options)).await;
             }
             self.report_if_due().await?;
             self.dial_if_needed();
@@ -178,6 +184,7 @@ impl<D: Duties> Engine<D> {
         // Only a leader that commits can answer a new registration: its term is the one to trust.
         self.leader_term = 0;
         self.incarnation = incarnation()?;
+        self.belonging.session_ended();
         self.dialer.session_ended(self.now().duration_since(self.born_at) < self.ttl);
         if let Some((node_id, node_epoch)) = self.node.take() {
             self.tell(&AgentEvent::Fenced { node_id, node_epoch, cause, stopped });
@@ -198,6 +205,8 @@ impl<D: Duties> Engine<D> {
         if let Some(lease) = self.lease.as_mut() {
             lease.forget_sent();
         }
+        self.pool.failed(address, &error);
+        self.belonging.refused(&self.options, address, &error);
         let was_registered = std::mem::take(&mut self.is_registered);
         match error.kind() {
             ErrorKind::Invalid => return Err(error),
@@ -234,6 +243,7 @@ impl<D: Duties> Engine<D> {
             level: PROTOCOL_LEVEL,
             ..Register::default()
         };
+        self.belonging.show(&mut register);
         self.duties.register(&mut register);
         let channel = self.pool.channel(&address);
         // A coordinator that hangs must not cost the time in which the others could be asked.

@@ -27,7 +27,10 @@ impl<D: Duties> Engine<D> {
         }
         self.leader_term = message.leader_term;
         match message.body {
-            Some(Body::Registered(registered)) => self.registered(&registered).await,
+            Some(Body::Registered(registered)) => {
+                self.belonging.registered(&message.cluster_id, message.revision);
+                self.registered(&registered).await
+            }
             Some(Body::Fence(fence)) => self.fence(FenceCause::Told(fence.reason)).await,
             Some(Body::Heard(heard)) if self.is_registered => {
                 self.confirmed(heard.seq);

@@ -8,6 +8,7 @@ use crate::agent::acks::Acks;
 use crate::proto::{ItemResult, Verdict};
 use crate::query::item::{Content, ItemId, Wanted};
 use crate::query::wanted::WantedSet;
+use crate::survey::generation_of;
 
 /// What must be done now. `serial` comes back with the result.
 #[derive(Debug, Clone, PartialEq)]
@@ -152,7 +153,9 @@ impl Ledger {
             return Ok(self.begin(item, want));
         };
         let Some(want) = want else { return Ok(self.end(item, None)) };
-        if let Some(highest) = local.refuses(want.epoch) {
+        // A group from a backup does not know the epochs that came after it.
+        let is_known = |highest: &u64| generation_of(*highest) >= generation_of(want.revision);
+        if let Some(highest) = local.refuses(want.epoch).filter(is_known) {
             return Err(LowerEpoch { epoch: want.epoch, highest });
         }
         if want.release {

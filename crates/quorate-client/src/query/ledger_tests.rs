@@ -320,3 +320,15 @@ fn a_new_session_begins_with_nothing() {
 fn is_failure(result: ItemResult) -> bool {
     matches!(result, ItemResult::Failed | ItemResult::Exhausted | ItemResult::Missing)
 }
+
+#[test]
+fn a_restored_group_is_obeyed_although_the_lost_one_had_come_to_a_higher_epoch() {
+    let restored = |directive| {
+        let (items, to_revision) = (vec![directive], 1 << 48);
+        let all = Directives { full: true, last_chunk: true, ..Directives::default() };
+        Story::serving(9).take(Directives { items, to_revision, ..all })
+    };
+    assert!(matches!(restored(serve(5)), Ok(Some(Action::Load { reload: true, .. }))));
+    assert!(matches!(restored(release(5)), Ok(Some(Action::Release { .. }))));
+    assert_eq!(restored(serve(9)), Ok(None));
+}

@@ -207,7 +207,8 @@ impl FakeSession {
 
     pub(crate) async fn send(&self, seq: u64, body: Down) {
         let (leader_term, revision) = (self.leader_term, self.revision);
-        let message = SessionResponse { seq, leader_term, revision, body: Some(body) };
+        let message =
+            SessionResponse { seq, leader_term, revision, body: Some(body), ..Default::default() };
         // The worker may have closed the stream already.
         let _ = self.responses.send(Ok(message)).await;
     }

@@ -238,6 +238,19 @@ impl MembershipRecord {
         }
     }
 
+    /// These members, who all vote.
+    pub(crate) fn voting(members: &[Member]) -> Self {
+        let nodes: BTreeMap<u64, Member> =
+            members.iter().map(|member| (member.member, member.clone())).collect();
+        Self::of(&Membership::from(nodes))
+    }
+
+    /// Whether these members are a majority of every set of voters.
+    pub(crate) fn is_quorum(&self, members: &[u64]) -> bool {
+        let among = |set: &[u64]| set.iter().filter(|voter| members.contains(voter)).count();
+        self.voters.iter().all(|set| among(set) > set.len() / 2)
+    }
+
     pub(crate) fn membership(&self) -> Result<Membership, RecordError> {
         let voters = self.voters.iter().map(|set| set.iter().copied().collect()).collect();
         let seats = self.seats.iter().map(|record| record.seat);

@@ -71,7 +71,7 @@ fn garbage_to_every_call_changes_nothing() {
             let ask = pb::WitnessRequest { header, index: 0, witness: vec![0; 16].into() };
             assert!(client.witness(ask).await.is_err());
         }
-        let found = pb::ProbeRequest { header: Some(good), found: true, doubt: None };
+        let found = pb::ProbeRequest { header: Some(good), found: true, ..Default::default() };
         assert!(client.probe(found).await.is_err(), "a member with data was founded anew");
         let mut raw = std::net::TcpStream::connect(address).unwrap();
         raw.write_all(&noise.bytes(10_000)).unwrap();

@@ -11,8 +11,8 @@ use tokio::runtime::Runtime;
 
 use super::counter::{Counter, View};
 use crate::{
-    BackendKind, Committed, Faults, Handle, Leadership, Member, MemoryDisk, Options, ProposeError,
-    StartError, Timers, start,
+    BackendKind, Committed, Faults, Handle, Leadership, Member, MemberChange, MembershipError,
+    MemoryDisk, Options, ProposeError, Requirements, StartError, Timers, start,
 };
 
 pub(crate) struct Node {
@@ -201,6 +201,24 @@ impl Group {
     /// Proposes wherever the leader is, until it is committed.
     pub(crate) fn propose(&self, value: u64) -> Committed {
         wait_for("a commit", || self.propose_at(self.leader(), value).ok())
+    }
+
+    /// Changes the members wherever the leader is.
+    pub(crate) fn change(&self, change: MemberChange) -> Result<bool, MembershipError> {
+        self.change_within(change, Duration::from_secs(20))
+    }
+
+    pub(crate) fn change_within(
+        &self,
+        change: MemberChange,
+        catch_up: Duration,
+    ) -> Result<bool, MembershipError> {
+        wait_for("a leader to answer", || {
+            let (change, needs) = (change.clone(), Requirements { level: 0, catch_up });
+            let ask = |handle: Handle| async move { handle.change_members(change, needs).await };
+            Some(self.block(self.leader(), ask))
+                .filter(|answer| !matches!(answer, Err(MembershipError::NotLeader { .. })))
+        })
     }
 
     /// Waits until all running members have applied an entry and agree.

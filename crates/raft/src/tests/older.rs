@@ -129,7 +129,7 @@ fn a_restarted_member_keeps_its_vote_for_the_leader_it_had() {
     let status = group.handle(leader).status();
     let home = tempfile::TempDir::new().unwrap();
     let dir = DataDir::open(home.path(), 9).unwrap();
-    dir.found(&status.cluster_id.unwrap()).unwrap();
+    dir.found(&status.cluster_id.unwrap(), None).unwrap();
     let peers = Peers::new(std::sync::Arc::new(dir), Faults::default());
     let member = group.member(restarted);
     let last_log_id = Some(Position { index: 1_000_000, term: status.term }.log_id());

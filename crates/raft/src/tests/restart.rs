@@ -55,8 +55,7 @@ fn a_wiped_member_never_votes_and_rejoins_under_a_new_number() {
     group.propose(2);
     group.add(4);
     let joining = group.member(4);
-    group.block(group.leader(), |handle| async move { handle.add_member(joining).await }).unwrap();
-    group.block(group.leader(), |handle| async move { handle.remove_member(wiped).await }).unwrap();
+    group.change(crate::MemberChange::Replace { member: wiped, by: Some(joining) }).unwrap();
     group.stop(wiped);
     let committed = group.propose(3);
     group.converge(committed.index);

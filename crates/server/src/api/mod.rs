@@ -25,6 +25,7 @@ pub mod convert;
 pub mod events;
 pub mod issued;
 pub mod leader_stream;
+pub mod maintenance;
 pub mod nodes;
 pub mod pages;
 pub mod placement;

@@ -40,9 +40,12 @@ impl Reads {
         let index = match consistency {
             v1::Consistency::Unspecified | v1::Consistency::Linearizable => {
                 if self.raft.place().cluster_id.is_none() {
-                    return Err(status::waiting());
+                    return Err(status::no_leader(&self.raft));
                 }
-                self.raft.read_index().await.map_err(|error| status::read(&error))?
+                self.raft.read_index().await.map_err(|error| match self.raft.trouble() {
+                    Some(_) => status::no_leader(&self.raft),
+                    None => status::read(&error),
+                })?
             }
             v1::Consistency::Leader => {
                 self.must_lead()?;

@@ -80,20 +80,21 @@ pub fn not_leader(hint: Option<&Member>) -> Status {
     }
 }
 
-/// The group has not been bootstrapped, or this member waits to join it. Another member may belong
-/// to the group already.
-pub fn waiting() -> Status {
-    with_reason(
-        Code::Unavailable,
-        "NOT_BOOTSTRAPPED",
-        "this member is not part of a group yet: run `quorate member bootstrap` once",
-        Vec::new(),
-    )
+/// Why a member that knows no leader cannot serve. Another member may.
+pub fn no_leader(raft: &raft::Handle) -> Status {
+    let unavailable = |reason, message| with_reason(Code::Unavailable, reason, message, Vec::new());
+    let trouble = raft.trouble().map(|trouble| trouble.to_string());
+    if raft.place().cluster_id.is_none() {
+        let waits = "this member is not part of a group yet: `quorate member bootstrap` forms a \
+                     new one, `quorate member add` adds it to one that runs";
+        return unavailable("NOT_BOOTSTRAPPED", trouble.unwrap_or_else(|| waits.to_owned()));
+    }
+    trouble.map_or_else(|| not_leader(None), |trouble| unavailable("NO_LEADER", trouble))
 }
 
-/// Why a member that knows no leader cannot serve.
-pub fn no_leader(raft: &raft::Handle) -> Status {
-    if raft.place().cluster_id.is_none() { waiting() } else { not_leader(None) }
+/// A worker that belongs to another group. It is to ask elsewhere, and keeps what it serves.
+pub fn foreign_worker(reason: &str, message: String) -> Status {
+    with_reason(Code::Unavailable, reason, message, Vec::new())
 }
 
 /// A write that was proposed and whose outcome is not known.

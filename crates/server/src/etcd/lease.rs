@@ -74,7 +74,7 @@ impl Drop for Attended<'_> {
     fn drop(&mut self) {
         let api = Arc::clone(&self.etcd.api);
         // A member that stops closes the streams of clients that go on elsewhere.
-        if self.leases.is_empty() || api.stop.is_cancelled() {
+        if self.leases.is_empty() || self.etcd.stop.is_cancelled() {
             return;
         }
         let leases = std::mem::take(&mut self.leases).into_iter().collect();
@@ -124,7 +124,7 @@ impl Lease for Etcd {
         tokio::spawn(async move {
             let ended = tokio::select! {
                 ended = etcd.keep_alive(asked, &out) => ended,
-                () = etcd.api.stop.cancelled() => Err(errors::stopped()),
+                () = etcd.stop.cancelled() => Err(errors::stopped()),
                 () = out.closed() => return,
             };
             if let Err(status) = ended {

@@ -36,6 +36,8 @@ const KEEP_ALIVE: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone)]
 struct Etcd {
     api: Arc<ApiContext>,
+    /// Cancelled when the port closes.
+    stop: CancellationToken,
 }
 
 impl Etcd {
@@ -83,7 +85,7 @@ fn check_level(state: &State) -> Result<(), Status> {
 /// Serves the port for clients of etcd until `stop`.
 pub(crate) async fn serve(listener: Listener, api: Arc<ApiContext>, stop: CancellationToken) {
     let told = tokio::spawn(tell_level(Arc::clone(&api)));
-    let etcd = Etcd { api };
+    let etcd = Etcd { api, stop: stop.clone() };
     let kv = pb::kv_server::KvServer::new(etcd.clone());
     let watch = pb::watch_server::WatchServer::new(etcd.clone());
     let lease = pb::lease_server::LeaseServer::new(etcd.clone());

@@ -308,7 +308,7 @@ impl Watch for Etcd {
         self.present()?;
         let needs_leader = request.metadata().get("hasleader").is_some_and(|value| value == "true");
         let (out, answers) = mpsc::channel(ANSWERS_MAX);
-        let (etcd, stop) = (self.clone(), self.api.stop.clone());
+        let (etcd, stop) = (self.clone(), self.stop.clone());
         let watches = Watches { etcd, out: out.clone(), watches: BTreeMap::new(), next_id: 0 };
         tokio::spawn(async move {
             let ended = tokio::select! {

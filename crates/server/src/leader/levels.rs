@@ -12,7 +12,7 @@ use tracing::warn;
 use super::Parts;
 
 /// What a program knows that does not tell: the first released one.
-const UNTOLD: u32 = 5;
+pub(crate) const UNTOLD: u32 = 5;
 /// How often members of a new group are asked again.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 

@@ -1,6 +1,7 @@
 //! What runs while this member leads: an ordered establish and its mirror image.
 //! Nothing leader-only lives elsewhere; nothing here is remembered that a new leader would miss.
 
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use raft::{Leadership, ProposeError};
@@ -63,6 +64,8 @@ pub struct LeaderTerm {
     pub channel_planning: Planning<Channels>,
     /// What the planner of query nodes said and did.
     pub item_planning: Planning<Items>,
+    /// The highest generation for which a worker was refused; each is logged once.
+    pub refused_generation: AtomicU32,
     /// Cancelled when the leadership ends.
     pub over: CancellationToken,
 }
@@ -209,6 +212,7 @@ async fn establish(
         cleaners: effects::Streams::default(),
         channel_planning: Planning::default(),
         item_planning: Planning::default(),
+        refused_generation: AtomicU32::new(0),
         over,
     });
     let mut tasks = JoinSet::new();

@@ -2,7 +2,6 @@
 
 pub mod checkups;
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -11,21 +10,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use proto::v1;
 use proto::v1::admin_service_server::AdminService;
-use raft::{
-    BootstrapError, MemberState, ProposeError, SnapshotInfo, TakeSnapshotError, TransferError,
-};
+use raft::{MemberState, ProposeError, TakeSnapshotError, TransferError};
 use state::command::Command;
 use state::event::Event;
 use state::ids::Text;
 use state::node::{Node, NodeStatus, Role};
 use state::outcome::Rejection;
-use tokio::io::AsyncReadExt;
-use tokio::sync::mpsc;
 use tokio::time::timeout;
-use tokio_stream::Stream;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
+use super::maintenance::{backup, members};
 use super::{ApiContext, status};
 use crate::leader::levels;
 use crate::leader::planning::PlanTime;
@@ -34,8 +28,6 @@ use crate::leader::planning::PlanTime;
 const DECISIONS_SHOWN: usize = 5;
 /// Longest wait for what the other members say of themselves.
 const MEMBERS_WAIT: Duration = Duration::from_secs(1);
-/// Bytes of a snapshot in one message.
-const SNAPSHOT_CHUNK_BYTES: usize = 1024 * 1024;
 /// Invariants are checked for a status only while the state has at most this many channels,
 /// segments and items: it takes a second for a million.
 const CHECKED_MAX: usize = 50_000;
@@ -144,22 +136,6 @@ fn query_numbers(api: &ApiContext, state: &state::State, answer: &mut v1::GetSta
     answer.proxies = api.proxies.load(Ordering::Relaxed);
 }
 
-fn bootstrap_error(error: &BootstrapError) -> Status {
-    match error {
-        BootstrapError::Members(problem) => status::bad_field("members", "the list", problem),
-        BootstrapError::Unreachable { .. } => {
-            status::precondition("MEMBER_UNREACHABLE", error.to_string())
-        }
-        BootstrapError::HasCluster { .. } | BootstrapError::HasData { .. } => {
-            status::precondition("ALREADY_BOOTSTRAPPED", error.to_string())
-        }
-        BootstrapError::OtherMember { .. } => {
-            status::precondition("OTHER_MEMBER", error.to_string())
-        }
-        BootstrapError::Failed(_) => status::internal(error.to_string()),
-    }
-}
-
 fn transfer_error(error: &TransferError) -> Status {
     match error {
         TransferError::NotLeader { hint } => status::not_leader(hint.as_ref()),
@@ -178,41 +154,6 @@ fn snapshot_error(error: &TakeSnapshotError) -> Status {
     }
 }
 
-async fn send_file(
-    snapshot: SnapshotInfo,
-    out: mpsc::Sender<Result<v1::SaveSnapshotResponse, Status>>,
-) {
-    let name = snapshot.path.display().to_string();
-    let failed = |error: std::io::Error| Err(status::internal(format!("{name}: {error}")));
-    let mut file = match tokio::fs::File::open(&snapshot.path).await {
-        Ok(file) => file,
-        Err(error) => {
-            // The caller may be gone already; so below.
-            let _ = out.send(failed(error)).await;
-            return;
-        }
-    };
-    loop {
-        let mut chunk = vec![0; SNAPSHOT_CHUNK_BYTES];
-        let message = match file.read(&mut chunk).await {
-            Ok(0) => return,
-            Ok(length) => {
-                chunk.truncate(length);
-                Ok(v1::SaveSnapshotResponse {
-                    index: snapshot.index,
-                    total_bytes: snapshot.bytes,
-                    chunk: Bytes::from(chunk),
-                })
-            }
-            Err(error) => failed(error),
-        };
-        let ended = message.is_err();
-        if out.send(message).await.is_err() || ended {
-            return;
-        }
-    }
-}
-
 fn plan_time(time: &PlanTime) -> v1::PlanTime {
     let us = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
     v1::PlanTime {
@@ -226,8 +167,7 @@ fn plan_time(time: &PlanTime) -> v1::PlanTime {
 
 #[tonic::async_trait]
 impl AdminService for Admin {
-    type SaveSnapshotStream =
-        Pin<Box<dyn Stream<Item = Result<v1::SaveSnapshotResponse, Status>> + Send + 'static>>;
+    type SaveSnapshotStream = backup::Pieces;
 
     async fn get_status(
         &self,
@@ -278,18 +218,13 @@ impl AdminService for Admin {
         &self,
         request: Request<v1::BootstrapRequest>,
     ) -> Result<Response<v1::BootstrapResponse>, Status> {
-        let members = request
-            .into_inner()
-            .members
-            .into_iter()
-            .map(|member| raft::Member {
-                member: member.member,
-                peer_address: member.peer_address,
-                client_address: member.client_address,
-            })
-            .collect();
-        let cluster_id =
-            self.0.raft.bootstrap(members).await.map_err(|error| bootstrap_error(&error))?;
+        let members = request.into_inner().members.into_iter().map(members::member).collect();
+        let cluster_id = self
+            .0
+            .raft
+            .bootstrap(members)
+            .await
+            .map_err(|error| members::bootstrap_error(&error))?;
         Ok(Response::new(v1::BootstrapResponse { cluster_id: cluster_id.to_string() }))
     }
 
@@ -364,13 +299,12 @@ impl AdminService for Admin {
         &self,
         _request: Request<v1::SaveSnapshotRequest>,
     ) -> Result<Response<Self::SaveSnapshotStream>, Status> {
-        let snapshot = match self.0.raft.latest_snapshot() {
-            Some(snapshot) => snapshot,
-            None => self.0.raft.take_snapshot().await.map_err(|error| snapshot_error(&error))?,
-        };
-        let (out, chunks) = mpsc::channel(4);
-        tokio::spawn(send_file(snapshot, out));
-        Ok(Response::new(Box::pin(ReceiverStream::new(chunks))))
+        let mut read = v1::ReadOptions::default();
+        if self.0.raft.place().leader.is_none() {
+            read.set_consistency(v1::Consistency::Stale);
+        }
+        let request = v1::BackupRequest { read: Some(read), revision: 0 };
+        backup::open(&self.0, request).await.map(Response::new)
     }
 
     async fn get_settings(

@@ -13,11 +13,17 @@ use crate::api::{ApiContext, status};
 use crate::machine::{decode, read_state};
 
 /// A state that is brought to a revision and no further: one entry can hold many commands.
-struct Past {
-    state: State,
+pub(crate) struct Past {
+    pub(crate) state: State,
     until: Revision,
     /// Given back when this ends, also if the caller has gone meanwhile.
-    _turn: OwnedSemaphorePermit,
+    _turn: Option<OwnedSemaphorePermit>,
+}
+
+impl Past {
+    pub(crate) fn until(until: Revision) -> Self {
+        Self { state: State::new(0), until, _turn: None }
+    }
 }
 
 impl Replay for Past {
@@ -61,7 +67,7 @@ pub async fn state_at(api: &ApiContext, revision: Revision) -> Result<Arc<State>
     let Some(record) = record else {
         return Err(status::past_gone(revision, "its record is not kept"));
     };
-    let past = Past { state: State::new(0), until: revision, _turn: api.forecast_turn().await? };
+    let past = Past { _turn: Some(api.forecast_turn().await?), ..Past::until(revision) };
     match api.raft.replay(past, record.index).await {
         Ok(past) if past.state.revision() == revision => Ok(Arc::new(past.state)),
         Ok(_) => Err(status::past_gone(revision, "neither a snapshot nor the log reaches it")),

@@ -32,6 +32,7 @@ use crate::leader::LeaderTerm;
 use crate::leader::dispatch::is_routine;
 use crate::limits;
 
+mod belonging;
 mod hearing;
 pub(crate) mod items;
 
@@ -83,18 +84,10 @@ impl<'a> Session<'a> {
         inbound: &mut Streaming<v1::SessionRequest>,
         out: &'a Sender,
     ) -> Result<Self, Status> {
-        let first = timeout(PATIENCE, inbound.message()).await.map_err(|_| {
-            status::bad_field("body", "none", "register has to arrive within 10 s")
-        })??;
-        let (seq, register) = match first {
-            Some(v1::SessionRequest { seq, body: Some(Up::Register(register)) }) => (seq, register),
-            _ => {
-                let allowed = "the first message of a session has to be register";
-                return Err(status::bad_field("body", "other", allowed));
-            }
-        };
+        let (seq, register) = first_message(inbound).await?;
         let leader = api.writes.leader_term().await?;
         convert::admit(limits::WORKER_LEVEL_MIN, &register)?;
+        let cluster_id = belonging::check(api, &leader, &register)?;
         let registration = convert::registration(&register)?;
         let role = registration.role;
         let actor = Text::cut(&format!("worker:{}", registration.name));
@@ -146,7 +139,8 @@ impl<'a> Session<'a> {
             margin_ms: state.policy().margin_ms.min(ttl_ms / 2),
             renew_every_ms: (ttl_ms / 4).max(1),
         };
-        session.send(seq, &state, Down::Registered(registered)).await?;
+        let answer = message(&session.leader, seq, &state, Down::Registered(registered));
+        send(out, v1::SessionResponse { cluster_id, ..answer }).await?;
         Ok(session)
     }
 
@@ -207,7 +201,7 @@ impl<'a> Session<'a> {
     }
 
     async fn send(&self, seq: u64, state: &State, body: Down) -> Result<(), Status> {
-        send(self.out, &self.leader, seq, state, body).await
+        send(self.out, message(&self.leader, seq, state, body)).await
     }
 
     /// Sends what changed of the desired set. False: the session is over and the worker was told.
@@ -388,20 +382,27 @@ impl<'a> Session<'a> {
     }
 }
 
+/// The registration with which a stream begins, and its seq.
+async fn first_message(
+    inbound: &mut Streaming<v1::SessionRequest>,
+) -> Result<(u64, v1::Register), Status> {
+    let late = |_| status::bad_field("body", "none", "register has to arrive within 10 s");
+    match timeout(PATIENCE, inbound.message()).await.map_err(late)?? {
+        Some(v1::SessionRequest { seq, body: Some(Up::Register(register)) }) => Ok((seq, register)),
+        _ => {
+            let allowed = "the first message of a session has to be register";
+            Err(status::bad_field("body", "other", allowed))
+        }
+    }
+}
+
+fn message(leader: &LeaderTerm, seq: u64, state: &State, body: Down) -> v1::SessionResponse {
+    let (leader_term, revision) = (leader.term.0, state.revision().0);
+    v1::SessionResponse { seq, leader_term, revision, body: Some(body), cluster_id: String::new() }
+}
+
 /// Gives the worker a message, within [`PATIENCE`].
-async fn send(
-    out: &Sender,
-    leader: &LeaderTerm,
-    seq: u64,
-    state: &State,
-    body: Down,
-) -> Result<(), Status> {
-    let message = v1::SessionResponse {
-        seq,
-        leader_term: leader.term.0,
-        revision: state.revision().0,
-        body: Some(body),
-    };
+async fn send(out: &Sender, message: v1::SessionResponse) -> Result<(), Status> {
     // There is nearly always room, and then no timer is needed.
     if let Ok(place) = out.try_reserve() {
         place.send(Ok(message));

@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
 
 use crate::api::ApiContext;
-use crate::api::nodes::session::{Sender, send};
+use crate::api::nodes::session::{Sender, message, send};
 use crate::leader::LeaderTerm;
 
 /// Messages heard and not yet worked on: four ttl of renewals. Above that nothing more is read.
@@ -83,6 +83,6 @@ impl Hearing<'_> {
         }
         // Nobody waits for it when the session ends meanwhile.
         let _ = done.send(());
-        send(out, leader, 0, &state, Down::Heard(v1::Heard { seq })).await
+        send(out, message(leader, 0, &state, Down::Heard(v1::Heard { seq }))).await
     }
 }

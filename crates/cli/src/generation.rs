@@ -1,0 +1,48 @@
+//! What `snapshot restore` and `member recover` share: both begin a new generation from an older
+//! state.
+
+use clap::Args;
+use console::{Failure, pairs, render};
+use server::restore::{Contents, GENERATION_MAX};
+
+pub(crate) const MILVUS_WARNING: &str = "if a Milvus uses this group: stop it, and turn its \
+    garbage collection off (dataCoord.enableGarbageCollection: false) before it starts again, or \
+    it deletes every file that is newer than this state";
+
+#[derive(Debug, Args)]
+pub(crate) struct Generation {
+    /// Generation of the new group, above that of every group its workers have served; default:
+    /// the next one.
+    #[arg(long, value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(GENERATION_MAX)))]
+    generation: Option<u16>,
+}
+
+impl Generation {
+    /// The one that was asked for, or the first above the state's and the last one `used`.
+    pub(crate) fn choose(&self, contents: &Contents, used: u16) -> Result<u16, Failure> {
+        let old = contents.generation;
+        let new = self.generation.unwrap_or(old.max(used).saturating_add(1));
+        if new <= old || new > GENERATION_MAX {
+            let allowed = format!("must be above {old}, and at most {GENERATION_MAX}");
+            return Err(Failure::usage(format!("--generation {new}: {allowed}")));
+        }
+        Ok(new)
+    }
+}
+
+/// What is in a state, for people.
+pub(crate) fn contents_text(contents: &Contents) -> String {
+    let Contents { cluster_id, generation, collections, collections_loaded, .. } = contents;
+    let Contents { keys, leases, key_revision, .. } = contents;
+    pairs([
+        ("of group", format!("{cluster_id}, generation {generation}")),
+        ("revision", contents.revision.to_string()),
+        ("last write", render::time(contents.now_ms)),
+        ("workers", contents.workers.to_string()),
+        ("channels", contents.channels.to_string()),
+        ("collections", format!("{collections}, {collections_loaded} loaded")),
+        ("segments", contents.segments.to_string()),
+        ("keys", format!("{keys} at revision {key_revision}, {leases} leases")),
+    ])
+}

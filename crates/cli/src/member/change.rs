@@ -1,0 +1,113 @@
+//! `member add`, `remove`, `replace` and `update`. The leader judges whether a change is safe.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use client::Operator;
+use client::proto::change_members_request::Change as Wire;
+use client::proto::{ChangeMembersRequest, MemberAddress, Replacement};
+use console::parse::duration;
+use console::{Code, Failure, Output, Progress};
+use serde::Serialize;
+
+use super::found::warn_if_fragile;
+use super::member_address;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Change {
+    /// Add a running coordinator without data; it votes once it has caught up.
+    Add {
+        /// The new member, as NUMBER=PEER_ADDRESS,CLIENT_ADDRESS.
+        #[arg(value_parser = member_address, value_name = "N=PEER,CLIENT")]
+        member: MemberAddress,
+        /// Let it follow without a vote, until it is added again without this flag.
+        #[arg(long)]
+        learner: bool,
+        #[command(flatten)]
+        catch_up: CatchUp,
+    },
+    /// Remove a member, running or not, unless that would put the quorum at risk.
+    Remove {
+        /// Its number.
+        #[arg(value_name = "N")]
+        member: u64,
+    },
+    /// Replace a member by a running coordinator without data, as after the loss of a disk.
+    Replace {
+        /// Number of the member to replace.
+        #[arg(value_name = "N")]
+        member: u64,
+        /// Who takes its place; default: one with the same number and addresses.
+        #[arg(long, value_parser = member_address, value_name = "N=PEER,CLIENT")]
+        by: Option<MemberAddress>,
+        #[command(flatten)]
+        catch_up: CatchUp,
+    },
+    /// Tell the group the new addresses of a member, once it runs there with its data.
+    Update {
+        /// The member, as NUMBER=PEER_ADDRESS,CLIENT_ADDRESS.
+        #[arg(value_parser = member_address, value_name = "N=PEER,CLIENT")]
+        member: MemberAddress,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CatchUp {
+    /// How long the new member may take to catch up; after that it stays a learner.
+    #[arg(long = "catch-up", default_value = "10m", value_parser = duration)]
+    duration: Duration,
+}
+
+#[derive(Serialize)]
+struct Changed {
+    changed: bool,
+    voters: Vec<u64>,
+    learners: Vec<u64>,
+}
+
+pub(super) async fn run(
+    change: Change,
+    operator: &Operator,
+    output: &Output,
+) -> Result<(), Failure> {
+    let (number, done, change, catch_up) = match change {
+        Change::Add { member, learner, catch_up } => {
+            let add = if learner { Wire::AddLearner } else { Wire::Add };
+            (member.member, "was added", add(member), Some(catch_up))
+        }
+        Change::Remove { member } => {
+            (member, "was removed; stop it if it still runs", Wire::Remove(member), None)
+        }
+        Change::Replace { member, by, catch_up } => {
+            (member, "was replaced", Wire::Replace(Replacement { member, by }), Some(catch_up))
+        }
+        Change::Update { member } => {
+            (member.member, "has its new addresses", Wire::Update(member), None)
+        }
+    };
+    let ms = |given: CatchUp| u64::try_from(given.duration.as_millis()).unwrap_or(u64::MAX).max(1);
+    let (change, catch_up_ms) = (Some(change), catch_up.map_or(0, ms));
+    let progress = Progress::spinner(output, "changing the members");
+    let request = ChangeMembersRequest { change, catch_up_ms, actor: String::new() };
+    let answer = operator.change_members(request).await.map_err(unanswered)?;
+    drop(progress);
+    warn_if_fragile(answer.voters.len(), output);
+    let shown =
+        Changed { changed: answer.changed, voters: answer.voters, learners: answer.learners };
+    output.show(&shown, |Changed { changed, voters, learners }| {
+        let done = if *changed { done } else { "is there with its data; nothing was changed" };
+        let rows = [("voters", super::numbers(voters)), ("learners", super::numbers(learners))];
+        format!("member {number} {done}\n{}", console::pairs(rows))
+    })
+}
+
+fn unanswered(error: client::Error) -> Failure {
+    if !error.is_passing() {
+        return error.into();
+    }
+    let reason = format!(
+        "{error}. `quorate member list` shows how far the change came; if most members are lost \
+         for good, see `quorate member recover`"
+    );
+    Failure::new(Code::Unavailable, reason)
+}

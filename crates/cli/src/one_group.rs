@@ -1,0 +1,44 @@
+//! Keeps a command from going to whichever of two groups answers first.
+
+use console::{Code, Failure, Global, Output, connect};
+
+use crate::args::Command;
+use crate::member::Member;
+use crate::snapshot::Snapshot;
+
+/// Fails if `--coordinators` leads to several groups, unless one of them has replaced the others:
+/// then only its addresses stay.
+pub(crate) async fn check(
+    command: &Command,
+    global: &mut Global,
+    output: &Output,
+) -> Result<(), Failure> {
+    // These ask no group, or name its members themselves; a worker looks for itself.
+    let is_exempt = matches!(
+        command,
+        Command::Serve(_)
+            | Command::Dev(_)
+            | Command::Worker(_)
+            | Command::Log(_)
+            | Command::Config(_)
+            | Command::Completions(_)
+            | Command::Version(_)
+            | Command::BenchQuery(_)
+            | Command::Member(Member::Bootstrap { .. } | Member::Recover(_))
+            | Command::Snapshot(
+                Snapshot::Inspect { .. } | Snapshot::Verify { .. } | Snapshot::Restore(_)
+            )
+    );
+    if is_exempt {
+        return Ok(());
+    }
+    let Err(mixed) = connect(global)?.survey(&global.coordinators).await else { return Ok(()) };
+    let Some(successor) = mixed.successor() else {
+        let is_verdict = matches!(command, Command::Health | Command::Status(_));
+        let code = if is_verdict { Code::Unhealthy } else { Code::Conflict };
+        return Err(Failure::new(code, mixed.to_string()));
+    };
+    output.note(&format!("{mixed}. Only the highest generation is asked"));
+    global.coordinators.clone_from(&successor.addresses);
+    Ok(())
+}

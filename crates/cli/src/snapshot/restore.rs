@@ -1,0 +1,135 @@
+//! `snapshot restore`: reads and checks a backup here, and has the listed members found a group
+//! with it.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use clap::Args;
+use client::ErrorKind;
+use client::proto::MemberAddress;
+use console::{Code, Failure, Global, Output, Progress, connect_to};
+use serde::Serialize;
+use server::restore::{Backup, Contents};
+
+use crate::generation::{Generation, MILVUS_WARNING, contents_text};
+use crate::member::{found, member_address};
+use crate::offline::refused;
+
+/// Beside the backups: the last generation that one of them was restored as. A backup itself cannot
+/// know, and the group that did may be gone.
+const LAST_GENERATION: &str = "quorate-generation";
+
+#[derive(Debug, Args)]
+pub(crate) struct Restore {
+    /// A file of `snapshot save`, or the data directory of a stopped member.
+    backup: PathBuf,
+    /// All members of the new group, each as NUMBER=PEER_ADDRESS,CLIENT_ADDRESS.
+    #[arg(required_unless_present = "dry_run", value_parser = member_address)]
+    #[arg(value_name = "N=PEER,CLIENT")]
+    members: Vec<MemberAddress>,
+    /// Only check the backup and say what is in it.
+    #[arg(long)]
+    dry_run: bool,
+    /// Go back to this revision, as far as the history in a data directory reaches.
+    #[arg(long, value_name = "REVISION")]
+    at: Option<u64>,
+    #[command(flatten)]
+    generation: Generation,
+}
+
+#[derive(Serialize)]
+struct Restored {
+    backup: Contents,
+    generation: u16,
+    /// None in a dry run.
+    #[serde(flatten)]
+    group: Option<NewGroup>,
+}
+
+#[derive(Serialize)]
+struct NewGroup {
+    cluster_id: String,
+    revision: u64,
+    key_revision: i64,
+}
+
+pub(super) async fn run(
+    arguments: Restore,
+    global: &Global,
+    output: &Output,
+) -> Result<(), Failure> {
+    let progress = Progress::spinner(output, "reading the backup");
+    let backup = Backup::read(&arguments.backup, arguments.at).map_err(refused)?;
+    drop(progress);
+    let record = super::folder_of(&arguments.backup).join(LAST_GENERATION);
+    let (contents, used) = (backup.contents(), last_generation(&record)?);
+    let generation = arguments.generation.choose(&contents, used)?;
+    output.note(MILVUS_WARNING);
+    let mut shown = Restored { backup: contents, generation, group: None };
+    if arguments.dry_run {
+        return output.show(&shown, text);
+    }
+    let (members, voters) = (arguments.members.clone(), arguments.members.len());
+    let operator = connect_to(&found::addresses(&members, global), global)?;
+    let sections = backup.sections();
+    let sections = sections.map_err(|error| Failure::new(Code::Integrity, error.to_string()))?;
+    // Noted first: the group may come to be although this command never hears of it.
+    if let Err(error) = fs::write(&record, format!("{}\n", generation.max(used))) {
+        output.note(&format!(
+            "warning: {} cannot be written ({error}): give the next restore `--generation {}`",
+            record.display(),
+            generation + 1
+        ));
+    }
+    let progress = Progress::spinner(output, "forming the group");
+    let answer = operator.restore(members, generation, sections).await;
+    if answer.as_ref().is_err_and(had_no_effect) {
+        // A generation that is left out does no harm.
+        let _skipped = fs::write(&record, format!("{used}\n"));
+    }
+    let answer = answer.map_err(not_restored)?;
+    drop(progress);
+    found::warn_if_fragile(voters, output);
+    let client::proto::RestoreResponse { cluster_id, revision, key_revision } = answer;
+    shown.group = Some(NewGroup { cluster_id, revision, key_revision });
+    output.show(&shown, text)
+}
+
+fn last_generation(record: &Path) -> Result<u16, Failure> {
+    let unreadable = |why: &dyn std::fmt::Display| {
+        let remedy = "correct it, or delete it and give --generation";
+        Failure::new(Code::Conflict, format!("{}: {why}; {remedy}", record.display()))
+    };
+    match fs::read_to_string(record) {
+        Ok(text) => {
+            let number = text.trim_start_matches('\u{feff}').trim().parse();
+            number.map_err(|_| unreadable(&"it must hold the last generation, as a number"))
+        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
+        Err(error) => Err(unreadable(&error)),
+    }
+}
+
+fn had_no_effect(error: &client::Error) -> bool {
+    matches!(error, client::Error::Deadline { .. })
+        || matches!(error.kind(), ErrorKind::Precondition | ErrorKind::Invalid)
+}
+
+fn not_restored(error: client::Error) -> Failure {
+    if error.reason() != Some("ALREADY_BOOTSTRAPPED") {
+        return error.into();
+    }
+    let remedy = "a restore overwrites nothing, so start every member on an empty directory";
+    Failure::new(Code::Conflict, format!("{error}: {remedy}"))
+}
+
+fn text(Restored { backup, generation, group }: &Restored) -> String {
+    let end = match group {
+        Some(NewGroup { cluster_id, key_revision, .. }) => format!(
+            "group {cluster_id} exists, generation {generation}; keys go on at revision \
+             {key_revision}"
+        ),
+        None => format!("the backup is sound; a group from it would have generation {generation}"),
+    };
+    format!("{}\n\n{end}", contents_text(backup))
+}

@@ -1,0 +1,132 @@
+//! `snapshot save`: a backup gets its name only once it is whole, durable and read back, and only
+//! then are older ones deleted.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use client::proto::BackupRequest;
+use console::{Code, Failure, Global, Output, Progress, connect, render, stop};
+use serde::Serialize;
+
+use crate::offline;
+
+/// Names in `--dir`: the time, with 0 for each digit, then the beginning of the group's id.
+const NAME_SHAPE: &str = "quorate-00000000T000000.000Z";
+const GROUP_DIGITS: usize = 8;
+
+#[derive(Debug, Args)]
+pub(crate) struct Save {
+    /// Path of the new file.
+    #[arg(required_unless_present = "dir", conflicts_with_all = ["dir", "keep"])]
+    file: Option<PathBuf>,
+    /// Save into this directory, under a name made of the time and the group.
+    #[arg(long)]
+    dir: Option<PathBuf>,
+    /// Then delete all but the newest N backups of this group there.
+    #[arg(long, requires = "dir", value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    keep: Option<u16>,
+    /// Save the state as it was at this revision, as far back as the member's history reaches.
+    #[arg(long, value_name = "REVISION", conflicts_with = "dir")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    at: Option<u64>,
+}
+
+#[derive(Serialize)]
+struct Saved {
+    file: String,
+    index: u64,
+    bytes: u64,
+    deleted: Vec<String>,
+}
+
+pub(super) async fn run(arguments: Save, global: &Global, output: &Output) -> Result<(), Failure> {
+    let Save { file, dir, keep, at } = arguments;
+    if let Some(file) = file.as_ref().filter(|file| file.exists()) {
+        let reason = format!("file {} exists: give a new name", file.display());
+        return Err(Failure::new(Code::Conflict, reason));
+    }
+    let target = file.clone().or_else(|| dir.clone()).unwrap_or_default();
+    let broken = |error: io::Error| {
+        Failure::failed(format!("{}: cannot be written: {error}", target.display()))
+    };
+    dir.as_ref().map_or(Ok(()), fs::create_dir_all).map_err(broken)?;
+    let dir = dir.unwrap_or_else(|| super::folder_of(&target));
+    // Deleted when it is dropped, however this ends.
+    let mut partial = tempfile::Builder::new();
+    partial.prefix("quorate-").suffix(".partial");
+    let mut partial = partial.make_in(&dir, |path| File::create_new(path)).map_err(broken)?;
+    let write = |piece: &[u8]| partial.as_file_mut().write_all(piece).map_err(broken);
+    let bytes = tokio::select! {
+        bytes = download(at, write, global, output) => bytes?,
+        _ = stop::requested(false) => return Err(Failure::failed("interrupted: nothing was saved")),
+    };
+    partial.as_file().sync_all().map_err(broken)?;
+    let (cluster_id, index) =
+        server::offline::snapshot_origin(partial.path()).map_err(offline::refused)?;
+    let ending = format!("-{}.snap", cluster_id.get(..GROUP_DIGITS).unwrap_or_default());
+    let time = render::time(server::clock::wall_ms()).replace(['-', ':'], "");
+    let file = file.unwrap_or_else(|| dir.join(format!("quorate-{time}{ending}")));
+    partial.persist_noclobber(&file).map_err(|failed| broken(failed.error))?;
+    File::open(&dir).and_then(|dir| dir.sync_all()).map_err(broken)?;
+    let deleted = keep.map(|keep| prune(&file, &ending, keep)).transpose().map_err(|error| {
+        Failure::failed(format!("saved {}, but older ones stay: {error}", file.display()))
+    })?;
+    let (file, deleted) = (file.display().to_string(), deleted.unwrap_or_default());
+    output.show(&Saved { file, index, bytes, deleted }, |Saved { file, deleted, .. }| {
+        let reach = at.map_or_else(|| format!("index {index}"), |at| format!("revision {at}"));
+        let deleted: String = deleted.iter().map(|old| format!("\ndeleted {old}")).collect();
+        format!("saved {file} up to {reach}, {}{deleted}", render::bytes(bytes))
+    })
+}
+
+/// Hands the whole file to `write`; returns its size.
+async fn download(
+    at: Option<u64>,
+    mut write: impl FnMut(&[u8]) -> Result<(), Failure>,
+    global: &Global,
+    output: &Output,
+) -> Result<u64, Failure> {
+    let progress = Progress::bar(output, "saving", 0);
+    let request = BackupRequest { read: global.read(), revision: at.unwrap_or(0) };
+    let mut stream = connect(global)?.backup(request).await.map_err(|error| {
+        if !error.is_passing() || global.consistency.is_some() {
+            return error.into();
+        }
+        let hint = "without a quorum, `--consistency stale` saves what one member has";
+        Failure::new(Code::Unavailable, format!("{error}; {hint}"))
+    })?;
+    let (mut bytes, mut total) = (0, 0);
+    while let Some(piece) = stream.next().await? {
+        write(&piece.chunk)?;
+        bytes += u64::try_from(piece.chunk.len()).unwrap_or(0);
+        total = piece.total_bytes;
+        progress.length(total);
+        progress.set(bytes);
+    }
+    if bytes != total || bytes == 0 {
+        let reason = format!("the stream ended after {bytes} of {total} bytes: save it again");
+        return Err(Failure::new(Code::Unavailable, reason));
+    }
+    Ok(bytes)
+}
+
+/// Deletes the oldest backups of one group. Those of other groups stay: an empty group that was
+/// founded by mistake must not push out the backups of the lost one.
+fn prune(newest: &Path, ending: &str, keep: u16) -> io::Result<Vec<String>> {
+    let mut older = Vec::new();
+    for entry in fs::read_dir(super::folder_of(newest))? {
+        let entry = entry?;
+        let name = entry.file_name();
+        let time = name.to_str().and_then(|name| name.strip_suffix(ending)).unwrap_or_default();
+        let shape = time.replace(|char: char| char.is_ascii_digit(), "0");
+        if shape == NAME_SHAPE && Some(&*name) != newest.file_name() {
+            older.push(entry.path());
+        }
+    }
+    older.sort();
+    older.truncate((older.len() + 1).saturating_sub(keep.into()));
+    older.iter().map(|old| fs::remove_file(old).map(|()| old.display().to_string())).collect()
+}

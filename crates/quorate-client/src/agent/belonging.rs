@@ -1,0 +1,74 @@
+//! Which group a worker belongs to. It follows a group of a higher generation, which has replaced
+//! its own, and never goes back; it does not choose between two groups of one generation.
+
+use std::time::Duration;
+
+use crate::agent::AgentOptions;
+use crate::agent::event::AgentEvent;
+use crate::error::Error;
+use crate::operator::Operator;
+use crate::proto::Register;
+use crate::survey::generation_of;
+
+const SURVEY_AGAIN: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(crate) struct Belonging {
+    cluster_id: String,
+    generation: u32,
+    /// The addresses were found to lead to one group.
+    pub(crate) is_settled: bool,
+    /// Why the worker is kept out, as it was told last.
+    told: String,
+}
+
+impl Belonging {
+    /// Waits for as long as the addresses lead to groups between which nothing decides.
+    pub(crate) async fn settle(&mut self, options: &AgentOptions) {
+        let operator = Operator::connect(&options.endpoints, options.calls.clone());
+        let addresses = options.endpoints.addresses();
+        while let Err(mixed) = operator.survey(addresses).await {
+            if let Some(group) = mixed.successor() {
+                (self.cluster_id, self.generation) = (group.cluster_id.clone(), group.generation);
+                break;
+            }
+            self.tell(options, &addresses.join(","), mixed.to_string());
+            tokio::time::sleep(SURVEY_AGAIN).await;
+        }
+        self.is_settled = true;
+    }
+
+    pub(crate) fn show(&self, register: &mut Register) {
+        register.cluster_id.clone_from(&self.cluster_id);
+        register.generation = self.generation;
+    }
+
+    /// A group at this revision has taken the worker.
+    pub(crate) fn registered(&mut self, cluster_id: &str, revision: u64) {
+        cluster_id.clone_into(&mut self.cluster_id);
+        self.generation = self.generation.max(generation_of(revision));
+        self.told.clear();
+    }
+
+    /// A coordinator has not.
+    pub(crate) fn refused(&mut self, options: &AgentOptions, address: &str, error: &Error) {
+        if matches!(error.reason(), Some("GENERATION_TOO_LOW" | "OTHER_GROUP")) {
+            self.tell(options, address, error.to_string());
+        }
+    }
+
+    /// Without a session, the worker may join a group that was founded anew in place of its own.
+    pub(crate) fn session_ended(&mut self) {
+        if self.generation == 0 && !self.cluster_id.is_empty() {
+            *self = Self::default();
+        }
+    }
+
+    fn tell(&mut self, options: &AgentOptions, coordinator: &str, error: String) {
+        if self.told != error {
+            self.told.clone_from(&error);
+            let coordinator = coordinator.to_owned();
+            options.observer.tell(&AgentEvent::Disconnected { coordinator, error });
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Calls of MaintenanceService. Those that take long get as long as they need, once a coordinator
+//! that can serve them was found in the usual time.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use tonic::Request;
+
+use crate::admin::SnapshotStream;
+use crate::call::Repeat;
+use crate::error::{Error, NextStep};
+use crate::operator::Operator;
+use crate::proto;
+use crate::proto::admin_service_client::AdminServiceClient;
+use crate::proto::maintenance_service_client::MaintenanceServiceClient;
+
+/// The coordinator bounds these calls; one that is gone is noticed by its connection.
+const LONG: Duration = Duration::from_secs(48 * 3_600);
+/// A leader that is to leave hands over first, and others may change meanwhile.
+const LEADERS_MAX: u32 = 5;
+
+impl Operator {
+    /// Who answers. Ask each through `pinned`, or all by [`Operator::survey`].
+    pub async fn identify(&self) -> Result<proto::IdentifyResponse, Error> {
+        self.call(proto::IdentifyRequest {}, Repeat::Read, |channel, request| async move {
+            MaintenanceServiceClient::new(channel).identify(request).await
+        })
+        .await
+    }
+
+    /// Changes the members, and waits until a new one has caught up. Not repeated when its outcome
+    /// is unknown.
+    pub async fn change_members(
+        &self,
+        mut request: proto::ChangeMembersRequest,
+    ) -> Result<proto::ChangeMembersResponse, Error> {
+        if request.actor.is_empty() {
+            request.actor.clone_from(&self.options.actor);
+        }
+        let mut leaders = 0;
+        loop {
+            let leader = self.answering(proto::Consistency::Leader).await?.with_deadline(LONG);
+            let ask = |channel, request| async move {
+                MaintenanceServiceClient::new(channel).change_members(request).await
+            };
+            let answer = leader.call(request.clone(), Repeat::Untouched, ask).await;
+            leaders += 1;
+            let is_elsewhere = matches!(
+                answer.as_ref().map_err(Error::next_step),
+                Err(NextStep::Leader(_) | NextStep::Elsewhere { unknown: false })
+            );
+            if !is_elsewhere || leaders == LEADERS_MAX {
+                return answer;
+            }
+        }
+    }
+
+    /// A snapshot file, piece by piece. By default it has every write acknowledged before the call.
+    pub async fn backup(&self, mut request: proto::BackupRequest) -> Result<SnapshotStream, Error> {
+        self.complete_read(&mut request.read);
+        let opened = self.call(request, Repeat::Always, |channel, mut request| async move {
+            // The deadline is for the beginning: the file may take longer.
+            request.metadata_mut().remove("grpc-timeout");
+            MaintenanceServiceClient::new(channel).backup(request).await
+        });
+        match opened.await {
+            Err(error) if error.is_unimplemented() && request.revision == 0 => {
+                // The first release sends the newest file that it has, so it has to write one.
+                let member = self.answering(request.read.unwrap_or_default().consistency()).await?;
+                member.with_deadline(LONG).take_snapshot(proto::TakeSnapshotRequest {}).await?;
+                member.save_snapshot().await
+            }
+            opened => Ok(self.pieces(opened?)),
+        }
+    }
+
+    /// Founds a group of these running members without data from the sections of a backup. The
+    /// coordinators of this client must be among them.
+    pub async fn restore(
+        &self,
+        members: Vec<proto::MemberAddress>,
+        generation: u16,
+        sections: Vec<(u16, Bytes)>,
+    ) -> Result<proto::RestoreResponse, Error> {
+        let generation = generation.into();
+        let mut messages =
+            vec![proto::RestoreRequest { members, generation, ..Default::default() }];
+        messages.extend(sections.into_iter().map(|(kind, section)| proto::RestoreRequest {
+            section_kind: kind.into(),
+            section,
+            ..Default::default()
+        }));
+        let founder = self.answering(proto::Consistency::Stale).await?.with_deadline(LONG);
+        let ask = |channel, request: Request<Vec<proto::RestoreRequest>>| async move {
+            MaintenanceServiceClient::new(channel).restore(request.map(tokio_stream::iter)).await
+        };
+        founder.call(messages, Repeat::Untouched, ask).await
+    }
+
+    /// A client of a coordinator that has just served a read of this consistency.
+    async fn answering(&self, consistency: proto::Consistency) -> Result<Self, Error> {
+        let read = Some(proto::ReadOptions { consistency: consistency.into(), min_revision: 0 });
+        let ask = |channel| async move {
+            AdminServiceClient::new(channel).get_settings(proto::GetSettingsRequest { read }).await
+        };
+        self.pinned(&self.open(None, ask).await?.0)
+    }
+}

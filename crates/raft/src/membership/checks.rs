@@ -1,0 +1,140 @@
+//! Why a change of the members is refused. Whoever it needs is asked first, so that no mistyped
+//! number or address can cost the group its quorum.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use proto::raft::v1::ProbeResponse;
+use tonic::Status;
+
+use super::{Leader, PROBE_DEADLINE, Requirements};
+use crate::bootstrap::check_address;
+use crate::error::MembershipError;
+use crate::member::Member;
+use crate::member_status::Seat;
+
+/// Voters and learners together; the leader sends every entry to each.
+const MEMBERS_MAX: usize = 15;
+
+fn refused<T>(why: String) -> Result<T, MembershipError> {
+    Err(MembershipError::Refused(why))
+}
+
+pub(super) fn unreachable(member: &Member, status: &Status) -> MembershipError {
+    MembershipError::Unreachable { member: member.clone(), detail: status.message().to_owned() }
+}
+
+pub(super) fn share_address(one: &Member, other: &Member) -> bool {
+    one.peer_address == other.peer_address
+}
+
+impl Leader<'_> {
+    /// What a member says, if it answers where it should and advertises these addresses.
+    pub(super) async fn identify(&self, member: &Member) -> Result<ProbeResponse, MembershipError> {
+        let Member { member: number, peer_address, client_address } = member;
+        let told = self.replica.peers.probe(member, None, PROBE_DEADLINE).await;
+        let told = told.map_err(|status| unreachable(member, &status))?;
+        if told.member != *number {
+            let found = told.member;
+            return refused(format!("member {found} answers at {peer_address}, not {number}"));
+        }
+        check_address(*number, client_address, &told.client_address).or_else(refused)?;
+        Ok(told)
+    }
+
+    pub(super) async fn check_has_data(&self, member: &Member) -> Result<(), MembershipError> {
+        let (told, number) = (self.identify(member).await?, member.member);
+        if self.replica.peers.is_ours(member, &told) {
+            return Ok(());
+        }
+        refused(format!(
+            "member {member} has no data of this group: start it on an empty directory and run \
+             `quorate member replace {number} --by {number}={},{}`",
+            member.peer_address, member.client_address
+        ))
+    }
+
+    /// Adding a member again is fine, if it is the very same.
+    pub(super) async fn check_same(
+        &self,
+        seat: &Seat,
+        new: &Member,
+    ) -> Result<(), MembershipError> {
+        if seat.member != *new {
+            return refused(format!(
+                "the group has a member {} already: take another number, or use `quorate member \
+                 update` or `quorate member replace`",
+                seat.member
+            ));
+        }
+        self.check_has_data(new).await
+    }
+
+    pub(super) async fn check_new(
+        &self,
+        new: &Member,
+        requirements: Requirements,
+    ) -> Result<(), MembershipError> {
+        if self.replica.status.seats().len() >= MEMBERS_MAX {
+            return refused(format!("a group has at most {MEMBERS_MAX} members"));
+        }
+        self.check_successor(new, new.member, requirements).await
+    }
+
+    /// Whether a member could join once the one with that number has left.
+    pub(super) async fn check_successor(
+        &self,
+        new: &Member,
+        leaving: u64,
+        requirements: Requirements,
+    ) -> Result<(), MembershipError> {
+        let members = self.replica.status.seats().into_iter().map(|seat| seat.member);
+        let mut staying = members.filter(|other| other.member != leaving);
+        if let Some(other) =
+            staying.find(|other| other.member == new.member || share_address(other, new))
+        {
+            return refused(format!("member {other} has that number or address"));
+        }
+        let told = self.identify(new).await?;
+        let is_free = told.cluster_id.is_empty() || self.replica.peers.is_ours(new, &told);
+        if told.has_data || !is_free {
+            let group = told.cluster_id;
+            return refused(format!(
+                "member {new} holds data of group {group}: start it on an empty directory"
+            ));
+        }
+        if told.known_level < requirements.level {
+            let level = requirements.level;
+            return refused(format!("member {new} is too old for a group at level {level}"));
+        }
+        if told.disk_low {
+            return refused(format!("the disk of member {new} is nearly full"));
+        }
+        Ok(())
+    }
+
+    /// Those of these voters that answer and keep up, if they are a majority.
+    pub(super) async fn check_quorum(
+        &self,
+        voters: &BTreeSet<u64>,
+    ) -> Result<Vec<u64>, MembershipError> {
+        if voters.is_empty() {
+            return refused("it is the only voter: add another one first".into());
+        }
+        let (mut others, _) = self.replica.others();
+        others.retain(|other| voters.contains(&other.member));
+        let answers = self.replica.peers.survey(&others, PROBE_DEADLINE).await;
+        let keeping_up = answers.iter().map(|told| async {
+            (self.lag_after(told.member, PROBE_DEADLINE).await == 0).then_some(told.member)
+        });
+        let keeping_up = join_all(keeping_up).await;
+        self.must_lead()?;
+        let (present, missing): (Vec<u64>, Vec<u64>) = voters.iter().partition(|voter| {
+            **voter == self.replica.me.member || keeping_up.contains(&Some(**voter))
+        });
+        if present.len() > missing.len() {
+            return Ok(present);
+        }
+        Err(MembershipError::QuorumAtRisk { voters: voters.iter().copied().collect(), missing })
+    }
+}

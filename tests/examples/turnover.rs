@@ -1,0 +1,19 @@
+//! What writers notice while every member is replaced, and the group grows to five and back.
+//! `cargo run --release -p tests --example turnover`
+#![expect(clippy::print_stdout, reason = "a tool for people")]
+
+use std::time::Duration;
+
+use tests::members::turnover;
+
+const CLIENTS: usize = 64;
+const GAP_MAX: Duration = Duration::from_millis(300);
+
+fn main() {
+    let (gaps, writes) = turnover::run(CLIENTS);
+    for (step, gap) in &gaps {
+        println!("{step}: the longest gap of any client was {} ms", gap.as_millis());
+    }
+    println!("{writes} writes of {CLIENTS} clients acknowledged, none lost; nothing moved");
+    assert!(gaps.iter().all(|(_, gap)| *gap <= GAP_MAX), "a gap is over {GAP_MAX:?}");
+}

@@ -1,0 +1,127 @@
+//! Goal: the members of a group can be changed while it works, and a mistake is refused with its
+//! remedy. Method: real processes and the command line.
+
+use std::net::TcpStream;
+
+use serde_json::json;
+use tests::members::{Group, MEMBERS, Workers, turnover};
+use tests::processes::wait_for;
+
+/// Waits until a member says this of itself.
+fn complains(group: &mut Group, number: u8, text: &str) {
+    let operator = group.member(number).operator.clone();
+    wait_for(text, || {
+        group.runtime.block_on(operator.identify()).is_ok_and(|told| told.trouble.contains(text))
+    });
+}
+
+#[test]
+fn every_member_is_replaced_under_load_and_nothing_is_lost_or_moved() {
+    let (_gaps, writes) = turnover::run(8);
+    assert!(writes > 50, "{writes}");
+}
+
+#[test]
+fn a_wiped_member_names_its_group_and_founds_no_second_one() {
+    let mut group = Group::found(None, |_| {});
+    let cluster = group.status(1).unwrap().header.unwrap().cluster_id;
+    group.member(2).wipe();
+    group.start(&[2]);
+    complains(&mut group, 2, &cluster);
+    let remedy = "quorate member replace 2";
+    for listed in [&[2][..], &[1, 2, 3], &[2, 1, 3]] {
+        group.says(&format!("member bootstrap {}", group.listed(listed)), 4, remedy);
+    }
+    group.says(&format!("member add {}", group.listed(&[2])), 4, remedy);
+    let addresses = group.member(2).addresses.clone();
+    group.says(
+        &format!("channel list --timeout 1s --coordinators {}", addresses.client),
+        5,
+        remedy,
+    );
+    assert!(TcpStream::connect(&addresses.etcd).is_err(), "clients of etcd go elsewhere");
+    assert_eq!(group.must("member replace 2")["changed"], true);
+    assert_eq!(group.must("member replace 2")["changed"], false);
+    wait_for("its port to open", || TcpStream::connect(&addresses.etcd).is_ok());
+}
+
+#[test]
+fn two_groups_behind_one_list_of_addresses_are_noticed() {
+    let mut group = Group::default();
+    group.start(&[1, 2]);
+    for number in [1, 2] {
+        group.must(&format!("member bootstrap {}", group.listed(&[number])));
+    }
+    group.says("channel watch --collection 1 a", 4, "different groups");
+    group.says("health", 6, "different groups");
+    let workers = Workers::start(&group, &["data"]);
+    wait_for("the worker to say so", || workers.count("different groups") == 1);
+    assert_eq!(workers.count("registered"), 0);
+    group.member(2).stop();
+    wait_for("the worker to register", || workers.count("registered") == 1);
+}
+
+#[test]
+fn a_small_group_is_warned_and_grows_from_one_to_five_and_back() {
+    let mut group = Group::default();
+    group.start(&[1, 2, 3, 4, 5]);
+    group.says(&format!("member bootstrap {}", group.listed(&[1])), 0, "loses everything");
+    group.must("channel watch --collection 1 a");
+    group.says(&format!("member add {}", group.listed(&[2])), 0, "the loss of either");
+    let learner = group.must(&format!("member add --learner {}", group.listed(&[3])));
+    assert_eq!(learner, json!({"changed": true, "voters": [1, 2], "learners": [3]}));
+    for number in 3..=5 {
+        group.must(&format!("member add {}", group.listed(&[number])));
+    }
+    group.agreed();
+    for number in 1..=4 {
+        group.must(&format!("member remove {number}"));
+        complains(&mut group, number, "was removed");
+    }
+    group.says("member remove 5", 4, "only voter");
+    group.says(&format!("member add {}", group.listed(&[1])), 4, "empty directory");
+    assert_eq!(group.must("channel list")[0]["name"], "a");
+}
+
+#[test]
+fn the_same_bootstrap_again_succeeds_and_another_is_refused() {
+    let group = Group::found(None, |_| {});
+    let elsewhere = "--coordinators 127.0.0.1:1";
+    let again = group.must(&format!("member bootstrap {} {elsewhere}", group.listed(&[3, 1, 2])));
+    assert_eq!(again["created"], false);
+    group.says(&format!("member bootstrap {}", group.listed(&[1, 2])), 4, "other members");
+}
+
+#[test]
+fn a_member_at_a_new_address_says_so_and_is_updated() {
+    let mut group = Group::found(None, |_| {});
+    group.member(3).stop();
+    group.relocate(3);
+    let update = format!("member update {}", group.listed(&[3]));
+    group.says(&update, 4, "does not answer");
+    group.start(&[3]);
+    complains(&mut group, 3, &update);
+    group.must(&update);
+    group.agreed();
+    group.member(1).kill();
+    group.must("channel watch --collection 1 a");
+}
+
+#[test]
+fn changes_that_would_do_harm_are_refused_with_their_reason() {
+    let mut group = Group::found(None, |_| {});
+    group.start(&[4]);
+    let fourth = group.listed(&[4]);
+    group.says("member remove 9", 3, "UNKNOWN_MEMBER");
+    group.says(&format!("member add {}", fourth.replacen('4', "5", 1)), 4, "member 4 answers");
+    group.says(&format!("member add {}", fourth.replacen('4', "1", 1)), 4, "another number");
+    group.says(&format!("member update {}", fourth.replacen('4', "1", 1)), 4, "member 4 answers");
+    group.member(3).stop();
+    group.says("member remove 2", 4, "QUORUM_AT_RISK");
+    group.says("member replace 3", 4, "MEMBER_UNREACHABLE");
+    assert_eq!(group.must("member list").as_array().unwrap().len(), MEMBERS.len());
+    let replaced = group.must(&format!("member replace 3 --by {fourth}"));
+    assert_eq!(replaced, json!({"changed": true, "voters": [1, 2, 4], "learners": []}));
+    group.start(&[3]);
+    complains(&mut group, 3, "was removed");
+}
