@@ -105,6 +105,9 @@ fn each_restore_has_a_higher_generation_or_workers_are_refused_with_the_hint() {
         assert_eq!(restored["key_revision"], generation * GAP + 1);
         wait_for("the worker", || workers.count(&format!("leader term {generation}000000")) > 0);
     }
+    group.says("snapshot restore backup --dry-run --generation 2", 2, "used before");
+    std::fs::write(group.folder.path().join("quorate-generation"), "").unwrap();
+    group.says("snapshot restore backup --dry-run", 4, "give --generation");
     for generation in [1, 2] {
         restore(&mut group, &format!("backup --generation {generation}"));
         wait_for("the refusal", || workers.count("`--generation 3`") == generation);
@@ -169,6 +172,13 @@ fn a_save_that_fails_leaves_nothing_and_only_one_that_succeeds_deletes_old_ones(
         std::fs::write(kept.join(foreign), "").unwrap();
     }
     group.must(save);
+    group.says(&format!("{save} --consistency stale"), 2, "must not push out");
+    group.says("snapshot restore kept --dry-run", 4, "name one backup file");
+    let whole = std::fs::read(group.folder.path().join(first.as_str().unwrap())).unwrap();
+    for length in [0, 5, whole.len() / 2, whole.len() - 1] {
+        std::fs::write(group.folder.path().join("cut"), &whole[..length]).unwrap();
+        group.says("snapshot restore cut --dry-run", 7, "damaged");
+    }
     // A limit on the size of files fails a write as a full disk does, and needs no root.
     let mut full = Command::new("sh");
     full.args(["-c", r#"trap '' XFSZ; ulimit -f 0; exec "$0" "$@""#]).arg(quorate());

@@ -70,6 +70,9 @@ fn a_small_group_is_warned_and_grows_from_one_to_five_and_back() {
     group.says(&format!("member add {}", group.listed(&[2])), 0, "the loss of either");
     let learner = group.must(&format!("member add --learner {}", group.listed(&[3])));
     assert_eq!(learner, json!({"changed": true, "voters": [1, 2], "learners": [3]}));
+    group.member(3).wipe();
+    group.start(&[3]);
+    assert_eq!(group.must("member replace 3"), learner);
     for number in 3..=5 {
         group.must(&format!("member add {}", group.listed(&[number])));
     }
@@ -80,7 +83,9 @@ fn a_small_group_is_warned_and_grows_from_one_to_five_and_back() {
     }
     group.says("member remove 5", 4, "only voter");
     group.says(&format!("member add {}", group.listed(&[1])), 4, "empty directory");
-    assert_eq!(group.must("channel list")[0]["name"], "a");
+    // Those who were removed come first in the list, and answer not even with what is old.
+    group.must("channel watch --collection 1 b");
+    assert_eq!(group.must("channel list --consistency stale")[1]["name"], "b");
 }
 
 #[test]
@@ -116,6 +121,7 @@ fn changes_that_would_do_harm_are_refused_with_their_reason() {
     group.says(&format!("member add {}", fourth.replacen('4', "5", 1)), 4, "member 4 answers");
     group.says(&format!("member add {}", fourth.replacen('4', "1", 1)), 4, "another number");
     group.says(&format!("member update {}", fourth.replacen('4', "1", 1)), 4, "member 4 answers");
+    group.says(&format!("member replace 2 --by {}", group.listed(&[3])), 4, "votes already");
     group.member(3).stop();
     group.says("member remove 2", 4, "QUORUM_AT_RISK");
     group.says("member replace 3", 4, "MEMBER_UNREACHABLE");
@@ -124,4 +130,8 @@ fn changes_that_would_do_harm_are_refused_with_their_reason() {
     assert_eq!(replaced, json!({"changed": true, "voters": [1, 2, 4], "learners": []}));
     group.start(&[3]);
     complains(&mut group, 3, "was removed");
+    group.start(&[5]);
+    group.must("member transfer-leader --to 1");
+    let replaced = group.must(&format!("member replace 1 --by {}", group.listed(&[5])));
+    assert_eq!(replaced["voters"], json!([2, 4, 5]), "a leader hands over first");
 }

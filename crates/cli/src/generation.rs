@@ -19,6 +19,10 @@ pub(crate) struct Generation {
 }
 
 impl Generation {
+    pub(crate) fn is_given(&self) -> bool {
+        self.generation.is_some()
+    }
+
     /// The one that was asked for, or the first above the state's and the last one `used`.
     pub(crate) fn choose(&self, contents: &Contents, used: u16) -> Result<u16, Failure> {
         let old = contents.generation;
@@ -26,6 +30,10 @@ impl Generation {
         if new <= old || new > GENERATION_MAX {
             let allowed = format!("must be above {old}, and at most {GENERATION_MAX}");
             return Err(Failure::usage(format!("--generation {new}: {allowed}")));
+        }
+        if new <= used {
+            let reason = format!("--generation {new}: generations up to {used} were used before");
+            return Err(Failure::usage(reason));
         }
         Ok(new)
     }

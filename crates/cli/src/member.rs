@@ -108,7 +108,7 @@ pub(crate) async fn run(command: Member, global: &Global, output: &Output) -> Re
     let operator = connect(global)?;
     match command {
         Member::Bootstrap { members } => found::bootstrap(members, global, output).await,
-        Member::Change(change) => change::run(change, &operator, output).await,
+        Member::Change(change) => change::run(change, global, output).await,
         Member::Recover(recover) => recover::run(recover, output).await,
         Member::List => {
             let answer = operator.list_members(ListMembersRequest { read: global.read() }).await?;

@@ -252,7 +252,13 @@ impl Refused {
 
 impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.message.is_empty() { "refused" } else { &self.message })?;
+        f.write_str(match (self.message.as_str(), self.code) {
+            ("", Code::Unimplemented) => {
+                "the coordinator does not know this call: upgrade it first"
+            }
+            ("", _) => "refused",
+            (message, _) => message,
+        })?;
         // The sentence of a single violation usually says it all; said twice it reads like two
         // faults.
         let untold = |violation: &&FieldViolation| !self.message.contains(&violation.description);

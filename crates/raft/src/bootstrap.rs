@@ -223,6 +223,10 @@ impl Replica {
         if self.snapshots.newest().is_some() || self.log.holds_data() {
             return true;
         }
+        // The others are answered before the core runs; without data that is only a moment.
+        while self.raft().is_none() && !self.service_end.is_cancelled() {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
         match self.raft() {
             Some(raft) => raft.is_initialized().await.unwrap_or(true),
             None => true,

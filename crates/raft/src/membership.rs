@@ -21,6 +21,7 @@ use crate::types::{Metrics, Raft};
 use crate::{operate, reads};
 
 const PROBE_DEADLINE: Duration = Duration::from_secs(2);
+const LOOK: Duration = Duration::from_millis(20);
 const COMMIT_DEADLINE: Duration = Duration::from_secs(10);
 /// Rounds in which a learner may get closer than a heartbeat; after them an election timeout does.
 const CLOSE_ROUNDS: u32 = 10;
@@ -129,7 +130,7 @@ impl Leader<'_> {
                 .await?;
         }
         if seat.as_ref().is_none_or(|seat| !seat.voter) {
-            self.catch_up(new.member, requirements.catch_up).await?;
+            self.catch_up(new, requirements.catch_up).await?;
         }
         Ok(seat.is_none())
     }
@@ -171,13 +172,14 @@ impl Leader<'_> {
             if !checks::share_address(&new, &old.member) {
                 self.replica.peers.dismiss(&old.member).await;
             }
+            if !old.voter {
+                return self.add_learner(&new, requirements).await;
+            }
             return self.add(&new, requirements).await;
         }
-        if member == self.replica.me.member {
-            // Should it be the only voter, there has to be another to hand over to.
-            self.add(&new, requirements).await?;
-        } else {
-            self.add_learner(&new, requirements).await?;
+        self.check_swap(&old, &new)?;
+        self.add_learner(&new, requirements).await?;
+        if old.voter {
             let others = self.voters().into_iter().filter(|voter| *voter != member);
             self.set_voters(others.chain([new.member]).collect()).await?;
         }
@@ -198,7 +200,8 @@ impl Leader<'_> {
         let present = self.check_quorum(&voters).await?;
         if !voters.contains(&self.replica.me.member) {
             // A leader that removed itself would leave the others to wait for an election.
-            let handed = operate::transfer_leader(self.replica, present.first().copied()).await;
+            let successor = present.into_iter().find(|one| self.voters().contains(one));
+            let handed = operate::transfer_leader(self.replica, successor).await;
             handed.map_err(|error| MembershipError::Refused(error.to_string()))?;
             return Err(MembershipError::NotLeader { hint: self.replica.leader() });
         }
@@ -213,16 +216,24 @@ impl Leader<'_> {
         self.commit(ChangeMembers::AddVoterIds(BTreeSet::new())).await
     }
 
-    /// Waits until a learner follows so closely that writes would not wait for it.
-    async fn catch_up(&self, member: u64, patience: Duration) -> Result<(), MembershipError> {
+    /// Waits until a learner follows so closely that writes would not wait for it, even if it led.
+    async fn catch_up(&self, new: &Member, patience: Duration) -> Result<(), MembershipError> {
         let timers = &self.replica.options.timers;
         let (begun, mut rounds) = (Instant::now(), 0);
         loop {
             let round = Instant::now();
-            let entries = self.lag_after(member, patience.saturating_sub(begun.elapsed())).await;
-            self.must_lead()?;
-            if entries > 0 {
-                return Err(MembershipError::Lagging { member, entries });
+            let wanted = self.replica.status.applied().map_or(0, |at| at.index);
+            loop {
+                let told = self.replica.peers.witness(new, 0, Vec::new(), PROBE_DEADLINE).await;
+                self.must_lead()?;
+                match told.map(|told| wanted.saturating_sub(told.applied_index)) {
+                    Ok(0) => break,
+                    _ if begun.elapsed() < patience => tokio::time::sleep(LOOK).await,
+                    Ok(entries) => {
+                        return Err(MembershipError::Lagging { member: new.member, entries });
+                    }
+                    Err(status) => return Err(checks::unreachable(new, &status)),
+                }
             }
             rounds += 1;
             let close_ms =

@@ -284,6 +284,9 @@ pub fn list_snapshots(dir: &Path) -> Result<Vec<FoundSnapshot>, OfflineError> {
 /// When the file cannot be read or is damaged.
 pub fn open_snapshot(path: &Path) -> Result<OpenSnapshot, OfflineError> {
     let fail = |error| match error {
+        RestoreError::Io(source) if source.kind() == io::ErrorKind::UnexpectedEof => {
+            damaged(path, "it ends too early".into())
+        }
         RestoreError::Io(source) => OfflineError::Io { file: path.to_owned(), source },
         other => damaged(path, other.to_string()),
     };

@@ -21,6 +21,7 @@ use crate::offline::{self, LogReport};
 use crate::peers::Peers;
 use crate::snapshot_file::SnapshotFile;
 use crate::snapshot_store::SnapshotStore;
+use crate::types::Membership;
 
 const ASK_DEADLINE: Duration = Duration::from_secs(2);
 /// Has the new files while they are made; it means nothing.
@@ -75,6 +76,12 @@ impl Survivor {
         Ok(Self { log, me, others, membership, end, dir })
     }
 
+    /// Whether it voted, as far as it knows.
+    pub fn is_voter(&self) -> bool {
+        let votes = |all: Membership| all.voter_ids().any(|voter| voter == self.me.member);
+        self.membership.membership().is_ok_and(votes)
+    }
+
     /// Index of its last entry.
     pub fn last_index(&self) -> u64 {
         self.end.1
@@ -90,7 +97,14 @@ impl Survivor {
         let answers = peers.survey(&self.others, ASK_DEADLINE).await;
         let running: Vec<u64> = answers.iter().map(|told| told.member).collect();
         let left = [running.as_slice(), &[self.me.member]].concat();
-        if self.membership.is_quorum(&left) || answers.iter().any(|told| told.leader != 0) {
+        if let Some(told) = answers.iter().find(|told| told.leader != 0) {
+            return refused(format!(
+                "the quorum is not lost, or only just: member {} has lately heard member {} lead. \
+                 See `quorate member list`",
+                told.member, told.leader
+            ));
+        }
+        if self.membership.is_quorum(&left) {
             return refused(format!(
                 "the quorum is not lost, members {left:?} have their data: start this one again, \
                  and use `quorate member replace` for any that has none"

@@ -60,6 +60,10 @@ impl Backup {
     /// When it is missing, in use or damaged, or does not have that revision.
     pub fn read(path: &Path, at: Option<u64>) -> Result<Self, Error> {
         let backup = if path.is_dir() {
+            if !path.join("snapshots").is_dir() {
+                let why = "not the data directory of a member: name one backup file";
+                return Err(refused(format!("{}: {why}", path.display())));
+            }
             Self::of_log(path, &inspect_log(path)?, at)?
         } else {
             let mut open = open_snapshot(path)?;
@@ -131,6 +135,8 @@ pub(crate) fn seed(state: State, generation: u16) -> Option<Seed> {
 pub struct Loss {
     /// The survivor.
     pub member: u64,
+    /// False: it was a learner or had been removed, and the group never waited for it.
+    pub voter: bool,
     /// Its last entry: the others may have acknowledged later ones without it.
     pub last_index: u64,
     /// Entries that it had written and no longer has.
@@ -164,6 +170,7 @@ impl Recovery {
         let confirmed = log.committed.max(log.purged).unwrap_or(0);
         let loss = Loss {
             member: log.member,
+            voter: survivor.is_voter(),
             last_index,
             entries_lost: log.high_water.unwrap_or(0).saturating_sub(last_index),
             entries_unconfirmed: last_index.saturating_sub(confirmed),

@@ -9,7 +9,7 @@ mod workers;
 mod writer;
 
 use std::fs::File;
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output};
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -29,7 +29,7 @@ use crate::processes::{json, quorate, wait_for};
 
 /// The numbers of the members.
 pub const MEMBERS: [u8; 3] = [1, 2, 3];
-const STATUS_WAIT: Duration = Duration::from_secs(1);
+const STATUS_WAIT: Duration = Duration::from_secs(10);
 
 /// Where a member listens.
 #[derive(Debug, Clone)]
@@ -166,7 +166,10 @@ impl Group {
             }
             self.member(*number).start();
         }
-        wait_for("members to start", || numbers.iter().all(|one| self.status(*one).is_some()));
+        for number in numbers {
+            let address = &self.member(*number).addresses.client;
+            wait_for("a member to start", || TcpStream::connect(address).is_ok());
+        }
     }
 
     /// Gives a stopped member other addresses.

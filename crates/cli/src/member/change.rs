@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use client::Operator;
 use client::proto::change_members_request::Change as Wire;
 use client::proto::{ChangeMembersRequest, MemberAddress, Replacement};
 use console::parse::duration;
-use console::{Code, Failure, Output, Progress};
+use console::{Code, Failure, Global, Output, Progress, connect_to};
 use serde::Serialize;
 
 use super::found::warn_if_fragile;
@@ -65,11 +64,14 @@ struct Changed {
     learners: Vec<u64>,
 }
 
-pub(super) async fn run(
-    change: Change,
-    operator: &Operator,
-    output: &Output,
-) -> Result<(), Failure> {
+pub(super) async fn run(change: Change, global: &Global, output: &Output) -> Result<(), Failure> {
+    let mut addresses = global.coordinators.clone();
+    if let Change::Update { member } = &change {
+        // It may lead, and nobody else knows yet where it is.
+        addresses.retain(|address| *address != member.client_address);
+        addresses.push(member.client_address.clone());
+    }
+    let operator = connect_to(&addresses, global)?;
     let (number, done, change, catch_up) = match change {
         Change::Add { member, learner, catch_up } => {
             let add = if learner { Wire::AddLearner } else { Wire::Add };

@@ -54,6 +54,9 @@ pub(super) async fn run(arguments: Recover, output: &Output) -> Result<(), Failu
     if !output.json() || !arguments.yes {
         output.show(&shown, outlook)?;
     }
+    if !shown.loss.voter {
+        output.note("warning: this member had no vote or was removed, so it may be far behind");
+    }
     output.note(MILVUS_WARNING);
     if !arguments.yes {
         let reason = "nothing was changed: if the lost members cannot come back, repeat with --yes";

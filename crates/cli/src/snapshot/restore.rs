@@ -1,6 +1,7 @@
 //! `snapshot restore`: reads and checks a backup here, and has the listed members found a group
 //! with it.
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -27,7 +28,7 @@ pub(crate) struct Restore {
     #[arg(required_unless_present = "dry_run", value_parser = member_address)]
     #[arg(value_name = "N=PEER,CLIENT")]
     members: Vec<MemberAddress>,
-    /// Only check the backup and say what is in it.
+    /// Only check the backup and say what is in it; no member is asked.
     #[arg(long)]
     dry_run: bool,
     /// Go back to this revision, as far as the history in a data directory reaches.
@@ -62,7 +63,9 @@ pub(super) async fn run(
     let backup = Backup::read(&arguments.backup, arguments.at).map_err(refused)?;
     drop(progress);
     let record = super::folder_of(&arguments.backup).join(LAST_GENERATION);
-    let (contents, used) = (backup.contents(), last_generation(&record)?);
+    let used = last_generation(&record);
+    let used = if arguments.generation.is_given() { used.unwrap_or(0) } else { used? };
+    let contents = backup.contents();
     let generation = arguments.generation.choose(&contents, used)?;
     output.note(MILVUS_WARNING);
     let mut shown = Restored { backup: contents, generation, group: None };
@@ -74,7 +77,7 @@ pub(super) async fn run(
     let sections = backup.sections();
     let sections = sections.map_err(|error| Failure::new(Code::Integrity, error.to_string()))?;
     // Noted first: the group may come to be although this command never hears of it.
-    if let Err(error) = fs::write(&record, format!("{}\n", generation.max(used))) {
+    if let Err(error) = note_generation(&record, generation) {
         output.note(&format!(
             "warning: {} cannot be written ({error}): give the next restore `--generation {}`",
             record.display(),
@@ -85,7 +88,7 @@ pub(super) async fn run(
     let answer = operator.restore(members, generation, sections).await;
     if answer.as_ref().is_err_and(had_no_effect) {
         // A generation that is left out does no harm.
-        let _skipped = fs::write(&record, format!("{used}\n"));
+        let _skipped = note_generation(&record, used);
     }
     let answer = answer.map_err(not_restored)?;
     drop(progress);
@@ -95,9 +98,18 @@ pub(super) async fn run(
     output.show(&shown, text)
 }
 
+/// Whole or not at all, and readable by whoever restores next.
+fn note_generation(record: &Path, generation: u16) -> io::Result<()> {
+    let folder = super::folder_of(record);
+    let mut file = tempfile::Builder::new().make_in(folder, |path| fs::File::create_new(path))?;
+    writeln!(file, "{generation}")?;
+    file.as_file().sync_all()?;
+    file.persist(record).map(drop).map_err(|failed| failed.error)
+}
+
 fn last_generation(record: &Path) -> Result<u16, Failure> {
     let unreadable = |why: &dyn std::fmt::Display| {
-        let remedy = "correct it, or delete it and give --generation";
+        let remedy = "correct it, or give --generation";
         Failure::new(Code::Conflict, format!("{}: {why}; {remedy}", record.display()))
     };
     match fs::read_to_string(record) {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use client::proto::BackupRequest;
-use console::{Code, Failure, Global, Output, Progress, connect, render, stop};
+use console::{Code, Consistency, Failure, Global, Output, Progress, connect, render, stop};
 use serde::Serialize;
 
 use crate::offline;
@@ -47,6 +47,13 @@ pub(super) async fn run(arguments: Save, global: &Global, output: &Output) -> Re
     if let Some(file) = file.as_ref().filter(|file| file.exists()) {
         let reason = format!("file {} exists: give a new name", file.display());
         return Err(Failure::new(Code::Conflict, reason));
+    }
+    if keep.is_some() && global.consistency.is_some_and(|read| read != Consistency::Linearizable) {
+        let reason = "--keep needs a linearizable read: an old state must not push out newer ones";
+        return Err(Failure::usage(reason));
+    }
+    if file.as_deref() == Some(Path::new("-")) {
+        return Err(Failure::usage("a backup is read back, so it needs a file, not `-`"));
     }
     let target = file.clone().or_else(|| dir.clone()).unwrap_or_default();
     let broken = |error: io::Error| {

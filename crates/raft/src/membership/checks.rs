@@ -70,6 +70,22 @@ impl Leader<'_> {
         self.check_has_data(new).await
     }
 
+    /// Whether one member can take the seat of another in one step.
+    pub(super) fn check_swap(&self, old: &Seat, new: &Member) -> Result<(), MembershipError> {
+        let (voters, leaving) = (self.voters(), old.member.member);
+        if voters.contains(&new.member) {
+            return refused(format!(
+                "member {new} votes already; to go on without member {leaving}, remove that one"
+            ));
+        }
+        if old.voter && voters.len() == 1 {
+            return refused(
+                "it is the only voter: add the new member, then remove this one".into(),
+            );
+        }
+        Ok(())
+    }
+
     pub(super) async fn check_new(
         &self,
         new: &Member,
@@ -104,8 +120,7 @@ impl Leader<'_> {
             ));
         }
         if told.known_level < requirements.level {
-            let level = requirements.level;
-            return refused(format!("member {new} is too old for a group at level {level}"));
+            return refused(format!("member {new} runs a version that is too old for this group"));
         }
         if told.disk_low {
             return refused(format!("the disk of member {new} is nearly full"));

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use proto::v1;
-use raft::Leadership;
+use raft::{Leadership, Trouble};
 use state::epoch::Revision;
 use tonic::Status;
 
@@ -37,6 +37,10 @@ impl Reads {
             let allowed = "linearizable, leader and stale are allowed";
             status::bad_field("read.consistency", options.consistency, allowed)
         })?;
+        // What it has only gets older, and others in the caller's list know better.
+        if matches!(self.raft.trouble(), Some(Trouble::Removed { .. })) {
+            return Err(status::no_leader(&self.raft));
+        }
         let index = match consistency {
             v1::Consistency::Unspecified | v1::Consistency::Linearizable => {
                 if self.raft.place().cluster_id.is_none() {

@@ -99,7 +99,6 @@ fn is_served_by_backup(state: &State, node: NodeId, ack: &ItemAck) -> bool {
     let served =
         |item: &Assignment| item.place == Place::Serving { on: node } && item.epoch == ack.epoch;
     ack.epoch.revision().generation() < state.revision().generation()
-        && state.level() >= level::RESTORED_ITEMS
         && state.item(ack.key).is_some_and(served)
 }
 

@@ -24,8 +24,6 @@ pub const BALANCE: u32 = 4;
 pub const STRICT: u32 = 5;
 /// From here on there is a key space.
 pub const KEYS: u32 = 6;
-/// In a restored group, the load of an item that counts as served can fail.
-pub(crate) const RESTORED_ITEMS: u32 = 6;
 /// From here on the state remembers when load was last evened out.
 pub(crate) const BALANCED_MARK: u32 = 2;
 /// From here on only a higher progress moves the deadline of a watch.

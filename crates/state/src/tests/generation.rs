@@ -7,18 +7,19 @@ use core::sync::atomic::{AtomicUsize, Ordering};
 use super::build::{apply, text};
 use super::properties::{entries, histories, replay, restore, same, sections};
 use super::query;
+use crate::check;
 use crate::command::{Command, OwnerClaim};
 use crate::epoch::Revision;
 use crate::items::{FailureKind, ItemAck, ItemResult, Place};
 use crate::outcome::Outcome;
 use crate::serving::command::QueryCommand;
 use crate::state::State;
-use crate::{check, level};
 
 fn restored(old: &State) -> State {
     let new = old.clone().in_generation(2, old.now()).unwrap();
     assert_eq!(check(&new), []);
     same(&new, &restore(&sections(&new)).unwrap());
+    assert_eq!(new.keys().kept_from().0, old.keys().revision().0 + 1_000_000_000);
     new
 }
 
@@ -48,8 +49,7 @@ fn channels_keep_their_owners_and_no_old_claim_counts() {
 fn items_stay_where_they_are_until_their_node_says_that_it_cannot_have_them() {
     let failures = AtomicUsize::new(0);
     histories(40, |seeds| {
-        let mut old = replay(&query::properties::entries(seeds, false));
-        apply(&mut old, 0, Command::SetLevel { level: level::RESTORED_ITEMS });
+        let old = replay(&query::properties::entries(seeds, false));
         let new = restored(&old);
         assert_eq!(new.query().items, old.query().items);
         for (key, item) in &old.query().items {

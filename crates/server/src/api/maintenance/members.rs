@@ -6,6 +6,7 @@ use proto::v1;
 use proto::v1::change_members_request::Change;
 use raft::{BootstrapError, MemberChange, MembershipError, Requirements};
 use state::ids::Text;
+use state::{State, level};
 use tonic::Status;
 use tracing::info;
 
@@ -62,7 +63,7 @@ pub(super) async fn change(
         ms => return Err(status::bad_field("catch_up_ms", ms, "at most a day")),
     });
     api.writes.leader_term().await?;
-    let level = Some(api.views.now().state.level()).filter(|level| *level > UNTOLD).unwrap_or(0);
+    let level = needed_level(&api.views.now().state);
     let raft = api.raft.clone();
     // A caller that leaves must not leave half a change behind.
     let changing = tokio::spawn(async move {
@@ -77,6 +78,12 @@ pub(super) async fn change(
         members.iter().filter(|one| one.voter == voter).map(|one| one.member.member).collect()
     };
     Ok(v1::ChangeMembersResponse { changed, voters: numbers(true), learners: numbers(false) })
+}
+
+/// The level that a new member must tell; 0 where the first release, which tells none, will do.
+fn needed_level(state: &State) -> u32 {
+    let of_snapshots = if state.keys().is_untouched() { 0 } else { level::KEYS };
+    Some(state.level().max(of_snapshots)).filter(|level| *level > UNTOLD).unwrap_or(0)
 }
 
 fn change_error(error: &MembershipError) -> Status {

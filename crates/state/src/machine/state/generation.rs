@@ -6,8 +6,8 @@ use super::{State, keep_former};
 use crate::channel::{Channel, Phase};
 use crate::epoch::{ChannelTerm, Op, Revision, Term, Timestamp};
 use crate::items::ShardView;
+use crate::keys;
 use crate::node::Node;
-use crate::{keys, level};
 
 /// Revisions of the key space, and terms of leaders, that are left out for each generation.
 const GAP: u32 = 1_000_000_000;
@@ -38,10 +38,10 @@ impl State {
         for (shard, view) in &self.query.views.clone() {
             self.query.put_view(&mut self.sum, shard, ShardView { changed: revision, ..*view });
         }
-        if self.level() >= level::KEYS {
-            let revisions = i64::from(steps).saturating_mul(GAP.into());
-            keys::Writer { keys: &mut self.keys, sum: &mut self.sum }.skip(revisions);
-        }
+        // At every level: the lost group may have been raised since. Versions without keys cannot
+        // read such a state, so none of them ever applies the log of a restored group.
+        let revisions = i64::from(steps).saturating_mul(GAP.into());
+        keys::Writer { keys: &mut self.keys, sum: &mut self.sum }.skip(revisions);
         Some(self)
     }
 
