@@ -17,7 +17,9 @@ fn complains(group: &mut Group, number: u8, text: &str) {
 
 #[test]
 fn every_member_is_replaced_under_load_and_nothing_is_lost_or_moved() {
-    let (_gaps, writes) = turnover::run(8);
+    let (gaps, writes) = turnover::run(8);
+    // Test machines are busy; but nobody may have waited for a timeout, which takes five seconds.
+    assert!(gaps.iter().all(|(_, gap)| gap.as_millis() < 4_500), "{gaps:?}");
     assert!(writes > 50, "{writes}");
 }
 

@@ -200,7 +200,13 @@ impl Handle {
         crate::ask::answer_with(&self.replica, &self.replica.asks.as_member, answerer);
     }
 
-    /// Who leads.
+    /// Who leads now.
+    pub fn who_leads(&self) -> Leadership {
+        self.replica.leadership.borrow().clone()
+    }
+
+    /// Tells when that changes. Ask nothing else of this member while the value is borrowed: a
+    /// second read would wait behind a change that waits for the first.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.replica.leadership.subscribe()
     }

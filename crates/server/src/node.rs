@@ -192,6 +192,12 @@ impl Coordinator {
         shutdown::hand_over(&self.raft).await;
         self.stop.cancel();
         let ended = async { while self.tasks.join_next().await.is_some() {} };
+        let ended = async {
+            tokio::select! {
+                () = ended => {}
+                () = shutdown::decline_leadership(&self.raft) => {}
+            }
+        };
         if tokio::time::timeout(shutdown::PATIENCE, ended).await.is_err() {
             warn!("tasks did not end in time; ending them");
             self.tasks.abort_all();
