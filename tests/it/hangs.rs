@@ -61,3 +61,31 @@ async fn a_leader_that_hung_costs_writers_an_election_and_acknowledges_nothing()
     let kept = settings.settings.iter().find(|setting| setting.name == "ttl_ms").unwrap();
     assert_eq!(kept.value, "21000");
 }
+
+/// Whoever reads who leads, and reads it again while still holding it, waits behind the writer that
+/// waits for it: the member would stand still for ever.
+#[test]
+fn questions_during_a_change_of_leader_do_not_lock_a_member_up() {
+    let (done, ended) = std::sync::mpsc::sync_channel(1);
+    let hand_over = async move {
+        let group = tests::harness::Group::start(3).await;
+        let over = client::CancellationToken::new();
+        for at in group.running() {
+            let (raft, over) = (group.raft(at).clone(), over.clone());
+            std::thread::spawn(move || {
+                while !over.is_cancelled() {
+                    std::hint::black_box(server::api::read::health(&raft, Duration::MAX));
+                }
+            });
+        }
+        for _ in 0..10 {
+            // Another may lead by now, which is a change as well.
+            let _changed = group.raft(group.leader().await).transfer_leader(None).await;
+        }
+        over.cancel();
+        done.send(()).unwrap();
+    };
+    // A runtime that is locked up has no timers either.
+    std::thread::spawn(|| tokio::runtime::Runtime::new().unwrap().block_on(hand_over));
+    ended.recv_timeout(Duration::from_secs(60)).unwrap();
+}

@@ -53,9 +53,9 @@ pub(crate) async fn transfer(
     let raft = replica.raft().ok_or(TransferError::Stopped)?;
     let metrics = replica.metrics().ok_or(TransferError::Stopped)?;
     let mut leadership = replica.leadership.subscribe();
-    let term = match &*leadership.borrow() {
-        Leadership::Leader { term } => *term,
-        _ => return Err(TransferError::NotLeader { hint: replica.leader() }),
+    let now = leadership.borrow().clone();
+    let Leadership::Leader { term } = now else {
+        return Err(TransferError::NotLeader { hint: replica.leader() });
     };
     let me = replica.me.member;
     if to == Some(me) {

@@ -48,7 +48,7 @@ impl ApiContext {
         if self.stop.is_cancelled() {
             return status::stopping();
         }
-        match &*self.raft.leadership().borrow() {
+        match &self.raft.who_leads() {
             raft::Leadership::Follower { leader, .. } => status::not_leader(Some(leader)),
             _ => status::not_leader(None),
         }

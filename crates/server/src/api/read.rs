@@ -78,7 +78,7 @@ impl Reads {
     }
 
     fn must_lead(&self) -> Result<(), Status> {
-        match &*self.raft.leadership().borrow() {
+        match &self.raft.who_leads() {
             // Without a quorum another one may lead by now.
             Leadership::Leader { .. } if self.raft.place().leader.is_some() => Ok(()),
             Leadership::Leader { .. } => Err(status::no_leader(&self.raft)),
@@ -116,7 +116,7 @@ pub struct Health {
 /// Judges the health of this member; a leader counts while a quorum answered within `fresh`.
 #[must_use]
 pub fn health(raft: &raft::Handle, fresh: Duration) -> Health {
-    let writable = match &*raft.leadership().borrow() {
+    let writable = match &raft.who_leads() {
         Leadership::Leader { .. } => raft.quorum_age().is_some_and(|age| age < fresh),
         // Right after a start the vote on disk names a leader that may be long gone.
         Leadership::Follower { .. } => raft.place().leader.is_some(),

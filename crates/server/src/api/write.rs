@@ -54,7 +54,7 @@ impl Writes {
         if let Phase::Leading(leader) = &*self.phase.borrow() {
             return Ok(Arc::clone(leader));
         }
-        match &*self.raft.leadership().borrow() {
+        match &self.raft.who_leads() {
             Leadership::Follower { leader, .. } => return Err(status::not_leader(Some(leader))),
             Leadership::Unknown { .. } => return Err(status::no_leader(&self.raft)),
             Leadership::Leader { .. } => {}
