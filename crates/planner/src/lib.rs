@@ -27,7 +27,7 @@ pub use channels::{
 };
 pub use serving::{
     Asked, Filled, ItemCandidate, ItemExplanation, LoadWait, Outlook, Pace, QueryPlan, QueryReport,
-    QueryStage, QueryWaiting, QueryWhy, Shifted, explain_item, explain_load, has_query_work,
-    old_nodes, outlook, plan_query,
+    QueryStage, QueryWaiting, QueryWhy, Shifted, explain_item, explain_load, group_to_join,
+    has_query_work, old_nodes, outlook, plan_query,
 };
 pub use view::{Budget, Plan, View};

@@ -17,6 +17,7 @@ use state::node::Role;
 use state::overrides::switch::Checker;
 
 use super::even_out::{Standing, stand};
+use super::remedy::{after_failure, nodes_to_join};
 use super::report::QueryWhy;
 use crate::view::View;
 
@@ -163,7 +164,9 @@ fn waits(
                     String::new(),
                 );
             }
-            (format!("{on} is to be emptied, and no other node may have the item"), room(replica))
+            let unblock = after_failure(state, replica, key, view.time());
+            let unblock = unblock.unwrap_or_else(|| room(state, replica, key));
+            (format!("{on} is to be emptied, and no other node may have the item"), unblock)
         }
         Place::Serving { on } => stays(view, key, on, candidates),
     }
@@ -205,7 +208,8 @@ fn lacking(
         || format!("resource group {} has no node", replica.group),
         |one| format!("no node may have it; {}: {}", one.node, one.refused),
     );
-    (waits, unblock(state, replica, key, candidates))
+    let failed = after_failure(state, replica, key, view.time());
+    (waits, failed.unwrap_or_else(|| unblock(state, replica, key, candidates)))
 }
 
 /// The smallest change: the node that lacks least room, or one more node.
@@ -218,14 +222,14 @@ fn unblock(state: &State, replica: &Replica, key: ItemKey, candidates: &[ItemCan
     });
     match lacks.min() {
         Some((lacks, node)) => {
-            format!("{lacks} more bytes on {node}, or {}", room(replica))
+            format!("{lacks} more bytes on {node}, or {}", room(state, replica, key))
         }
-        None => room(replica),
+        None => room(state, replica, key),
     }
 }
 
-fn room(replica: &Replica) -> String {
-    format!("one more node in resource group {}", replica.group)
+fn room(state: &State, replica: &Replica, key: ItemKey) -> String {
+    format!("one more node in {}", nodes_to_join(state, replica, key))
 }
 
 /// Why a served item is not moved.

@@ -12,13 +12,15 @@ use core::cmp::Reverse;
 
 use state::State;
 use state::epoch::Timestamp;
-use state::ids::{GroupName, NodeId, Shard};
+use state::ids::{NodeId, Shard};
 use state::items::{Item, ItemKey, ShardKey};
 use state::loads::Load;
 use state::loads::replica::{Replica, ReplicaPhase};
 use state::node::{NodeStatus, Role};
+use state::overrides::switch::Checker;
 
 use super::refused::{Refused, candidates};
+use super::remedy::{after_failure, group_to_join, nodes_to_join};
 use super::report::QueryWhy;
 
 /// Items looked at for their candidates: one that nobody may get tells of all like it.
@@ -61,17 +63,15 @@ fn no_node(state: &State, _: &Load, replica: &Replica, _: Timestamp) -> Option<L
     }
     let (id, group) = (replica.replica, &replica.group);
     let members = state.nodes_in(group).len();
+    let nodes = group_to_join(state, group);
     Some(match members {
         0 => LoadWait::new(
             format!("{id}: resource group {group} has no node"),
-            format!("a query node joins resource group {group}{}", thaw(state)),
+            format!("a query node joins {nodes}{}", thaw(state)),
         ),
         members => LoadWait::new(
             format!("{id} may use none of the {members} nodes of resource group {group}"),
-            format!(
-                "a query node joins resource group {group}, or one releases what it has of other \
-                 replicas"
-            ),
+            format!("a query node joins {nodes}, or one releases what it has of other replicas"),
         ),
     })
 }
@@ -120,6 +120,14 @@ fn lacking(state: &State, load: &Load, replica: &Replica, now: Timestamp) -> Opt
     let keys: Vec<ItemKey> = without_place(state, load, replica).take(ITEMS_LOOKED_AT).collect();
     let told = keys.iter().find_map(|key| nobody(state, replica, *key, now));
     let first = keys.first()?;
+    let checker = match first.item {
+        Item::Channel(_) => Checker::Channel,
+        Item::Segment(_) => Checker::Segment,
+    };
+    if !state.is_active(checker) {
+        let what = format!("{first} gets no node while the {checker} checker is paused");
+        return Some(LoadWait::new(what, format!("`quorate checker activate {checker}`")));
+    }
     Some(told.unwrap_or_else(|| {
         let what = format!("{count} items of {} are about to get a node", replica.replica);
         LoadWait::new(format!("{what}, {first} first"), "the leader's next decisions")
@@ -135,14 +143,14 @@ fn nobody(state: &State, replica: &Replica, key: ItemKey, now: Timestamp) -> Opt
         refused.add(state.is_item_candidate(key, replica, node, now).err()?);
     }
     let why = refused.why(state, key, replica, state.item_bytes(key));
-    let group = &replica.group;
+    let nodes = nodes_to_join(state, replica, key);
     if let (Some(leader), QueryWhy::NoRoom { needed, largest }) = (leader, &why) {
         let what = format!(
             "{key} holds deletions, which belong on the leader of their shard: it needs {needed} \
              bytes, and {leader} has {largest} free"
         );
         let unblock = format!(
-            "a node with room for all deletions of the shard joins resource group {group}, or \
+            "a node with room for all deletions of the shard joins {nodes}, or \
              {leader} gets room"
         );
         return Some(LoadWait::new(what, unblock));
@@ -150,24 +158,26 @@ fn nobody(state: &State, replica: &Replica, key: ItemKey, now: Timestamp) -> Opt
     let failed = state.trouble(key).map_or_else(String::new, |trouble| {
         format!("; {} failed: {}", trouble.node, trouble.reason)
     });
-    Some(LoadWait::new(format!("{key}: {why}{failed}"), unblock(&why, group)))
+    let mend = after_failure(state, replica, key, now).filter(|_| why != QueryWhy::Busy);
+    let unblock = mend.unwrap_or_else(|| unblock(&why, &nodes));
+    Some(LoadWait::new(format!("{key}: {why}{failed}"), unblock))
 }
 
 /// What would end it that no node may get an item.
-fn unblock(why: &QueryWhy, group: &GroupName) -> String {
+fn unblock(why: &QueryWhy, nodes: &str) -> String {
     match why {
         QueryWhy::Busy => "a load ends, or item_loads_per_node_max is raised".to_string(),
         QueryWhy::Leaving => "the nodes release their older copies".to_string(),
         QueryWhy::CoolingDown { .. } | QueryWhy::Failing { .. } => {
-            format!("the next try succeeds, or another node joins resource group {group}")
+            format!("the next try succeeds, or another node joins {nodes}")
         }
         QueryWhy::Silent { .. } => {
-            format!("it answers, is restarted, or another node joins resource group {group}")
+            format!("it answers, is restarted, or another node joins {nodes}")
         }
         QueryWhy::NoRoom { needed, .. } => {
-            format!("a node with {needed} bytes free joins resource group {group}")
+            format!("a node with {needed} bytes free joins {nodes}")
         }
-        _ => format!("another node joins resource group {group}"),
+        _ => format!("another node joins {nodes}"),
     }
 }
 

@@ -18,6 +18,7 @@ mod outlook;
 mod pins;
 mod potential;
 mod refused;
+mod remedy;
 mod replicas;
 mod report;
 mod segments;
@@ -38,6 +39,7 @@ pub use balance::old_nodes;
 pub use explain::{ItemCandidate, ItemExplanation, explain_item};
 pub use explain_load::{LoadWait, explain_load};
 pub use outlook::{Asked, Filled, Outlook, Pace, Shifted, outlook};
+pub use remedy::group_to_join;
 pub use report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
 
 use crate::view::{Budget, View};

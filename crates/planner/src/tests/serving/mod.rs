@@ -8,6 +8,7 @@ mod even;
 mod group_recovery;
 mod members;
 mod outlook;
+mod remedies;
 mod reports_groups;
 mod reports_load;
 mod reports_targets;
