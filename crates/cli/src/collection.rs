@@ -278,6 +278,12 @@ fn summary(one: &CollectionSummary) -> Value {
     })
 }
 
+fn version(target: Option<&client::proto::Target>) -> String {
+    target.map_or_else(String::new, |target| {
+        format!("version {}, {} segments", target.version, target.segments)
+    })
+}
+
 async fn describe(
     operator: &Operator,
     collection: &str,
@@ -298,6 +304,8 @@ async fn describe(
         })
     };
     let load = found.load.clone().unwrap_or_default();
+    let loading = load.status() == LoadStatus::Loading;
+    let replicas: Vec<_> = found.replicas.iter().map(|one| replica::json(one, loading)).collect();
     let shown = json!({
         "collection_id": spec.collection_id,
         "name": spec.name,
@@ -316,13 +324,8 @@ async fn describe(
         "load": progress_json(&load),
         "next_target": target(&found.next),
         "current_target": target(&found.current),
-        "replicas": found.replicas.iter().map(replica::json).collect::<Vec<_>>(),
+        "replicas": replicas,
     });
-    let version = |target: &Option<client::proto::Target>| {
-        target.as_ref().map_or_else(String::new, |target| {
-            format!("version {}, {} segments", target.version, target.segments)
-        })
-    };
     output.show(&shown, |_| {
         let head = pairs([
             ("collection", spec.name.clone()),
@@ -339,13 +342,13 @@ async fn describe(
             ("waits for", load.waiting_for.clone()),
             ("unblocked by", load.unblocked_by.clone()),
             ("last failure", load.failure.clone()),
-            ("current target", version(&found.current)),
-            ("next target", version(&found.next)),
+            ("current target", version(found.current.as_ref())),
+            ("next target", version(found.next.as_ref())),
         ]);
         if found.replicas.is_empty() {
             return head;
         }
-        format!("{head}\n\n{}", replica::text(&found.replicas))
+        format!("{head}\n\n{}", replica::text(&found.replicas, |_| loading))
     })
 }
 

@@ -1,7 +1,11 @@
 //! `replica ...` and `segment ...`: copies of loaded collections and what they consist of.
 
+use std::collections::BTreeSet;
+
 use clap::Subcommand;
-use client::proto::{ListReplicasRequest, LoadPriority, Replica as Wire};
+use client::proto::{
+    ListCollectionsRequest, ListReplicasRequest, LoadPriority, LoadStatus, Replica as Wire,
+};
 use console::{Failure, Global, Output, connect, table};
 use serde_json::{Value, json};
 
@@ -42,8 +46,16 @@ pub(crate) async fn run(command: Replica, global: &Global, output: &Output) -> R
         ..ListReplicasRequest::default()
     };
     let replicas = operator.all_replicas(request).await?;
-    let shown: Vec<Value> = replicas.iter().map(json).collect();
-    output.show(&shown, |_| text(&replicas))
+    let mut loading = BTreeSet::new();
+    if replicas.iter().any(prepares) {
+        let request = ListCollectionsRequest { read: global.read(), ..Default::default() };
+        let all = operator.all_collections(request).await?.into_iter();
+        let found = all.filter(|one| one.status() == LoadStatus::Loading);
+        loading.extend(found.map(|one| one.collection_id));
+    }
+    let is_loading = |replica: &Wire| loading.contains(&replica.collection_id);
+    let shown: Vec<Value> = replicas.iter().map(|one| json(one, is_loading(one))).collect();
+    output.show(&shown, |_| text(&replicas, is_loading))
 }
 
 /// Runs one about segments.
@@ -56,8 +68,27 @@ pub(crate) async fn run_segment(
     segments(&connect(global)?, &collection, current, global, output).await
 }
 
+fn prepares(replica: &Wire) -> bool {
+    replica.shards.iter().any(|shard| shard.wanted_next > 0)
+}
+
+/// Items served and wanted of the target that progress counts: the next one while the collection is
+/// being loaded, otherwise the one that readers see.
+fn counts(replica: &Wire, loading: bool) -> (u64, u64) {
+    let next = loading && prepares(replica);
+    replica.shards.iter().fold((0, 0), |sum, shard| {
+        let (served, wanted) = if next {
+            (shard.served_next, shard.wanted_next)
+        } else {
+            (shard.served, shard.wanted)
+        };
+        (sum.0 + u64::from(served), sum.1 + u64::from(wanted))
+    })
+}
+
 /// One replica for machines.
-pub(crate) fn json(replica: &Wire) -> Value {
+pub(crate) fn json(replica: &Wire, loading: bool) -> Value {
+    let (served, wanted) = counts(replica, loading);
     let shard = |shard: &client::proto::ReplicaShard| {
         json!({
             "channel": shard.channel,
@@ -82,12 +113,14 @@ pub(crate) fn json(replica: &Wire) -> Value {
         "rw_nodes": replica.rw_nodes,
         "ro_nodes": replica.ro_nodes,
         "streaming_nodes": replica.streaming_nodes,
+        "served": served,
+        "wanted": wanted,
         "shards": replica.shards.iter().map(shard).collect::<Vec<_>>(),
     })
 }
 
 /// Replicas for people.
-pub(crate) fn text(replicas: &[Wire]) -> String {
+pub(crate) fn text(replicas: &[Wire], is_loading: impl Fn(&Wire) -> bool) -> String {
     let mut table = table([
         "replica",
         "collection",
@@ -101,9 +134,7 @@ pub(crate) fn text(replicas: &[Wire]) -> String {
     ]);
     for replica in replicas {
         let shards = &replica.shards;
-        let sum = |pick: fn(&client::proto::ReplicaShard) -> u32| {
-            shards.iter().map(|shard| u64::from(pick(shard))).sum::<u64>().to_string()
-        };
+        let (served, wanted) = counts(replica, is_loading(replica));
         let whole = shards.iter().filter(|shard| shard.serviceable).count();
         table.add_row([
             replica.replica_id.to_string(),
@@ -112,8 +143,8 @@ pub(crate) fn text(replicas: &[Wire]) -> String {
             replica.phase.clone(),
             replica.rw_nodes.len().to_string(),
             replica.ro_nodes.len().to_string(),
-            sum(|shard| shard.served),
-            sum(|shard| shard.wanted),
+            served.to_string(),
+            wanted.to_string(),
             format!("{whole} of {} shards", shards.len()),
         ]);
     }
