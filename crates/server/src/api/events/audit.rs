@@ -1,22 +1,25 @@
 //! What people asked for, with what was before: pauses, drains, freezes, settings, pins and more.
 //! Derived from the history that is kept, so every member tells the same.
 
+mod asked;
+mod catalog;
+
 use std::collections::BTreeMap;
 
 use prost::Message;
 use proto::v1;
 use state::State;
-use state::channel::ReleaseCause;
-use state::decision::Cause;
 use state::epoch::Revision;
 use state::event::{Event, EventRecord};
 use state::ids::NodeId;
 use state::limits::TEXT_BYTES_MAX;
 use state::node::{DownCause, NodeRef};
-use state::overrides::event::{BalanceEvent, Ended};
+use state::overrides::event::BalanceEvent;
 use state::overrides::switch::Checker;
 use state::serving::event::QueryEvent;
 
+use self::asked::is_asked;
+use self::catalog::Catalog;
 use super::kept::Kept;
 use crate::api::pages::Room;
 use crate::api::{ApiContext, convert};
@@ -27,9 +30,6 @@ use crate::view::View;
 const RECORDS: usize = 8_192;
 /// Changes told of one record; its events count the others.
 const CHANGES_MAX: usize = 100;
-/// How the duties of leaders, workers and cleaners name themselves.
-const PROGRAMS: [&str; 7] =
-    ["worker:", "cleaner:", "leader:", "planner:", "sessions:", "deadlines:", "effects:"];
 
 /// What was set by the records so far.
 #[derive(Debug, Default)]
@@ -40,6 +40,7 @@ struct Audit {
     defaults: BTreeMap<&'static str, String>,
     values: BTreeMap<String, String>,
     names: BTreeMap<NodeId, String>,
+    catalog: Catalog,
 }
 
 /// Records that people asked for, from a revision on.
@@ -61,6 +62,7 @@ pub async fn page(
             // Whatever was set may have been set again since.
             gaps = kept.gaps();
             (audit.complete, audit.values) = (false, BTreeMap::new());
+            audit.catalog = Catalog::default();
         }
         for recorded in records {
             let revision = recorded.record.revision;
@@ -85,8 +87,9 @@ impl Audit {
     /// Takes a record in; gives it back if people asked for it.
     fn take(&mut self, recorded: &Recorded) -> Option<v1::EventRecord> {
         let record = &recorded.record;
-        let asked = is_asked(record);
-        let mut changes = Vec::new();
+        let mut changes = self.catalog.take(record, self.complete);
+        changes.truncate(CHANGES_MAX);
+        let asked = is_asked(record) || !changes.is_empty();
         let facts: Vec<Fact> = record.events.iter().flat_map(|event| self.facts(event)).collect();
         for (what, now) in facts {
             let before = self.values.insert(what.clone(), now.clone());
@@ -202,45 +205,4 @@ fn reason(event: &Event) -> Option<String> {
         _ => return None,
     };
     (!given.as_str().is_empty()).then(|| given.to_string())
-}
-
-/// Whether people asked for it. Who asks is what the caller says; what no program of the group does
-/// by itself is told whatever the caller calls itself.
-fn is_asked(record: &EventRecord) -> bool {
-    let program = PROGRAMS.iter().any(|program| record.actor.as_str().starts_with(program));
-    record.events.iter().any(|event| match event {
-        Event::PolicyChanged { .. }
-        | Event::ChoiceChanged { .. }
-        | Event::NodeFroze { .. }
-        | Event::NodeThawed { .. }
-        | Event::ReleaseStarted { cause: ReleaseCause::Requested, .. } => true,
-        Event::NodeBeganStopping { .. }
-        | Event::NodeStoppedStopping { .. }
-        | Event::NodeWentDown { cause: DownCause::Revoked, .. }
-        | Event::LevelRaised { .. }
-        | Event::ChannelMarkedDropped { .. }
-        | Event::CleanerRegistered { .. }
-        | Event::CleanerDeregistered { .. } => !program,
-        Event::Query(event) => match event {
-            QueryEvent::GroupPut { .. }
-            | QueryEvent::GroupDropped { .. }
-            | QueryEvent::SwitchSet { .. } => true,
-            QueryEvent::LoadChanged { .. } | QueryEvent::CollectionReleased { .. } => !program,
-            // The planner carries pinned items: that they were pinned is told.
-            QueryEvent::ItemsPlaced { items, .. } => {
-                !program && items.iter().any(|item| item.cause == Cause::Manual)
-            }
-            _ => false,
-        },
-        Event::Balance(event) => match event {
-            BalanceEvent::ItemsPinned { .. }
-            | BalanceEvent::CheckerPaused { .. }
-            | BalanceEvent::PlanFollowed { .. } => true,
-            BalanceEvent::ItemsUnpinned { why, .. } | BalanceEvent::CheckerResumed { why, .. } => {
-                *why == Ended::Asked
-            }
-            _ => false,
-        },
-        _ => false,
-    })
 }

@@ -1,0 +1,102 @@
+//! Which records belong in the audit. Every event is named, so that a new one cannot be left out
+//! without a decision. Changes of the catalogue are judged by what they change, in `catalog.rs`.
+
+use state::channel::ReleaseCause;
+use state::decision::Cause;
+use state::event::{Event, EventRecord};
+use state::node::DownCause;
+use state::overrides::event::{BalanceEvent, Ended};
+use state::serving::event::QueryEvent;
+
+/// How the duties of leaders, workers and cleaners name themselves.
+const PROGRAMS: [&str; 7] =
+    ["worker:", "cleaner:", "leader:", "planner:", "sessions:", "deadlines:", "effects:"];
+
+/// Whether people asked for it. Who asks is what the caller says; what no program of the group does
+/// by itself is told whatever the caller calls itself.
+pub(super) fn is_asked(record: &EventRecord) -> bool {
+    let person = !PROGRAMS.iter().any(|program| record.actor.as_str().starts_with(program));
+    record.events.iter().any(|event| match event {
+        Event::PolicyChanged { .. }
+        | Event::ChoiceChanged { .. }
+        | Event::NodeFroze { .. }
+        | Event::NodeThawed { .. }
+        | Event::ReleaseStarted { cause: ReleaseCause::Requested, .. } => true,
+        Event::NodeBeganStopping { .. }
+        | Event::NodeStoppedStopping { .. }
+        | Event::NodeWentDown { cause: DownCause::Revoked, .. }
+        | Event::LevelRaised { .. }
+        | Event::ChannelMarkedDropped { .. }
+        | Event::ChannelRemoved { .. }
+        | Event::FormerOwnerCleared { .. }
+        | Event::CleanerRegistered { .. }
+        | Event::CleanerDeregistered { .. } => person,
+        Event::Query(event) => query(event, person),
+        Event::Balance(event) => balance(event),
+        // Clients of etcd have no name, and delete keys as part of their daily work.
+        Event::Keys(_) => false,
+        Event::LeaderStarted { .. }
+        | Event::NodeCameUp { .. }
+        | Event::NodeWentDown { cause: DownCause::Expired | DownCause::Replaced, .. }
+        | Event::NodeForgotten { .. }
+        | Event::SessionSilenceChanged { .. }
+        | Event::SilenceReported { .. }
+        | Event::ChannelAdded { .. }
+        | Event::ChannelPlaced { .. }
+        | Event::WatchCompleted { .. }
+        | Event::WatchDeadlineExtended { .. }
+        | Event::WatchFailed { .. }
+        | Event::ReleaseStarted { .. }
+        | Event::ChannelUnassigned { .. }
+        | Event::MetaCommitted { .. }
+        | Event::RequestRemembered { .. }
+        | Event::CooldownCleared { .. } => false,
+    })
+}
+
+fn query(event: &QueryEvent, person: bool) -> bool {
+    match event {
+        QueryEvent::GroupPut { .. }
+        | QueryEvent::GroupDropped { .. }
+        | QueryEvent::SwitchSet { .. } => true,
+        QueryEvent::LoadChanged { .. }
+        | QueryEvent::CollectionReleased { .. }
+        | QueryEvent::ReplicaPut { .. }
+        | QueryEvent::ReplicaRemoved { .. } => person,
+        // The planner carries pinned items: that they were pinned is told.
+        QueryEvent::ItemsPlaced { items, .. } => {
+            person && items.iter().any(|item| item.cause == Cause::Manual)
+        }
+        QueryEvent::CatalogChanged { .. }
+        | QueryEvent::NodeJoinedGroup { .. }
+        | QueryEvent::NodeLeftGroup { .. }
+        | QueryEvent::ReplicaServes { .. }
+        | QueryEvent::NextTargetSet { .. }
+        | QueryEvent::TargetPromoted { .. }
+        | QueryEvent::CollectionLoaded { .. }
+        | QueryEvent::LoadFailed { .. }
+        | QueryEvent::ItemsServed { .. }
+        | QueryEvent::ItemsReleased { .. }
+        | QueryEvent::ItemFailed { .. }
+        | QueryEvent::ItemsLost { .. }
+        | QueryEvent::ViewAcked { .. }
+        | QueryEvent::NodeExhausted { .. }
+        | QueryEvent::CapacityChanged { .. }
+        | QueryEvent::MembersSet { .. }
+        | QueryEvent::StreamingSet { .. } => false,
+    }
+}
+
+fn balance(event: &BalanceEvent) -> bool {
+    match event {
+        BalanceEvent::ItemsPinned { .. }
+        | BalanceEvent::CheckerPaused { .. }
+        | BalanceEvent::PlanFollowed { .. } => true,
+        BalanceEvent::ItemsUnpinned { why, .. } | BalanceEvent::CheckerResumed { why, .. } => {
+            *why == Ended::Asked
+        }
+        BalanceEvent::LoadsChanged { .. }
+        | BalanceEvent::PlanKept { .. }
+        | BalanceEvent::PlanForgotten { .. } => false,
+    }
+}
