@@ -24,6 +24,8 @@ reads! { PlacementServiceClient:
     get_metrics(GetMetricsRequest) -> GetMetricsResponse;
     /// Whether the group and what it serves are well, with reasons.
     check_health(CheckHealthRequest) -> CheckHealthResponse;
+    /// The same verdict in full: with warnings, and with what mends each finding.
+    list_findings(ListFindingsRequest) -> ListFindingsResponse;
 }
 
 writes! { PlacementServiceClient:

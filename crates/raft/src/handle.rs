@@ -421,6 +421,11 @@ impl Handle {
         operate::known_levels(&self.replica).await
     }
 
+    /// Members that say that their disk is nearly full, ascending.
+    pub async fn low_disks(&self) -> Vec<u64> {
+        crate::room::low_disks(&self.replica).await
+    }
+
     /// Set once when this member must stop.
     pub fn fault(&self) -> watch::Receiver<Option<Fault>> {
         self.replica.status.fault.subscribe()

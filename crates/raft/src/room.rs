@@ -34,6 +34,19 @@ pub(crate) async fn watch(replica: Arc<Replica>) {
     }
 }
 
+/// See `Handle::low_disks`.
+pub(crate) async fn low_disks(replica: &Replica) -> Vec<u64> {
+    let (others, _) = replica.others();
+    let asked = others.iter().map(|other| async {
+        let told = replica.peers.probe(other, None, PROBE_DEADLINE).await.ok()?;
+        told.disk_low.then_some(other.member)
+    });
+    let own = replica.disk.is_low().then_some(replica.me.member);
+    let mut low: Vec<u64> = join_all(asked).await.into_iter().flatten().chain(own).collect();
+    low.sort_unstable();
+    low
+}
+
 /// The voter that has room and the longest log.
 async fn with_room(replica: &Replica) -> Option<u64> {
     let (others, voters) = replica.others();

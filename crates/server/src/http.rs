@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -16,7 +16,8 @@ use crate::api::{ApiContext, read};
 use crate::leader::Phase;
 use crate::leader::planning::Totals;
 use crate::proposer::Proposer;
-use crate::telemetry;
+use crate::verdict::findings::{Finding, Severity, Verdict};
+use crate::{telemetry, verdict};
 
 /// What the pages are made from.
 #[derive(Debug, Clone)]
@@ -54,13 +55,21 @@ pub(crate) async fn serve(
 }
 
 async fn metrics(State(pages): State<Pages>) -> Response {
+    let verdict = verdict::probed(&pages.api).await;
     let phase = pages.phase.borrow().clone();
-    let text = telemetry::render(&pages.api, &pages.proposer, &pages.totals, &phase);
+    let text = telemetry::render(&pages.api, &pages.proposer, &pages.totals, &phase, &verdict);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response()
 }
 
-/// Ready: caught up, part of a group, a leader known. The body says what is missing.
-async fn ready(State(pages): State<Pages>) -> Response {
+/// Ready: caught up, part of a group, a leader known. The body says what is missing. `?verbose`
+/// adds the verdict, which never changes the code: a restart of this member would not mend it.
+async fn ready(State(pages): State<Pages>, RawQuery(query): RawQuery) -> Response {
+    let is_verbose = |pair: &str| pair.split('=').next() == Some("verbose");
+    let verdict = if query.is_some_and(|query| query.split('&').any(is_verbose)) {
+        verdict_text(verdict::probed(&pages.api).await)
+    } else {
+        String::new()
+    };
     let health = read::health(&pages.api.raft, pages.api.quorum_fresh);
     let state = pages.api.raft.status().state.as_str();
     let line = |name: &str, good: bool| {
@@ -71,7 +80,7 @@ async fn ready(State(pages): State<Pages>) -> Response {
         )
     };
     let body = format!(
-        "{}{}member is {state}\n",
+        "{}{}member is {state}\n{verdict}",
         line("caught up", health.ready),
         line("leader known", health.writable),
     );
@@ -81,4 +90,12 @@ async fn ready(State(pages): State<Pages>) -> Response {
         StatusCode::SERVICE_UNAVAILABLE
     };
     (code, body).into_response()
+}
+
+fn verdict_text(verdict: Verdict) -> String {
+    let head = format!("verdict: {}\n", verdict.severity().map_or("healthy", Severity::name));
+    let lines = verdict.into_findings().map(|Finding { reason, text, remedy }| {
+        format!("{} ({}): {text}\n  remedy: {remedy}\n", reason.severity().name(), reason.name())
+    });
+    std::iter::once(head).chain(lines).collect()
 }

@@ -32,12 +32,14 @@ pub mod shutdown;
 mod telemetry;
 #[cfg(test)]
 mod tests;
+mod verdict;
 pub mod view;
 
 pub use descriptors::raise as raise_open_files;
 pub use error::Error;
 pub use health::{READ_SERVICE, WRITE_SERVICE};
 pub use node::{Bound, Coordinator};
+pub use state::ids::DEFAULT_GROUP;
 /// The table of replicated settings, for those who show it.
 pub use state::settings;
 

@@ -37,6 +37,7 @@ use crate::http::{self, Pages};
 use crate::leader::{self, Parts, Phase, effects, planning};
 use crate::machine::StateMachine;
 use crate::proposer::Proposer;
+use crate::verdict::invariants::Invariants;
 use crate::view::{Publisher, Views};
 use crate::{asked, descriptors, etcd, health, limits, querycoord, records, shutdown};
 
@@ -303,6 +304,7 @@ impl Started<'_> {
             proxies: Arc::default(),
             ignored: std::sync::Mutex::default(),
             replaced: AtomicU64::new(0),
+            invariants: Invariants::default(),
             milvus: querycoord::Place::default(),
             stop: stop.clone(),
             started_ms: clock::wall_ms(),

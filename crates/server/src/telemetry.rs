@@ -11,6 +11,7 @@ use crate::descriptors;
 use crate::leader::planning::Totals;
 use crate::leader::{Phase, lock};
 use crate::proposer::Proposer;
+use crate::verdict::findings::{Reason, Verdict};
 
 mod query;
 
@@ -21,8 +22,10 @@ pub(crate) fn render(
     proposer: &Proposer,
     totals: &Totals,
     phase: &Phase,
+    verdict: &Verdict,
 ) -> String {
     let mut page = Page::default();
+    health(&mut page, verdict);
     raft(&mut page, api);
     state(&mut page, api);
     keys(&mut page, api);
@@ -67,6 +70,19 @@ impl Page {
     fn counter(&mut self, name: &str, help: &str, value: u64) {
         self.head(name, "counter", help);
         self.one(name, "", value);
+    }
+}
+
+/// Every reason has its series at all times, so that an alert sees it return to 0.
+fn health(page: &mut Page, verdict: &Verdict) {
+    let healthy = u64::from(verdict.is_healthy());
+    page.gauge("quorate_healthy", "1 while nothing graver than a warning is found", healthy);
+    let name = "quorate_health_findings";
+    page.head(name, "gauge", "What the command health finds, by reason");
+    for reason in Reason::ALL {
+        let severity = reason.severity().name();
+        let labels = format!("{{reason=\"{}\",severity=\"{severity}\"}}", reason.name());
+        page.one(name, &labels, u64::try_from(verdict.count(*reason)).unwrap_or(u64::MAX));
     }
 }
 
@@ -169,7 +185,7 @@ fn state(page: &mut Page, api: &ApiContext) {
     let statuses =
         [("up", NodeStatus::Up), ("stopping", NodeStatus::Stopping), ("down", NodeStatus::Down)];
     for (name, status) in statuses {
-        let count = view.state.nodes().filter(|node| node.status == status).count();
+        let count = api.history.ended.nodes_with(&view.state, status);
         let count = u64::try_from(count).unwrap_or(u64::MAX);
         page.one("quorate_nodes", &format!("{{status=\"{name}\"}}"), count);
     }

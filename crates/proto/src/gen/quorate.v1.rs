@@ -8012,8 +8012,35 @@ pub struct CheckHealthResponse {
     pub header: ::core::option::Option<ReadHeader>,
     #[prost(bool, tag = "2")]
     pub healthy: bool,
+    /// Empty while healthy.
     #[prost(string, repeated, tag = "3")]
     pub reasons: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListFindingsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListFindingsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    /// Gravest first. After 100 of one reason, a last one says how many more there are.
+    #[prost(message, repeated, tag = "2")]
+    pub findings: ::prost::alloc::vec::Vec<Finding>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Finding {
+    /// Stable, such as `member_away`.
+    #[prost(string, tag = "1")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(enumeration = "Severity", tag = "2")]
+    pub severity: i32,
+    /// For people: what is wrong, and what mends it.
+    #[prost(string, tag = "3")]
+    pub text: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub remedy: ::prost::alloc::string::String,
 }
 /// Workers that are not there.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -8212,6 +8239,41 @@ pub struct ExplainResponse {
     /// Further facts, a line each.
     #[prost(string, repeated, tag = "8")]
     pub lines: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Severity {
+    Unspecified = 0,
+    /// Everything works, with less in reserve than there should be. It counts as healthy.
+    Warning = 1,
+    /// Something does not work.
+    Unwell = 2,
+    /// Data cannot be trusted.
+    Damaged = 3,
+}
+impl Severity {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SEVERITY_UNSPECIFIED",
+            Self::Warning => "SEVERITY_WARNING",
+            Self::Unwell => "SEVERITY_UNWELL",
+            Self::Damaged => "SEVERITY_DAMAGED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SEVERITY_UNSPECIFIED" => Some(Self::Unspecified),
+            "SEVERITY_WARNING" => Some(Self::Warning),
+            "SEVERITY_UNWELL" => Some(Self::Unwell),
+            "SEVERITY_DAMAGED" => Some(Self::Damaged),
+            _ => None,
+        }
+    }
 }
 /// Generated client implementations.
 pub mod placement_service_client {
@@ -8590,6 +8652,23 @@ pub mod placement_service_client {
                 .insert(GrpcMethod::new("quorate.v1.PlacementService", "CheckHealth"));
             self.inner.unary(req, path, codec).await
         }
+        /// The same verdict in full: with warnings, and with what mends each finding.
+        pub async fn list_findings(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListFindingsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListFindingsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/ListFindings");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "ListFindings"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -8690,6 +8769,11 @@ pub mod placement_service_server {
             &self,
             request: tonic::Request<super::CheckHealthRequest>,
         ) -> std::result::Result<tonic::Response<super::CheckHealthResponse>, tonic::Status>;
+        /// The same verdict in full: with warnings, and with what mends each finding.
+        async fn list_findings(
+            &self,
+            request: tonic::Request<super::ListFindingsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListFindingsResponse>, tonic::Status>;
     }
     /// Where things are, and the hands on it: checkers, moves, comparisons, reports by name.
     #[derive(Debug)]
@@ -9445,6 +9529,48 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CheckHealthSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/ListFindings" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListFindingsSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService>
+                        tonic::server::UnaryService<super::ListFindingsRequest>
+                        for ListFindingsSvc<T>
+                    {
+                        type Response = super::ListFindingsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListFindingsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::list_findings(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListFindingsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -75,6 +75,9 @@ fn a_leader_without_room_hands_over_to_a_member_with_room() {
     wait_for("the member with room to lead", || group.leader_among(&[3]));
     let committed = group.propose_at(3, 5).unwrap();
     group.converge(committed.index);
+    for asked in 1..=3 {
+        assert_eq!(group.block(asked, |handle| async move { handle.low_disks().await }), [1, 2]);
+    }
 }
 
 #[test]

@@ -73,6 +73,8 @@ pub struct ApiContext {
     pub arrivals: Semaphore,
     /// Sessions ended because another process registered under their name or address.
     pub replaced: AtomicU64,
+    /// The last check of the invariants.
+    pub(crate) invariants: crate::verdict::invariants::Invariants,
     /// The place of a Milvus query coordinator.
     pub(crate) milvus: crate::querycoord::Place,
     /// Cancelled when this coordinator stops.

@@ -28,9 +28,6 @@ use crate::leader::planning::PlanTime;
 const DECISIONS_SHOWN: usize = 5;
 /// Longest wait for what the other members say of themselves.
 const MEMBERS_WAIT: Duration = Duration::from_secs(1);
-/// Invariants are checked for a status only while the state has at most this many channels,
-/// segments and items: it takes a second for a million.
-const CHECKED_MAX: usize = 50_000;
 
 /// Serves AdminService.
 #[derive(Debug)]
@@ -103,21 +100,10 @@ impl Admin {
             })
             .collect()
     }
-
-    async fn violations(&self, state: Arc<state::State>) -> Result<Vec<String>, Status> {
-        let size = state.channel_count() + state.segment_count() + state.item_count();
-        if size > CHECKED_MAX {
-            return Ok(Vec::new());
-        }
-        let check = move || state::check(&state).iter().map(ToString::to_string).collect();
-        raft::host::spawn_blocking(check)
-            .await
-            .map_err(|_| status::internal("checking the invariants was interrupted"))
-    }
 }
 
-fn nodes_of(state: &state::State, status: NodeStatus) -> u32 {
-    let count = state.nodes().filter(|node| node.status == status).count();
+fn nodes_of(api: &ApiContext, state: &state::State, status: NodeStatus) -> u32 {
+    let count = api.history.ended.nodes_with(state, status);
     u32::try_from(count).unwrap_or(u32::MAX)
 }
 
@@ -193,16 +179,16 @@ impl AdminService for Admin {
             committed_index: raft.committed.unwrap_or_default(),
             snapshot_index: raft.snapshot.unwrap_or_default(),
             restored_from_index: raft.restored_from.unwrap_or_default(),
-            nodes_up: nodes_of(&view.state, NodeStatus::Up),
-            nodes_stopping: nodes_of(&view.state, NodeStatus::Stopping),
-            nodes_down: nodes_of(&view.state, NodeStatus::Down),
+            nodes_up: nodes_of(&self.0, &view.state, NodeStatus::Up),
+            nodes_stopping: nodes_of(&self.0, &view.state, NodeStatus::Stopping),
+            nodes_down: nodes_of(&self.0, &view.state, NodeStatus::Down),
             channels: u32::try_from(view.state.channel_count()).unwrap_or(u32::MAX),
             channels_buffered: counts.buffered,
             channels_to_watch: counts.to_watch,
             channels_watched: counts.watched,
             channels_to_release: counts.to_release,
             last_decisions: self.last_decisions(),
-            violations: self.violations(Arc::clone(&view.state)).await?,
+            violations: self.0.invariants.violations(&view.state, Duration::ZERO).await,
             log_bytes: raft.log_bytes,
             started_ms: self.0.started_ms,
             leader_client_address: leader.client_address,

@@ -229,6 +229,13 @@ impl PlacementService for Placement {
         Ok(Response::new(v1::GetMetricsResponse { header, response }))
     }
 
+    async fn list_findings(
+        &self,
+        request: Request<v1::ListFindingsRequest>,
+    ) -> Result<Response<v1::ListFindingsResponse>, Status> {
+        checkups::findings(&self.0, request.into_inner().read).await.map(Response::new)
+    }
+
     async fn check_health(
         &self,
         request: Request<v1::CheckHealthRequest>,

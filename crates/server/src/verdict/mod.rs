@@ -1,0 +1,80 @@
+//! The one verdict on the group and what it serves: behind `health`, `status`, the metrics and
+//! `/readyz?verbose`. Made when somebody asks, never by a timer. What cannot be asked is not well.
+
+pub(crate) mod findings;
+pub(crate) mod invariants;
+pub(crate) mod members;
+pub(crate) mod serving;
+
+use std::time::Duration;
+
+use raft::MemberState;
+
+use self::findings::{Reason, Verdict};
+use crate::api::{ApiContext, read};
+use crate::view::View;
+
+/// Machines ask every few seconds: they get a check of the invariants that is up to this old.
+const PROBED_CHECK_AGE: Duration = Duration::from_secs(60);
+
+const NO_QUORUM_REMEDY: &str = "start the members that are down, or mend the network; only if \
+    most are lost for good, stop a survivor and run `quorate member recover --data-dir DIR`";
+
+/// The verdict for machines: from what this member has applied, without waiting for a quorum.
+pub(crate) async fn probed(api: &ApiContext) -> Verdict {
+    let answers = members::ask(&api.raft).await;
+    judge(api, &api.views.now(), &answers, None, PROBED_CHECK_AGE).await
+}
+
+/// Judges everything. `unconfirmed`: why no quorum confirmed the view, if one was asked to.
+pub(crate) async fn judge(
+    api: &ApiContext,
+    view: &View,
+    answers: &members::Answers,
+    unconfirmed: Option<&str>,
+    check_age: Duration,
+) -> Verdict {
+    let mut verdict = Verdict::default();
+    let status = api.raft.status();
+    this_member(api, &status, unconfirmed, &mut verdict);
+    members::judge(&status.members, answers, &mut verdict);
+    serving::judge(&view.state, &api.history.ended, api.time(view), &mut verdict);
+    for violation in api.invariants.violations(&view.state, check_age).await {
+        let remedy = "keep copies of the data directories and report this; \
+            `quorate snapshot restore` founds a group from a backup";
+        verdict.add(Reason::InvariantBroken, || {
+            (format!("an invariant does not hold: {violation}"), remedy)
+        });
+    }
+    verdict
+}
+
+/// Why the member that answers cannot do its work.
+fn this_member(
+    api: &ApiContext,
+    status: &raft::Status,
+    unconfirmed: Option<&str>,
+    verdict: &mut Verdict,
+) {
+    let member = status.member;
+    if status.cluster_id.is_none() {
+        let remedy = "`quorate member add` takes it into a group that exists; \
+            `quorate member bootstrap` makes a new one";
+        verdict.add(Reason::NoGroup, || ("this coordinator belongs to no group yet", remedy));
+        return;
+    }
+    let health = read::health(&api.raft, api.quorum_fresh);
+    if !health.writable {
+        verdict.add(Reason::NoQuorum, || ("there is no leader with a quorum", NO_QUORUM_REMEDY));
+    } else if let Some(why) = unconfirmed {
+        let remedy = "ask again; if it lasts, look at the disks and the network of the members";
+        verdict.add(Reason::NoQuorum, || (format!("no quorum answered: {why}"), remedy));
+    }
+    if status.state == MemberState::Suspect {
+        let text = format!("another member says that the data of member {member} is wrong");
+        verdict.add(Reason::MembersDiffer, || (text, members::DIFFER_REMEDY));
+    } else if !health.ready {
+        let remedy = "wait until it has heard a leader and applied the log, or ask another member";
+        verdict.add(Reason::NotCaughtUp, || (format!("member {member} has not caught up"), remedy));
+    }
+}
