@@ -1,5 +1,7 @@
 //! `rg ...`: resource groups.
 
+mod stranded;
+
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
@@ -37,6 +39,9 @@ pub(crate) enum ResourceGroup {
         name: String,
         #[command(flatten)]
         config: Config,
+        /// Do it even if a replica is left without a node.
+        #[arg(long)]
+        force: bool,
     },
     /// Drop a resource group.
     Drop {
@@ -52,6 +57,9 @@ pub(crate) enum ResourceGroup {
         /// How many to move.
         #[arg(long, default_value_t = 1)]
         count: u32,
+        /// Do it even if a replica is left without a node.
+        #[arg(long)]
+        force: bool,
     },
     /// Move replicas of a collection to another group.
     TransferReplica {
@@ -124,6 +132,10 @@ pub(crate) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     let operator = connect(global)?;
+    let described = |name: &str| {
+        let request = DescribeResourceGroupRequest { read: global.read(), name: name.to_owned() };
+        operator.describe_resource_group(request)
+    };
     let receipt = match command {
         ResourceGroup::List => {
             let request = ListResourceGroupsRequest { read: global.read() };
@@ -131,21 +143,20 @@ pub(crate) async fn run(
             let shown: Vec<Value> = groups.iter().map(group_json).collect();
             return output.show(&shown, |groups| text(groups));
         }
-        ResourceGroup::Describe { name } => {
-            let request = DescribeResourceGroupRequest { read: global.read(), name };
-            let found = operator.describe_resource_group(request).await?;
-            return describe(&found, output);
-        }
+        ResourceGroup::Describe { name } => return describe(&described(&name).await?, output),
         ResourceGroup::Create { name, config } => {
             let config = Some(config.over(ResourceGroupConfig::default()));
             let request = CreateResourceGroupRequest { write: None, name, config };
             operator.create_resource_group(request).await?.receipt
         }
-        ResourceGroup::Update { name, config } => {
-            let request = DescribeResourceGroupRequest { read: global.read(), name: name.clone() };
-            let present = operator.describe_resource_group(request).await?.group;
-            let present = present.and_then(|group| group.config).unwrap_or_default();
-            let configs = [(name, config.over(present))].into();
+        ResourceGroup::Update { name, config, force } => {
+            let found = described(&name).await?;
+            let present = found.group.as_ref().and_then(|group| group.config.clone());
+            let config = config.over(present.unwrap_or_default());
+            if !force {
+                stranded::by_update(&operator, &found, &config).await?;
+            }
+            let configs = [(name, config)].into();
             let request = UpdateResourceGroupsRequest { write: None, configs };
             operator.update_resource_groups(request).await?.receipt
         }
@@ -153,7 +164,11 @@ pub(crate) async fn run(
             let request = DropResourceGroupRequest { write: None, name };
             operator.drop_resource_group(request).await?.receipt
         }
-        ResourceGroup::TransferNode { from, to, count } => {
+        ResourceGroup::TransferNode { from, to, count, force } => {
+            if !force && from != to {
+                let (source, _exists) = tokio::try_join!(described(&from), described(&to))?;
+                stranded::by_transfer(&source, count)?;
+            }
             let request = TransferNodeRequest { write: None, from, to, count };
             operator.transfer_node(request).await?.receipt
         }
