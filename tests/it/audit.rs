@@ -6,6 +6,9 @@ use client::{Operator, Options};
 use tests::harness::{Group, wait_for};
 
 use crate::cluster::worker;
+use crate::query_codes::{empty, end};
+use crate::query_node::spec;
+use crate::verdicts::{ask, command};
 
 async fn audit(group: &Group) -> Vec<v1::EventRecord> {
     let request = v1::ListEventsRequest { audit: true, ..Default::default() };
@@ -126,4 +129,58 @@ async fn a_pause_ends_in_time_whoever_leads() {
     assert!(late_ms <= 1_000, "{late_ms} ms late");
     group.check().await;
     group.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_audit_has_whatever_destroys_and_nothing_that_only_adds() {
+    use v1::catalog_change::Change;
+    let (group, mut query) = empty().await;
+    group.watch(&["removed", "dropped"]).await;
+    query.collection(1, &["ch"], &[11, 12]).await;
+    query.collection(1, &["ch"], &[13]).await;
+    assert_eq!(audit(&group).await, []);
+    let renamed = v1::CollectionSpec { name: String::from("new"), ..spec(1, &["ch"]) };
+    query.put(vec![Change::Collection(renamed)]).await.unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("catalogue.json");
+    let pruned = r#"{"collections": [{"collection_id": 1, "name": "new", "channels": ["ch"],
+        "partitions": [{"partition_id": 1, "name": "_default"}], "segments": []}]}"#;
+    std::fs::write(&file, pruned).unwrap();
+    let prune = format!("collection put --prune --file {}", file.display());
+    for line in [&prune, "collection drop new", "channel remove removed", "channel drop dropped"] {
+        let done = ask(&group, &format!("{line} --actor ann"));
+        assert!(done.status.success(), "{done:?}");
+    }
+    let records = audit(&group).await;
+    let expected = [
+        r#" collection 1: "c1" -> "new" "#,
+        "ann segments 11, 12, 13 of collection 1: present -> removed ",
+        r#"ann collection 1: "new" -> dropped "#,
+    ];
+    assert_eq!(lines(&records), expected);
+    let commands: Vec<&str> = records[3..].iter().map(|record| &*record.caused_by).collect();
+    assert_eq!(commands, ["RemoveChannel removed", "MarkDropped dropped"]);
+    end(group).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_audit_is_filtered_by_actor_and_limited_to_the_newest() {
+    let group = Group::start(1).await;
+    for (value, actor) in (1..).zip(["anna", "bob", "cli:anna", "anna", "joanna"]) {
+        set(&operator(&group, actor), "balance_moves_max", &value.to_string()).await;
+    }
+    let values = |line: &str| -> String {
+        // The variable says who asks, not whose changes are wanted.
+        let mut command = command(&group, line);
+        let listed = command.args(["-o", "json"]).env("QUORATE_ACTOR", "bob").output().unwrap();
+        let records = serde_json::Deserializer::from_slice(&listed.stdout).into_iter();
+        let now = |record: serde_json::Value| record["changes"][0]["now"].to_string();
+        records.map(Result::unwrap).map(now).collect::<String>().replace('"', "")
+    };
+    assert_eq!(values("events --audit"), "12345");
+    assert_eq!(values("events --audit --actor anna"), "134");
+    assert_eq!(values("--actor anna events --audit --limit 2"), "34");
+    assert_eq!(values("events --audit --limit 2"), "45");
+    assert_eq!(values("events --audit --limit 2 --from 0"), "12");
+    end(group).await;
 }

@@ -43,4 +43,5 @@ mod shard_views;
 mod sim;
 mod stack;
 mod surface;
+mod verdicts;
 mod wire;

@@ -13,6 +13,7 @@ use crate::cluster::{all_watched, quick_sessions, worker};
 use crate::history::page;
 use crate::query_codes::{empty, end, loaded, set};
 use crate::query_node::{Query, QueryNode, expect_code, segment};
+use crate::verdicts::ask;
 
 /// Series with their values.
 async fn series(group: &Group) -> BTreeMap<String, u64> {
@@ -65,7 +66,7 @@ async fn no_series_is_left_of_what_was_dropped() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dead_node_is_in_no_series() {
+async fn a_dead_node_counts_as_down_and_for_nothing_else() {
     let (group, _query) = empty().await;
     quick_sessions(&group).await;
     let (node, _other) = (QueryNode::start(&group, "a").await, QueryNode::start(&group, "b").await);
@@ -80,7 +81,7 @@ async fn a_dead_node_is_in_no_series() {
     })
     .await;
     assert_eq!(one[capacity], 1 << 30);
-    assert_eq!(one["quorate_nodes{status=\"down\"}"], 0);
+    assert_eq!(one["quorate_nodes{status=\"down\"}"], 1);
     end(group).await;
 }
 
@@ -150,7 +151,10 @@ async fn a_load_that_is_stuck_says_why() {
     waits(&query, 3, "knows it up to revision").await;
     query.release(3).await;
     node.change(|behaviour| behaviour.blind = false);
+    assert!(ask(&group, "checker deactivate segment").status.success());
     query.load(4, 1).await.unwrap();
+    waits(&query, 4, "the segment checker is paused").await;
+    assert!(ask(&group, "checker activate segment").status.success());
     query.loaded(4).await;
     let large = v1::SegmentSpec { bytes: 2 << 30, ..segment(41, "ch_4v0") };
     let put = v1::SegmentChange { collection_id: 4, put: vec![large], ..Default::default() };

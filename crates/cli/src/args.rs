@@ -2,13 +2,14 @@
 //! command are in its own file. Parsed by main.
 
 use clap::error::ErrorKind;
-use clap::{Parser, Subcommand};
+use clap::parser::ValueSource;
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use console::{EXIT_CODES, Failure, Global, plain};
 use lab::{bench, dev, query_bench};
 
 use crate::{
-    channel, cleaner, collection, completions, config, events, explain, log, member, moves, node,
-    placement, plan, replica, resource_group, serve, settings, snapshot, status, version, worker,
+    channel, cleaner, collection, completions, config, events, explain, health, log, member, moves,
+    node, placement, plan, replica, resource_group, serve, settings, snapshot, version, worker,
 };
 
 /// A Raft-replicated coordinator for vector-database clusters.
@@ -32,7 +33,7 @@ pub(crate) enum Command {
     /// Run a demo worker.
     Worker(worker::Worker),
     /// Show the group: leader, members, nodes, channels, last decisions.
-    Status(status::Status),
+    Status(health::Strictness),
     /// List, describe, drain and freeze worker nodes.
     #[command(subcommand)]
     Node(node::Node),
@@ -66,7 +67,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Pin(moves::Pin),
     /// Check that the group and everything it serves are healthy.
-    Health,
+    Health(health::Strictness),
     /// Print a report as JSON: system_info, tasks, distribution, targets, replicas,
     /// resource_groups, segments or channels.
     Report {
@@ -107,6 +108,19 @@ pub(crate) enum Command {
     Completions(completions::Completions),
     /// Show the version of this binary, or of a coordinator.
     Version(version::Version),
+}
+
+/// Reads the command line of this process.
+pub(crate) fn parse() -> Result<Arguments, clap::Error> {
+    let matches = Arguments::command().try_get_matches()?;
+    let mut arguments = Arguments::from_arg_matches(&matches)?;
+    // Whoever has QUORATE_ACTOR in a profile must still see what the others did.
+    if let Command::Events(events) = &mut arguments.command
+        && matches.value_source("actor") == Some(ValueSource::CommandLine)
+    {
+        events.by = arguments.global.actor.clone().filter(|actor| !actor.is_empty());
+    }
+    Ok(arguments)
 }
 
 /// What clap refused, as one line; what it was asked to print, printed.

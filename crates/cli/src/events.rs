@@ -1,5 +1,7 @@
 //! `events`: the history of the group, and with `--follow` its continuation.
 
+use std::collections::VecDeque;
+
 use clap::Args;
 use client::proto::ListEventsRequest;
 use client::{WatchItem, WatchOptions};
@@ -23,9 +25,19 @@ pub(crate) struct Events {
     /// Only changes that people made: who, what, the value before, and why.
     #[arg(long, conflicts_with_all = ["follow", "channel"])]
     audit: bool,
-    /// Show at most this many records; 0: all.
+    /// Show at most this many records, with --audit and without --from the newest; 0: all.
     #[arg(long, default_value_t = 0, hide_default_value = true, conflicts_with = "follow")]
     limit: usize,
+    /// Only what this actor did.
+    #[arg(skip)]
+    pub(crate) by: Option<String>,
+}
+
+impl Events {
+    /// A user who gives no name is recorded as `cli:USER`.
+    fn wants(&self, actor: &str) -> bool {
+        self.by.as_deref().is_none_or(|by| actor == by || actor.strip_prefix("cli:") == Some(by))
+    }
 }
 
 /// The present state, in place of history that is no longer kept.
@@ -50,12 +62,18 @@ pub(crate) async fn run(
     }
     let operator = connect(global)?;
     let mut from_revision = arguments.from.unwrap_or(0);
-    let mut left = if arguments.limit == 0 { usize::MAX } else { arguments.limit };
+    let people = if arguments.audit { audited } else { EventRecord::text };
+    let show = |record| output.element(&EventRecord::from(record), people);
+    // An audit can only be read forwards: each record needs what was before it.
+    let only_newest = arguments.audit && arguments.limit > 0 && arguments.from.is_none();
+    let mut newest = VecDeque::new();
+    let mut left = if arguments.limit == 0 || only_newest { usize::MAX } else { arguments.limit };
     loop {
+        let rows = if arguments.by.is_some() { 1000 } else { left.min(1000) };
         let request = ListEventsRequest {
             read: global.read(),
             from_revision,
-            page_size: u32::try_from(left.min(1000)).unwrap_or(1000),
+            page_size: u32::try_from(rows).unwrap_or(1000),
             channel: arguments.channel.clone(),
             descending: false,
             audit: arguments.audit,
@@ -65,14 +83,19 @@ pub(crate) async fn run(
             let (first, last) = (gap.first, gap.last);
             output.note(&format!("revisions {first} to {last} are not kept by who answered"));
         }
-        for record in answer.records.into_iter().take(left) {
-            left = left.saturating_sub(1);
-            let people = if arguments.audit { audited } else { EventRecord::text };
-            output.element(&EventRecord::from(record), people)?;
+        let wanted = answer.records.into_iter().filter(|record| arguments.wants(&record.actor));
+        if only_newest {
+            newest.extend(wanted);
+            newest.drain(..newest.len().saturating_sub(arguments.limit));
+        } else {
+            for record in wanted.take(left) {
+                left = left.saturating_sub(1);
+                show(record)?;
+            }
         }
         from_revision = answer.next_revision;
         if from_revision == 0 || left == 0 {
-            return Ok(());
+            return newest.into_iter().try_for_each(show);
         }
     }
 }
@@ -85,6 +108,7 @@ async fn follow(arguments: &Events, global: &Global, output: &Output) -> Result<
     let mut watch = connect(global)?.watch_events(options);
     while let Some(item) = watch.next().await? {
         match item {
+            WatchItem::Record(record) if !arguments.wants(&record.actor) => {}
             WatchItem::Record(record) => {
                 output.element(&EventRecord::from(*record), EventRecord::text)?
             }

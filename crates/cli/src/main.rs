@@ -13,6 +13,7 @@ mod events;
 mod explain;
 mod explain_item;
 mod generation;
+mod health;
 mod key_flags;
 mod level;
 mod log;
@@ -39,7 +40,6 @@ mod worker;
 use std::io::Write;
 use std::process::ExitCode;
 
-use clap::Parser;
 use console::{Failure, Output};
 use lab::{bench, dev, query_bench};
 
@@ -51,7 +51,7 @@ use args::{Arguments, Command};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let arguments = match Arguments::try_parse() {
+    let arguments = match args::parse() {
         Ok(arguments) => arguments,
         Err(error) => return finish(args::refuse(&error)),
     };
@@ -98,7 +98,7 @@ async fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Apply(apply) => plan::follow(apply, &global, &output).await,
         Command::Move(command) => moves::run(command, &global, &output).await,
         Command::Pin(command) => moves::pin(command, &global, &output).await,
-        Command::Health => placement::health(&global, &output).await,
+        Command::Health(health) => health::run(health, &global, &output).await,
         Command::Report { name, collection } => {
             placement::report(name, collection, &global, &output).await
         }

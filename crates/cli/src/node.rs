@@ -108,7 +108,7 @@ async fn list(operator: &Operator, global: &Global, output: &Output) -> Result<(
         all(operator, global, |count| progress.set(u64::try_from(count).unwrap_or(0))).await?;
     let gone = ended::all(operator, global).await?;
     drop(progress);
-    output.show(&nodes, |nodes| {
+    output.show(&ended::with_dead(&nodes, &gone), |_| {
         let mut table = table([
             "node",
             "name",
@@ -121,7 +121,7 @@ async fn list(operator: &Operator, global: &Global, output: &Output) -> Result<(
             "serves",
             "silent ms",
         ]);
-        for node in nodes {
+        for node in &nodes {
             let phases = [node.to_watch, node.watched, node.to_release];
             let [to_watch, watched, to_release] = phases.map(|count| phase(node, count));
             table.add_row([

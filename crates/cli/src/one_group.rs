@@ -34,7 +34,7 @@ pub(crate) async fn check(
     }
     let Err(mixed) = connect(global)?.survey(&global.coordinators).await else { return Ok(()) };
     let Some(successor) = mixed.successor() else {
-        let is_verdict = matches!(command, Command::Health | Command::Status(_));
+        let is_verdict = matches!(command, Command::Health(_) | Command::Status(_));
         let code = if is_verdict { Code::Unhealthy } else { Code::Conflict };
         return Err(Failure::new(code, mixed.to_string()));
     };

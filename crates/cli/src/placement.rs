@@ -1,13 +1,13 @@
-//! `balance ...`, `checker ...`, `health`, `report`: what the planner may do, and how things are.
+//! `balance ...`, `checker ...`, `report`: what the planner may do, and how things are.
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use client::Operator;
 use client::proto::{
-    CheckHealthRequest, GetBalanceStatusRequest, GetMetricsRequest, ListCheckersRequest,
-    SetBalanceRequest, SetCheckerRequest,
+    GetBalanceStatusRequest, GetMetricsRequest, ListCheckersRequest, SetBalanceRequest,
+    SetCheckerRequest,
 };
-use console::{Code, Failure, Global, Output, connect, pairs, parse, render, table};
+use console::{Failure, Global, Output, connect, pairs, parse, render, table};
 use serde_json::{Value, json};
 
 use crate::operator::show_receipt;
@@ -187,22 +187,6 @@ fn checker_json(one: &client::proto::Checker) -> Value {
         "until_ms": one.until_ms,
         "waiting": one.waiting,
     })
-}
-
-/// `health`: ends with 6 when something is not well.
-pub(crate) async fn health(global: &Global, output: &Output) -> Result<(), Failure> {
-    let operator = connect(global)?;
-    let found = operator.check_health(CheckHealthRequest { read: global.read() }).await?;
-    let shown = json!({"healthy": found.healthy, "reasons": found.reasons});
-    output.show(&shown, |_| match found.healthy {
-        true => "healthy".to_owned(),
-        false => found.reasons.join("\n"),
-    })?;
-    if found.healthy {
-        return Ok(());
-    }
-    let first = found.reasons.first().cloned().unwrap_or_default();
-    Err(Failure::new(Code::Unhealthy, first))
 }
 
 /// `report NAME`: one of the reports, as JSON.

@@ -1,18 +1,11 @@
-//! `status`: the group in one page. Unhealthy groups and differing members end with their exit
-//! code, after the page is shown.
+//! `status`: the group in one page, with the verdict of `health` and its exit code.
 
-use clap::Args;
-use client::proto::{CheckHealthRequest, GetStatusRequest, GetStatusResponse, ListMembersRequest};
-use console::{
-    Code, Consistency, Failure, Global, Output, Progress, connect, pairs, render, table,
-};
+use client::proto::{GetStatusRequest, GetStatusResponse, ListMembersRequest};
+use console::{Consistency, Failure, Global, Output, Progress, connect, pairs, render, table};
 use serde::Serialize;
 
+use crate::health::{MEMBER_AWAY, Strictness, Verdict};
 use crate::member::{self, Witnesses};
-
-/// Arguments of `status`.
-#[derive(Debug, Args)]
-pub(crate) struct Status {}
 
 #[derive(Serialize)]
 struct Shown {
@@ -38,8 +31,10 @@ struct Shown {
     witnesses_equal: bool,
     last_decisions: Vec<Decision>,
     violations: Vec<String>,
-    /// What `health` says: empty when all is well, or nobody could be asked.
+    /// What `health` says: empty while healthy.
     unwell: Vec<String>,
+    #[serde(flatten)]
+    verdict: Verdict,
 }
 
 #[derive(Serialize)]
@@ -79,7 +74,7 @@ struct Decision {
 
 /// Shows it.
 pub(crate) async fn run(
-    _arguments: Status,
+    arguments: Strictness,
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
@@ -88,19 +83,21 @@ pub(crate) async fn run(
     // The page must come also when there is no quorum.
     let read = global.read_or(Consistency::Stale);
     let status = operator.get_status(GetStatusRequest { read }).await?;
-    let mut witnesses = Witnesses { equal: false, witnesses: Vec::new() };
-    let (mut members, mut unwell) = (Vec::new(), Vec::new());
-    // A member that belongs to no group yet can say no more than its status.
-    if status.header.as_ref().is_some_and(|header| !header.cluster_id.is_empty()) {
-        members = operator.list_members(ListMembersRequest { read }).await?.members;
-        unwell = operator.check_health(CheckHealthRequest { read }).await?.reasons;
-        witnesses = member::witnesses(&operator, 0).await?;
-    }
+    let members = async {
+        // A member that belongs to no group yet knows of no others.
+        if status.header.as_ref().is_none_or(|header| header.cluster_id.is_empty()) {
+            return Ok((Vec::new(), false));
+        }
+        let members = operator.list_members(ListMembersRequest { read }).await?.members;
+        let witnesses = member::witnesses(&operator, 0).await?;
+        Ok((members.into_iter().map(|member| row(member, &witnesses)).collect(), witnesses.equal))
+    };
+    let (verdict, (rows, equal)) = tokio::try_join!(Verdict::ask(&operator, global), members)?;
     drop(progress);
-    let rows = members.into_iter().map(|member| row(member, &witnesses)).collect();
-    let shown = Shown { unwell, ..shown(status, rows, witnesses.equal) };
+    let shown = shown(status, rows, equal, verdict);
     output.show(&shown, text)?;
-    judge(&shown, &witnesses)
+    // Scripts wait for `status` before they restart the next member.
+    shown.verdict.end(|reason| arguments.strict || reason == MEMBER_AWAY)
 }
 
 fn row(member: client::proto::Member, witnesses: &Witnesses) -> MemberRow {
@@ -117,7 +114,12 @@ fn row(member: client::proto::Member, witnesses: &Witnesses) -> MemberRow {
     }
 }
 
-fn shown(status: GetStatusResponse, members: Vec<MemberRow>, witnesses_equal: bool) -> Shown {
+fn shown(
+    status: GetStatusResponse,
+    members: Vec<MemberRow>,
+    witnesses_equal: bool,
+    verdict: Verdict,
+) -> Shown {
     let header = status.header.unwrap_or_default();
     let decision = |decision: client::proto::DecisionSummary| Decision {
         revision: decision.revision,
@@ -157,27 +159,9 @@ fn shown(status: GetStatusResponse, members: Vec<MemberRow>, witnesses_equal: bo
         witnesses_equal,
         last_decisions: status.last_decisions.into_iter().map(decision).collect(),
         violations: status.violations,
-        unwell: Vec::new(),
+        unwell: verdict.reasons(),
+        verdict,
     }
-}
-
-fn judge(shown: &Shown, witnesses: &Witnesses) -> Result<(), Failure> {
-    if let Some(violation) = shown.violations.first() {
-        let reason = format!("an invariant does not hold: {violation}");
-        return Err(Failure::new(Code::Integrity, reason));
-    }
-    if !shown.has_quorum {
-        let reason = match shown.cluster_id.as_str() {
-            "" => "this coordinator belongs to no group yet: `quorate member bootstrap` makes one",
-            _ => "no quorum: the group takes no writes until most members are back",
-        };
-        return Err(Failure::new(Code::Unhealthy, reason));
-    }
-    if !shown.ready {
-        let reason = format!("member {} is not ready", shown.asked_member);
-        return Err(Failure::new(Code::Unhealthy, reason));
-    }
-    member::judge(witnesses)
 }
 
 fn text(shown: &Shown) -> String {
@@ -214,8 +198,6 @@ fn text(shown: &Shown) -> String {
             "witnesses",
             if shown.witnesses_equal { "equal" } else { "not known to be equal" }.to_owned(),
         ),
-        ("violations", shown.violations.join("; ")),
-        ("unhealthy", unwell(&shown.unwell)),
     ])];
     if !shown.members.is_empty() {
         let mut table = table(["member", "state", "client", "applied", "witness", "at"]);
@@ -242,16 +224,6 @@ fn text(shown: &Shown) -> String {
         }
         parts.push(table.to_string());
     }
+    parts.push(shown.verdict.text());
     parts.join("\n\n")
-}
-
-/// The first reason, and how many more there are.
-fn unwell(reasons: &[String]) -> String {
-    match reasons {
-        [] => String::new(),
-        [one] => render::moments(one),
-        [first, others @ ..] => {
-            format!("{}; {} more: `quorate health`", render::moments(first), others.len())
-        }
-    }
 }

@@ -21,7 +21,8 @@ pub struct Global {
     /// Time limit for one request, including retries.
     #[arg(long, global = true, default_value = "10s", value_parser = timeout)]
     pub timeout: Duration,
-    /// Name to record in the history; default: the name of the user.
+    /// Name to record in the history; default: the name of the user. Given to `events`, it shows
+    /// only what that actor did.
     #[arg(long, global = true, env = "QUORATE_ACTOR", value_name = "NAME")]
     pub actor: Option<String>,
     /// How fresh reads must be; default: linearizable, but stale for `status`.

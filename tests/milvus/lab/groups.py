@@ -181,7 +181,9 @@ class Quorate(Group):
 
     def leader(self) -> int | None:
         status = self.ask("status", "-o", "json")
-        if status.returncode != 0:
+        # A collection that cannot be read ends with 6 too, and says nothing about the leader.
+        unsettled = re.search(r'"(has_quorum|ready|reachable)":\s*false', status.stdout)
+        if status.returncode not in (0, 6) or unsettled:
             return None
         found = re.search(r'"leader":\s*(\d+)', status.stdout)
         leader = int(found.group(1)) if found else None

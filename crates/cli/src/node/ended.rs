@@ -2,9 +2,11 @@
 //! `--ended`. Called by node.rs.
 
 use client::Operator;
-use client::proto::{EndedNode, ListNodesRequest};
+use client::proto::{EndedNode, ListNodesRequest, Node, NodeStatus};
 use console::{Failure, Global, Output, render, table};
 use serde::Serialize;
+
+use crate::shape;
 
 /// The last session of a worker that is gone.
 #[derive(Debug, Serialize)]
@@ -38,6 +40,21 @@ pub(super) async fn all(operator: &Operator, global: &Global) -> Result<Vec<Ende
     let request = ListNodesRequest { read: global.read(), page_size: 1, ..Default::default() };
     let ended = operator.list_nodes(request).await?.ended;
     Ok(ended.into_iter().map(Ended::from).collect())
+}
+
+/// The nodes, followed by the workers that died and are no longer among them.
+pub(super) fn with_dead(nodes: &[shape::Node], gone: &[Ended]) -> Vec<shape::Node> {
+    let dead = gone.iter().filter(|one| {
+        one.reason == server::ended::DIED && nodes.iter().all(|node| node.node_id != one.node_id)
+    });
+    let down = dead.map(|one| shape::Node {
+        node_id: one.node_id,
+        name: one.name.clone(),
+        address: one.address.clone(),
+        role: one.role,
+        ..Node { status: NodeStatus::Down.into(), ..Node::default() }.into()
+    });
+    nodes.iter().cloned().chain(down).collect()
 }
 
 /// Lists them.

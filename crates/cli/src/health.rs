@@ -1,0 +1,189 @@
+//! `health`, and the verdict as it and `status` show it and end with it. The coordinator judges.
+
+use clap::Args;
+use client::Operator;
+use client::proto::{self, CheckHealthRequest, GetStatusRequest, ListFindingsRequest};
+use console::{Code, Consistency, Failure, Global, Output, connect, render};
+use serde::Serialize;
+
+use crate::member;
+
+/// The reason for a member that does not answer.
+pub(crate) const MEMBER_AWAY: &str = "member_away";
+/// The code of gRPC for a call that a coordinator does not know.
+const UNIMPLEMENTED: i32 = 12;
+
+/// Arguments of `health` and `status`.
+#[derive(Debug, Args)]
+pub(crate) struct Strictness {
+    /// End with 6 on any warning too, such as a member that is away.
+    #[arg(long)]
+    pub(crate) strict: bool,
+}
+
+/// The findings, gravest first, and the word for all of them.
+#[derive(Debug, Serialize)]
+pub(crate) struct Verdict {
+    verdict: Grade,
+    findings: Vec<Finding>,
+}
+
+#[derive(Debug, Serialize)]
+struct Finding {
+    reason: String,
+    severity: Grade,
+    text: String,
+    remedy: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(into = "&str")]
+enum Grade {
+    Damaged,
+    Unwell,
+    Warning,
+    Healthy,
+}
+
+#[derive(Serialize)]
+struct Shown<'a> {
+    healthy: bool,
+    reasons: Vec<String>,
+    #[serde(flatten)]
+    verdict: &'a Verdict,
+}
+
+/// Shows the verdict and ends with its code.
+pub(crate) async fn run(
+    arguments: Strictness,
+    global: &Global,
+    output: &Output,
+) -> Result<(), Failure> {
+    let verdict = Verdict::ask(&connect(global)?, global).await?;
+    let reasons = verdict.reasons();
+    let shown = Shown { healthy: reasons.is_empty(), reasons, verdict: &verdict };
+    output.show(&shown, |_| verdict.text())?;
+    verdict.end(|_| arguments.strict)
+}
+
+impl Verdict {
+    pub(crate) async fn ask(operator: &Operator, global: &Global) -> Result<Self, Failure> {
+        let unknown = |refused: &client::Refused| i32::from(refused.code) == UNIMPLEMENTED;
+        match operator.list_findings(ListFindingsRequest { read: global.read() }).await {
+            Ok(answer) => Ok(Self::of(answer.findings.into_iter().map(Finding::from).collect())),
+            Err(error) if error.refused().is_some_and(unknown) => {
+                pieced_together(operator, global).await.map(Self::of)
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn of(mut findings: Vec<Finding>) -> Self {
+        findings.sort_by_key(|finding| finding.severity);
+        Self { verdict: findings.first().map_or(Grade::Healthy, |first| first.severity), findings }
+    }
+
+    /// Why it is not healthy; empty if there are only warnings.
+    pub(crate) fn reasons(&self) -> Vec<String> {
+        let told = self.findings.iter().filter(|_| self.verdict < Grade::Warning);
+        told.map(|finding| finding.text.clone()).collect()
+    }
+
+    pub(crate) fn text(&self) -> String {
+        if self.findings.is_empty() {
+            return String::from("healthy");
+        }
+        let lines = self.findings.iter().map(|Finding { severity, text, remedy, .. }| {
+            format!("{}: {text}\n  remedy: {remedy}", <&str>::from(*severity))
+        });
+        render::moments(&lines.collect::<Vec<_>>().join("\n"))
+    }
+
+    /// Fails with the gravest finding; with a warning only if `counts` accepts its reason.
+    pub(crate) fn end(&self, counts: impl Fn(&str) -> bool) -> Result<(), Failure> {
+        self.findings.iter().try_for_each(|finding| {
+            let code = match finding.severity {
+                Grade::Damaged => Code::Integrity,
+                Grade::Unwell => Code::Unhealthy,
+                Grade::Warning if counts(&finding.reason) => Code::Unhealthy,
+                Grade::Warning | Grade::Healthy => return Ok(()),
+            };
+            Err(Failure::new(code, format!("{}: {}", finding.text, finding.remedy)))
+        })
+    }
+}
+
+/// What a coordinator that lists no findings tells through its other calls.
+async fn pieced_together(operator: &Operator, global: &Global) -> Result<Vec<Finding>, Failure> {
+    let finding = |reason: &str, severity, text| {
+        let remedy = String::from("upgrade the coordinator that answered to be told one");
+        Finding { reason: reason.to_owned(), severity, text, remedy }
+    };
+    // Such a coordinator would wait for a quorum until the caller gives up.
+    let read = global.read_or(Consistency::Stale);
+    let status = operator.get_status(GetStatusRequest { read }).await?;
+    if status.header.is_none_or(|header| header.cluster_id.is_empty()) {
+        let text = String::from("this coordinator belongs to no group yet");
+        let remedy = String::from("`quorate member bootstrap` makes one");
+        return Ok(vec![Finding { remedy, ..finding("no_group", Grade::Unwell, text) }]);
+    }
+    let broken = status.violations.iter().map(|it| format!("an invariant does not hold: {it}"));
+    let mut found: Vec<_> =
+        broken.map(|text| finding("invariant_broken", Grade::Damaged, text)).collect();
+    let read = if status.has_quorum { global.read() } else { read };
+    let reasons = operator.check_health(CheckHealthRequest { read }).await?.reasons;
+    found.extend(reasons.into_iter().map(|text| finding("other", Grade::Unwell, text)));
+    let witnesses = member::witnesses(operator, 0).await?;
+    if let Err(Failure::Because(Code::Integrity, text)) = member::judge(&witnesses) {
+        found.push(finding("members_differ", Grade::Damaged, text));
+    }
+    for away in witnesses.witnesses.iter().filter(|witness| !witness.reachable) {
+        let text = format!("member {} does not answer", away.member);
+        let remedy = String::from("start it");
+        found.push(Finding { remedy, ..finding(MEMBER_AWAY, Grade::Warning, text) });
+    }
+    Ok(found)
+}
+
+impl From<proto::Finding> for Finding {
+    fn from(finding: proto::Finding) -> Self {
+        let severity = match finding.severity() {
+            proto::Severity::Warning => Grade::Warning,
+            // What a newer coordinator grades otherwise must not pass for healthy.
+            proto::Severity::Unwell | proto::Severity::Unspecified => Grade::Unwell,
+            proto::Severity::Damaged => Grade::Damaged,
+        };
+        Self { reason: finding.reason, severity, text: finding.text, remedy: finding.remedy }
+    }
+}
+
+impl From<Grade> for &str {
+    fn from(grade: Grade) -> Self {
+        match grade {
+            Grade::Damaged => "damaged",
+            Grade::Unwell => "unwell",
+            Grade::Warning => "warning",
+            Grade::Healthy => "healthy",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Code, Failure, Verdict, proto};
+
+    #[test]
+    fn the_gravest_finding_gives_the_exit_code() {
+        let code = |severities: &[i32], strict| {
+            let finding = |&severity| proto::Finding { severity, ..Default::default() }.into();
+            match Verdict::of(severities.iter().map(finding).collect()).end(|_| strict) {
+                Err(Failure::Because(code, _)) => Some(code),
+                Ok(()) | Err(Failure::Unread) => None,
+            }
+        };
+        assert_eq!((code(&[], true), code(&[1], false)), (None, None));
+        assert_eq!(code(&[1], true), Some(Code::Unhealthy));
+        assert_eq!(code(&[1, 2, 3], true), Some(Code::Integrity));
+        assert_eq!(code(&[99], false), Some(Code::Unhealthy));
+    }
+}
