@@ -1,18 +1,23 @@
 //! Goal: the members of a group can be changed while it works, and a mistake is refused with its
 //! remedy. Method: real processes and the command line.
 
+use std::io::Write;
 use std::net::TcpStream;
 
 use serde_json::json;
 use tests::members::{Group, MEMBERS, Workers, turnover};
 use tests::processes::wait_for;
 
-/// Waits until a member says this of itself.
+/// Waits until a member that is not ready gives this as its only reason.
 fn complains(group: &mut Group, number: u8, text: &str) {
-    let operator = group.member(number).operator.clone();
+    let mut page = String::new();
     wait_for(text, || {
-        group.runtime.block_on(operator.identify()).is_ok_and(|told| told.trouble.contains(text))
+        let mut http = TcpStream::connect(&group.member(number).addresses.http).unwrap();
+        http.write_all(b"GET /readyz?verbose HTTP/1.0\r\n\r\n").unwrap();
+        page = std::io::read_to_string(http).unwrap();
+        page.contains(text) && page.contains(" 503 ")
     });
+    assert!(!page.contains("bootstrap") && !page.contains("no leader with a quorum"), "{page}");
 }
 
 #[test]
@@ -88,6 +93,8 @@ fn a_small_group_is_warned_and_grows_from_one_to_five_and_back() {
     // Those who were removed come first in the list, and answer not even with what is old.
     group.must("channel watch --collection 1 b");
     assert_eq!(group.must("channel list --consistency stale")[1]["name"], "b");
+    let verdict = tests::processes::json(&group.run("health"));
+    assert_ne!(verdict["findings"][0]["reason"], "member_shut_out");
 }
 
 #[test]

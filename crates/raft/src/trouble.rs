@@ -17,14 +17,11 @@ const LOOK: Duration = Duration::from_secs(1);
 const JOIN_LOOK: Duration = Duration::from_millis(50);
 const ASK_DEADLINE: Duration = Duration::from_millis(500);
 
-/// What keeps a member out of its group; the text names the remedy.
+/// What keeps a member out of its group.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}: {}", self.cause(), self.remedy())]
 pub enum Trouble {
     /// It has no data, and a group looks for it.
-    #[error(
-        "member {member} belonged to group {cluster} and has lost its data: run `quorate member \
-         replace {member}`, or `quorate member recover` if most members have lost theirs"
-    )]
     Wiped {
         /// Its number.
         member: u64,
@@ -32,25 +29,48 @@ pub enum Trouble {
         cluster: ClusterId,
     },
     /// Its group goes on without it.
-    #[error(
-        "member {member} was removed from its group: stop it; to add it again, empty its directory \
-         and run `quorate member add`"
-    )]
     Removed {
         /// Its number.
         member: u64,
     },
     /// It advertises other addresses than its group has.
-    #[error(
-        "the group expects member {} at another address, {expected}: run `quorate member update \
-         {}={},{}`", .here.member, .here.member, .here.peer_address, .here.client_address
-    )]
     Moved {
         /// What it advertises.
         here: Member,
         /// What the group has in its place.
         expected: String,
     },
+}
+
+impl Trouble {
+    /// What is wrong.
+    pub fn cause(&self) -> String {
+        match self {
+            Self::Wiped { member, cluster } => {
+                format!("member {member} belonged to group {cluster} and has lost its data")
+            }
+            Self::Removed { member } => format!("member {member} was removed from its group"),
+            Self::Moved { here, expected } => {
+                format!("the group expects member {} at another address, {expected}", here.member)
+            }
+        }
+    }
+
+    /// What mends it.
+    pub fn remedy(&self) -> String {
+        match self {
+            Self::Wiped { member, .. } => format!(
+                "run `quorate member replace {member}`, or `quorate member recover` if most \
+                 members have lost theirs"
+            ),
+            Self::Removed { .. } => {
+                "stop it; to add it again, empty its directory and run `quorate member add`".into()
+            }
+            Self::Moved { here: Member { member, peer_address, client_address }, .. } => {
+                format!("run `quorate member update {member}={peer_address},{client_address}`")
+            }
+        }
+    }
 }
 
 impl Replica {

@@ -167,7 +167,7 @@ impl Group {
             self.member(*number).start();
         }
         for number in numbers {
-            let address = &self.member(*number).addresses.client;
+            let address = &self.member(*number).addresses.http;
             wait_for("a member to start", || TcpStream::connect(address).is_ok());
         }
     }

@@ -7072,9 +7072,6 @@ pub struct IdentifyResponse {
     /// Rises with each restore and each recovery.
     #[prost(uint32, tag = "3")]
     pub generation: u32,
-    /// Why it cannot take part in its group, and what mends that; empty: nothing is known.
-    #[prost(string, tag = "4")]
-    pub trouble: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeMembersRequest {

@@ -57,6 +57,7 @@ macro_rules! reasons {
 reasons! {
     MembersDiffer "members_differ" Damaged,
     InvariantBroken "invariant_broken" Damaged,
+    MemberShutOut "member_shut_out" Unwell,
     NoGroup "no_group" Unwell,
     NoQuorum "no_quorum" Unwell,
     NotCaughtUp "not_caught_up" Unwell,

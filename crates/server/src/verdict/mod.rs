@@ -35,6 +35,13 @@ pub(crate) async fn judge(
     check_age: Duration,
 ) -> Verdict {
     let mut verdict = Verdict::default();
+    if let Some(trouble) = api.raft.trouble() {
+        verdict.add(Reason::MemberShutOut, || (trouble.cause(), trouble.remedy()));
+        if api.raft.place().leader.is_none() {
+            // It hears nothing of its group, which may be well.
+            return verdict;
+        }
+    }
     let status = api.raft.status();
     this_member(api, &status, unconfirmed, &mut verdict);
     members::judge(&status.members, answers, &mut verdict);

@@ -2,7 +2,7 @@
 //! and fences what was handed out before.
 
 use alloc::vec;
-use core::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Mutex;
 
 use super::build::{apply, text};
 use super::properties::{entries, histories, replay, restore, same, sections};
@@ -25,7 +25,7 @@ fn restored(old: &State) -> State {
 
 #[test]
 fn channels_keep_their_owners_and_no_old_claim_counts() {
-    let claims = AtomicUsize::new(0);
+    let claims = Mutex::new(0);
     histories(40, |seeds| {
         let old = replay(&entries(seeds, false));
         let mut new = restored(&old);
@@ -39,15 +39,15 @@ fn channels_keep_their_owners_and_no_old_claim_counts() {
             let claim = OwnerClaim { node, term: before.term };
             let commit = Command::CommitMeta { channel, claim, positions: vec![1] };
             assert!(matches!(apply(&mut new, 0, commit), Outcome::Rejected(_)));
-            claims.fetch_add(1, Ordering::Relaxed);
+            *claims.lock().unwrap() += 1;
         }
     });
-    assert!(claims.into_inner() > 10);
+    assert!(claims.into_inner().unwrap() > 10);
 }
 
 #[test]
 fn items_stay_where_they_are_until_their_node_says_that_it_cannot_have_them() {
-    let failures = AtomicUsize::new(0);
+    let failures = Mutex::new(0);
     histories(40, |seeds| {
         let old = replay(&query::properties::entries(seeds, false));
         let new = restored(&old);
@@ -62,10 +62,10 @@ fn items_stay_where_they_are_until_their_node_says_that_it_cannot_have_them() {
             let mut told = new.clone();
             apply(&mut told, 0, report);
             assert_eq!((told.item(*key), check(&told)), (None, vec![]));
-            failures.fetch_add(1, Ordering::Relaxed);
+            *failures.lock().unwrap() += 1;
         }
     });
-    assert!(failures.into_inner() > 10);
+    assert!(failures.into_inner().unwrap() > 10);
 }
 
 #[test]

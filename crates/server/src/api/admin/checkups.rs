@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use proto::v1;
-use raft::ReadError;
+use raft::{ReadError, Trouble};
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
@@ -51,9 +51,10 @@ async fn judge(
         tokio::join!(timeout(QUORUM_WAIT, api.reads.view(Some(&options))), members::ask(&api.raft));
     let for_leader = options.consistency() == v1::Consistency::Leader
         && read::health(&api.raft, api.quorum_fresh).writable;
+    let for_others = for_leader || matches!(api.raft.trouble(), Some(Trouble::Removed { .. }));
     let (view, failed) = match view.unwrap_or_else(|_| Err(status::read(&ReadError::Timeout))) {
         Ok(view) => (view, None),
-        Err(status) if for_leader || status.code() == Code::InvalidArgument => return Err(status),
+        Err(status) if for_others || status.code() == Code::InvalidArgument => return Err(status),
         Err(status) => (api.views.now(), Some(status)),
     };
     let unconfirmed = failed.as_ref().map(Status::message);

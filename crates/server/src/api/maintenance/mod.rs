@@ -37,7 +37,6 @@ impl MaintenanceService for Maintenance {
             member: place.member,
             cluster_id: place.cluster_id.map(|id| id.to_string()).unwrap_or_default(),
             generation: self.0.views.now().state.revision().generation().into(),
-            trouble: self.0.raft.trouble().map(|trouble| trouble.to_string()).unwrap_or_default(),
         }))
     }
 
