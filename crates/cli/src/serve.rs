@@ -5,7 +5,7 @@ use console::{Code, Failure, stop};
 use server::config::{Config, LogConfig, LogFormat};
 use tracing_subscriber::EnvFilter;
 
-use crate::key_flags::{KeyFlags, refused};
+use crate::key_flags::KeyFlags;
 
 /// Arguments of `serve`.
 #[derive(Debug, Args)]
@@ -19,8 +19,16 @@ pub(crate) struct Serve {
 
 /// Serves until it is told to stop; told again, it stops at once.
 pub(crate) async fn run(arguments: Serve) -> Result<(), Failure> {
-    let config = Config::from_layers(&arguments.keys.layers()?).map_err(refused)?;
+    let layers = arguments.keys.layers()?;
+    // A misspelt variable is the likely cause of a value that is missing.
+    let config = Config::from_layers(&layers).map_err(|error| {
+        let reasons: Vec<_> = std::iter::once(error.to_string()).chain(layers.warnings()).collect();
+        Failure::usage(reasons.join("; "))
+    })?;
     log_to_stderr(&config.log)?;
+    for warning in layers.warnings() {
+        tracing::warn!("{warning}");
+    }
     let (told, wait) = tokio::sync::oneshot::channel();
     let shutdown = async {
         // The other end lives until the second time.

@@ -107,9 +107,9 @@ fn configuration_errors_name_place_key_value_and_what_is_allowed() {
             reason.contains("raft.backend = rocks: must be journal, sled or memory"),
             "{reason}"
         );
-        let reason = refused(command(verb).env("QUORATE_MEMBR", "1"), 2);
-        assert!(reason.contains("did you mean `QUORATE_MEMBER`?"), "{reason}");
     }
+    let reason = refused(command(&["serve"]).env("QUORATE_MEMBR", "1"), 2);
+    assert!(reason.contains("did you mean `QUORATE_MEMBER`?"), "{reason}");
     let outside = ["--member", "1", "--data-dir", "x", "--client-listen", "0.0.0.0:7420"];
     let reason = refused(command(&["serve"]).args(outside), 2);
     assert!(reason.contains("client_listen = 0.0.0.0:7420"), "{reason}");

@@ -5,6 +5,7 @@
 mod error;
 mod keys;
 mod layers;
+mod variables;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -48,6 +48,17 @@ pub enum ConfigError {
         /// What is allowed, in words.
         allowed: String,
     },
+    /// A value in quotes that no shell took off. As a path it would name a folder called `"`.
+    #[error(
+        "{place}: the quotes around {value} are part of the value: leave them out where no shell \
+         removes them, as in a file for `docker --env-file`"
+    )]
+    Quoted {
+        /// Where it stands.
+        place: String,
+        /// The value as written.
+        value: String,
+    },
     /// A key without default that was set nowhere.
     #[error("{key} is not set: give {allowed} as {key} in the file, as {env}, or as {flag}")]
     Missing {

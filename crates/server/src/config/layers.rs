@@ -8,10 +8,7 @@ use std::path::{Path, PathBuf};
 
 use super::error::ConfigError;
 use super::keys::{KEYS, Key};
-
-/// Environment variables of the same prefix that are no configuration of a coordinator.
-const OTHER_VARIABLES: &[&str] = &["QUORATE_ACTOR", "QUORATE_CONFIG", "QUORATE_COORDINATORS"];
-const PREFIX: &str = "QUORATE_";
+use super::variables;
 
 /// Where a value comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,6 +49,8 @@ pub struct Setting {
 #[derive(Debug, Clone)]
 pub struct Layers {
     values: BTreeMap<&'static str, (String, Origin)>,
+    /// Unknown variables, each with the one that was probably meant.
+    near_misses: BTreeMap<String, String>,
 }
 
 impl Default for Layers {
@@ -60,7 +59,7 @@ impl Default for Layers {
             .iter()
             .filter(|key| !key.default.is_empty())
             .map(|key| (key.name, (key.default.to_owned(), Origin::Default)));
-        Self { values: values.collect() }
+        Self { values: values.collect(), near_misses: BTreeMap::new() }
     }
 }
 
@@ -81,23 +80,30 @@ impl Layers {
         self.table("", table, &Origin::File(path.to_owned()))
     }
 
-    /// Adds the values of environment variables; those of other prefixes are passed over.
+    /// Adds the values of environment variables; unknown ones are passed over. So are empty ones,
+    /// which is how Compose hands on a variable that is not set.
     ///
     /// # Errors
-    /// An unknown key, a value that is not allowed.
+    /// A value that is not allowed.
     pub fn environment(
         &mut self,
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<(), ConfigError> {
-        for (name, value) in variables {
-            let Some(rest) = name.strip_prefix(PREFIX) else { continue };
-            if OTHER_VARIABLES.contains(&name.as_str()) {
-                continue;
+        for (name, value) in variables.into_iter().filter(|(_, value)| !value.is_empty()) {
+            if let Some(key) = variables::key(&name) {
+                self.set(key.name, value, Origin::Environment(name))?;
+            } else if let Some(meant) = variables::meant(&name) {
+                self.near_misses.insert(name, meant);
             }
-            let key = rest.to_lowercase().replace("__", ".");
-            self.set(&key, value, Origin::Environment(name))?;
         }
         Ok(())
+    }
+
+    /// A line for each variable that was passed over but looks like one of ours.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.near_misses.iter().map(|(name, meant)| {
+            format!("environment variable {name} is unknown and ignored; did you mean `{meant}`?")
+        })
     }
 
     /// Adds one value from the command line; `flag` as the user wrote it.
@@ -190,6 +196,10 @@ impl Layers {
                 hint: hint(name, &origin),
             });
         };
+        // In a file the parser has taken one pair off, so a second one is there on purpose.
+        if !matches!(origin, Origin::File(_)) && is_quoted(&value) {
+            return Err(ConfigError::Quoted { place: place(&origin), value });
+        }
         if !key.accepts(&value) {
             return Err(ConfigError::BadValue {
                 place: place(&origin),
@@ -201,6 +211,10 @@ impl Layers {
         self.values.insert(key.name, (value, origin));
         Ok(())
     }
+}
+
+fn is_quoted(value: &str) -> bool {
+    matches!(value.as_bytes(), [b'"', .., b'"'] | [b'\'', .., b'\''])
 }
 
 fn place(origin: &Origin) -> String {
@@ -225,7 +239,6 @@ fn hint(name: &str, origin: &Origin) -> String {
         .map(|key| (likeness(key), key))
         .max_by(|(left, _), (right, _)| left.total_cmp(right));
     let written = |key: &Key| match origin {
-        Origin::Environment(_) => key.env(),
         Origin::Flag(_) => key.flag(),
         _ => key.name.to_owned(),
     };

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use super::{Backend, Config, KEYS, Layers};
+use super::{Backend, Config, ConfigError, KEYS, Layers};
 
 fn file(text: &str) -> tempfile::NamedTempFile {
     let mut file = tempfile::NamedTempFile::new().expect("accepted");
@@ -67,10 +67,6 @@ fn a_misspelt_key_is_refused_with_the_right_one() {
     assert!(message.ends_with("did you mean `raft.heartbeat_ms`?"), "{message}");
     let message = error_of("zzz = 1\n");
     assert!(message.contains("known are member, data_dir"), "{message}");
-    let mut layers = Layers::default();
-    let variable = ("QUORATE_DATA_DIRR".to_owned(), "x".to_owned());
-    let message = layers.environment([variable]).expect_err("refused").to_string();
-    assert!(message.ends_with("did you mean `QUORATE_DATA_DIR`?"), "{message}");
 }
 
 #[test]
@@ -161,4 +157,65 @@ fn timers_that_a_member_would_refuse_are_refused_with_the_configuration() {
     let mut layers = Layers::default();
     layers.file(file.path()).expect("accepted");
     Config::from_layers(&layers).expect("accepted");
+}
+
+fn with_variable(name: &str, value: &str) -> Result<Layers, ConfigError> {
+    let mut layers = Layers::default();
+    layers.file(file(LEAST).path())?;
+    layers.environment([(name.to_owned(), value.to_owned())])?;
+    Ok(layers)
+}
+
+#[test]
+fn the_variables_of_kubernetes_services_are_passed_over_in_silence() {
+    for service in ["", "_CLIENT", "_PEER", "_ETCD", "_HTTP", "_MILVUS", "_MEMBER", "_1"] {
+        for link in ["PORT", "SERVICE_HOST", "SERVICE_PORT", "PORT_7420_TCP_ADDR"] {
+            let layers = with_variable(&format!("QUORATE{service}_{link}"), "x").expect("accepted");
+            assert_eq!(layers.warnings().next(), None);
+        }
+    }
+    for name in ["QUORATE_", "QUORATE_ß", "QUORATE_ACTOR", "QUORATE_CONFIG"] {
+        assert_eq!(with_variable(name, "x").expect("accepted").warnings().next(), None);
+    }
+}
+
+#[test]
+fn a_variable_that_is_nearly_ours_is_passed_over_with_a_warning() {
+    for (name, meant) in [
+        ("QUORATE_DATA_DIRR", "QUORATE_DATA_DIR"),
+        ("QUORATE_RAFT_HEARTBEAT_MS", "QUORATE_RAFT__HEARTBEAT_MS"),
+        ("QUORATE_HEARTBEAT_MS", "QUORATE_RAFT__HEARTBEAT_MS"),
+        ("QUORATE_CONFGI", "QUORATE_CONFIG"),
+        ("quorate_member", "QUORATE_MEMBER"),
+    ] {
+        let warnings: Vec<_> = with_variable(name, "x").expect("accepted").warnings().collect();
+        let expected =
+            format!("environment variable {name} is unknown and ignored; did you mean `{meant}`?");
+        assert_eq!(warnings, [expected]);
+    }
+}
+
+#[test]
+fn an_empty_variable_is_unset() {
+    let config = |name: &str| {
+        Config::from_layers(&with_variable(name, "").expect("accepted")).expect("accepted")
+    };
+    for key in KEYS {
+        assert_eq!(config(&key.env()), config("OTHER"));
+    }
+}
+
+#[test]
+fn a_value_in_literal_quotes_is_refused_with_the_reason() {
+    for key in KEYS {
+        for value in ["\"/volume/data\"", "'1'", "\"\""] {
+            let message = with_variable(&key.env(), value).expect_err("refused").to_string();
+            assert!(message.contains(&key.env()) && message.contains("quotes"), "{message}");
+            let flag = Layers::default().flag(key.name, &key.flag(), value.to_owned());
+            assert!(flag.expect_err("refused").to_string().contains("quotes"));
+        }
+    }
+    for value in ["\"", "/volume/anna's", "./\"data\""] {
+        with_variable("QUORATE_DATA_DIR", value).expect("accepted");
+    }
 }
