@@ -3,7 +3,8 @@
 
 use std::fs;
 
-use tracing::error;
+use sd_notify::NotifyState;
+use tracing::{error, warn};
 
 pub mod api;
 mod asked;
@@ -56,9 +57,12 @@ pub async fn run(config: &Config, shutdown: impl Future<Output = ()>) -> Result<
         write_ports(path, coordinator.bound())
             .map_err(|source| Error::Io { path: path.clone(), source })?;
     }
+    // Not only with a quorum: whoever starts the members in turn would wait for the first for ever.
+    tell_systemd(NotifyState::Ready);
     let mut fault = coordinator.fault();
     tokio::select! {
         () = shutdown => {
+            tell_systemd(NotifyState::Stopping);
             coordinator.stop().await;
             Ok(())
         }
@@ -67,6 +71,13 @@ pub async fn run(config: &Config, shutdown: impl Future<Output = ()>) -> Result<
             coordinator.stop().await;
             Err(Error::Fault(fault))
         }
+    }
+}
+
+/// Does nothing unless systemd asked for it with `NOTIFY_SOCKET`.
+fn tell_systemd(state: NotifyState<'_>) {
+    if let Err(error) = sd_notify::notify(&[state]) {
+        warn!(%error, "cannot reach systemd at NOTIFY_SOCKET");
     }
 }
 
