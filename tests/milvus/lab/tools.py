@@ -1,0 +1,77 @@
+"""Installs tools from PyPI and Debian into a folder. Nothing outside that folder changes."""
+
+import fcntl
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from lab.network import LEFT_OUT, LeftOut, way_in
+
+Part = Callable[[Path], None]
+
+
+def run(*command: str | Path, cwd: Path | None = None) -> None:
+    if shutil.which(command[0]) is None:
+        sys.exit(f"error: there is no `{command[0]}`")
+    done = subprocess.run(command, cwd=cwd, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        line = " ".join(map(str, command))
+        sys.exit(f"error: `{line}` failed:\n{done.stdout}{done.stderr}".rstrip())
+
+
+def pip(interpreter: Path, *arguments: str | Path) -> None:
+    flags = ["--quiet", "--disable-pip-version-check", "--no-input", "--no-deps"]
+    run(interpreter, "-m", "pip", arguments[0], *flags, *arguments[1:])
+
+
+def debian(folder: Path, *packages: str) -> None:
+    """Unpacked, not installed: needs no rights, and starts no service."""
+    lists = folder / "apt"
+    (lists / "partial").mkdir(parents=True)
+    own = ["-o", f"Dir::State::Lists={lists}", "-o", f"Dir::Cache={lists}"]
+    own += ["-o", "APT::Sandbox::User=", "-o", "Debug::NoLocking=1"]
+    run("apt-get", *own, "update")
+    run("apt-get", *own, "download", *packages, cwd=folder)
+    for package in folder.glob("*.deb"):
+        run("dpkg-deb", "--extract", package, folder)
+        package.unlink()
+    shutil.rmtree(lists)
+
+
+def make(folder: Path, part: Part, wanted: str) -> None:
+    stamp = folder / "made-from"
+    if stamp.exists() and stamp.read_text() == wanted:
+        return
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
+    part(folder)
+    stamp.write_text(wanted)
+
+
+def install(script: Path, *parts: Part) -> None:
+    """Fills the folder that the command line names, and prints its interpreter. It gets a Python
+    environment with the requirements beside `script`, and a folder for each part. All are made
+    again when the script or the requirements changed."""
+    requirements = script.parent / "requirements.txt"
+
+    def python(folder: Path) -> None:
+        """The list must be complete: some of Milvus' pins do not fit new packages."""
+        run(sys.executable, "-m", "venv", folder)
+        pip(folder / "bin/python", "install", "--requirement", requirements)
+
+    os.umask(0o022)
+    try:
+        way_in()
+    except LeftOut as reason:
+        print(f"LEFT OUT: {reason}", file=sys.stderr)
+        sys.exit(LEFT_OUT)
+    target = Path(sys.argv[1]).absolute()
+    target.mkdir(parents=True, exist_ok=True)
+    with (target / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        for part in (python, *parts):
+            make(target / part.__name__, part, script.read_text() + requirements.read_text())
+    print(target / "python/bin/python")
