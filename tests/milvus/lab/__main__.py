@@ -38,14 +38,17 @@ def arguments() -> argparse.Namespace:
     table.add_argument("--only", default="", help="cases whose title has this text")
     table.add_argument("--record", action="store_true", help="write down the answers of etcd")
     story = with_milvus("story", "does what a user does, and counts all rows after every step")
-    story.add_argument("--separate", action="store_true", help="a process for each role")
+    restore = with_milvus("restore", "lets Milvus go on from a backup that was taken under load")
+    for either in (story, restore):
+        either.add_argument("--separate", action="store_true", help="a process for each role")
+    members = with_milvus("members", "replaces, adds and removes members while rows are counted")
     faults = with_milvus("faults", "ends and stops processes while all rows are counted")
     faults.add_argument("fault", nargs="*", metavar="FAULT", help=f"of {', '.join(FAULTS)}")
     faults.add_argument("--times", type=int, default=10, help="how often each")
     leases = command("leases", "keeps leases and watches over changes of the leader")
     leases.add_argument("--number", type=int, default=10_000, help="how many leases")
     leases.add_argument("--ttl", type=int, default=30, help="their seconds")
-    for judge in (faults, leases):
+    for judge in (faults, leases, members):
         judge.add_argument("--measure", action="store_true", help="do not judge what is found")
     return parser.parse_args()
 
@@ -58,9 +61,13 @@ def run(
     from lab.faults import Faults
     from lab.groups import Etcd, Quorate
     from lab.leases import Leases
+    from lab.members import Members
     from lab.milvus import Separate, Standalone
+    from lab.restore import Restore
     from lab.story import Story
 
+    if options.command in ("members", "restore") and options.etcd == "real":
+        raise Failed(f"`{options.command}` uses commands that only Quorate has")
     foreign = getattr(options, "coordinator", "") == "quorate"
     if foreign and options.etcd == "real":
         raise Failed("Quorate coordinates only where it is the etcd: add --coordinator milvus")
@@ -72,7 +79,7 @@ def run(
     if options.command == "leases":
         Leases(group, options.number, options.ttl, found).run(options.measure)
         return
-    separate = options.command == "faults" or options.separate
+    separate = options.command in ("faults", "members") or options.separate
     milvus = (Separate if separate else Standalone)(
         processes, data / "milvus", group.endpoints, foreign
     )
@@ -80,6 +87,10 @@ def run(
     if isinstance(milvus, Separate) and options.command == "faults":
         faults = Faults(group, milvus, data, found)
         faults.run(options.fault or FAULTS, options.times, options.measure)
+    elif isinstance(milvus, Separate) and options.command == "members":
+        Members(group, milvus, data, found).run(["members"], 1, options.measure)
+    elif isinstance(group, Quorate) and options.command == "restore":
+        Restore(group, milvus, data, found).run()
     else:
         Story(found).run()
 

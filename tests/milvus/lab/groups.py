@@ -5,6 +5,7 @@ import os
 import re
 import subprocess
 import sys
+import urllib.request
 from abc import ABC, abstractmethod
 from pathlib import Path
 
@@ -70,8 +71,7 @@ class Group(ABC):
     def check(self) -> None:
         """Fails when a member ended by itself."""
         for process in self.members.values():
-            if not process.running():
-                raise Failed(f"{process.name} ended:\n{process.tail()}")
+            process.check()
 
     def kill(self, member: int) -> None:
         self.members.pop(member).kill()
@@ -167,11 +167,51 @@ class Quorate(Group):
         command: Command = [self.binary, *arguments]
         return subprocess.run(command, capture_output=True, text=True, check=False, env=env)
 
+    def order(self, *arguments: str) -> str:
+        """What a command prints that must succeed at the first try."""
+        done = self.ask(*arguments)
+        if done.returncode != 0:
+            line = " ".join(arguments)
+            raise Failed(f"`quorate {line}` ended with {done.returncode}: {done.stderr.strip()}")
+        return done.stdout
+
+    def addresses(self, member: int) -> str:
+        """A member as commands take it."""
+        env = self.environment(member)
+        return f"{member}={env['QUORATE_PEER_LISTEN']},{env['QUORATE_CLIENT_LISTEN']}"
+
+    def start_empty(self, member: int) -> None:
+        """Starts a member that has no group to catch up with, and waits until it is alive."""
+        self.start_member(member)
+        page = f"http://{self.environment(member)['QUORATE_HTTP_LISTEN']}/livez"
+
+        def alive() -> bool:
+            self.check()
+            try:
+                with urllib.request.urlopen(page, timeout=1):
+                    return True
+            except OSError:
+                return False
+
+        wait_for(f"member {member} to start", 30, alive)
+
+    def terminate(self, member: int) -> None:
+        process = self.members.pop(member)
+        process.popen.terminate()
+        wait_for(f"member {member} to stop", 30, lambda: not process.running())
+        if process.popen.returncode != 0:
+            raise Failed(f"{process.name} did not stop in order:\n{process.tail()}")
+
+    def hand_over(self, member: int) -> None:
+        if wait_for("a leader", 10, self.leader) != member:
+            self.order("member", "transfer-leader", "--to", str(member))
+
+    def voters(self) -> set[int]:
+        listed = json.loads(self.order("member", "list", "-o", "json"))
+        return {row["member"] for row in listed if row["voter"]}
+
     def found(self) -> None:
-        first = [7420 + 10 * (member - 1) for member in MEMBERS]
-        members = [
-            f"{n}=127.0.0.1:{p + 1},127.0.0.1:{p}" for n, p in zip(MEMBERS, first, strict=True)
-        ]
+        members = [self.addresses(member) for member in MEMBERS]
 
         def made() -> bool:
             self.check()

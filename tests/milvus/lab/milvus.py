@@ -10,7 +10,7 @@ from pathlib import Path
 from confluent_kafka import Producer
 
 from lab.groups import TOOLS
-from lab.processes import Failed, Process, Processes, wait_for
+from lab.processes import Process, Processes, wait_for
 
 HOME = TOOLS / "milvus"
 ROLES = ("ROOTCOORD", "DATACOORD", "QUERYCOORD", "PROXY", "QUERYNODE", "INDEXNODE", "DATANODE")
@@ -62,9 +62,7 @@ class Milvus:
 
     def healthy(self, name: str, metrics: int) -> None:
         def look() -> bool:
-            process = self.running[name]
-            if not process.running():
-                raise Failed(f"{process.name} ended:\n{process.tail()}")
+            self.running[name].check()
             try:
                 with urllib.request.urlopen(f"http://127.0.0.1:{metrics}/healthz", timeout=1) as it:
                     return bool(it.read() == b"OK")
@@ -72,6 +70,11 @@ class Milvus:
                 return False
 
         wait_for(f"{name} to be healthy", 60, look)
+
+    def check(self) -> None:
+        """Fails when a role ended by itself."""
+        for process in self.running.values():
+            process.check()
 
     def kill(self, name: str) -> None:
         self.running.pop(name).kill()

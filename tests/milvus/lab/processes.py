@@ -36,6 +36,11 @@ class Process:
     def running(self) -> bool:
         return self.popen.poll() is None
 
+    def check(self) -> None:
+        """Fails when it has ended."""
+        if not self.running():
+            raise Failed(f"{self.name} ended:\n{self.tail()}")
+
     def signal(self, number: signal.Signals) -> None:
         self.popen.send_signal(number)
 
