@@ -1,0 +1,54 @@
+# A backup every hour, kept for two days. Choose storage that does not fail with that of the members.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: quorate-backups
+spec:
+  accessModes: [ReadWriteOnce]
+  resources:
+    requests: {storage: 20Gi}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: quorate-backup
+spec:
+  schedule: "0 * * * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      # A backup that hangs must not hold up the next one.
+      activeDeadlineSeconds: 1800
+      template:
+        spec:
+          restartPolicy: OnFailure
+          automountServiceAccountToken: false
+          securityContext:
+            runAsNonRoot: true
+            fsGroup: 7420
+            seccompProfile: {type: RuntimeDefault}
+          containers:
+            - name: backup
+              image: quorate:local
+              args:
+                - snapshot
+                - save
+                - --dir=/backups
+                - --keep=48
+              env:
+                - name: NAMESPACE
+                  valueFrom:
+                    fieldRef: {fieldPath: metadata.namespace}
+                - name: DOMAIN
+                  value: quorate.$(NAMESPACE).svc
+                - name: QUORATE_COORDINATORS
+                  value: quorate-1.$(DOMAIN):7420,quorate-2.$(DOMAIN):7420,quorate-3.$(DOMAIN):7420
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities: {drop: [ALL]}
+              volumeMounts:
+                - {name: backups, mountPath: /backups}
+          volumes:
+            - name: backups
+              persistentVolumeClaim: {claimName: quorate-backups}

@@ -1,0 +1,133 @@
+# Three coordinators, for Kubernetes 1.31 or later. They wait for bootstrap.yaml or restore.yaml.
+apiVersion: v1
+kind: Service
+metadata:
+  name: quorate
+  labels: {app.kubernetes.io/name: quorate}
+spec:
+  clusterIP: None
+  # Members become ready by electing a leader, and need each other's names for that.
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: quorate}
+  ports:
+    - {name: client, port: 7420}
+    - {name: peer, port: 7421}
+    - {name: http, port: 7422}
+    - {name: etcd, port: 2379}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: quorate
+spec:
+  serviceName: quorate
+  # Scaling does not change the group: see `quorate member add` and `quorate member remove`.
+  replicas: 3
+  # The number of a pod is that of its member, and there is no member 0.
+  ordinals: {start: 1}
+  # By default the second pod waits until the first is ready, which it never is alone.
+  # Updates still go one pod at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: 5
+  selector:
+    matchLabels: {app.kubernetes.io/name: quorate}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: quorate}
+    spec:
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: 30
+      affinity:
+        # Two members on one node would take the quorum with it.
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app.kubernetes.io/name: quorate}
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 7420
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: quorate
+          image: quorate:local
+          args:
+            - serve
+            - --data-dir=/var/lib/quorate/data
+            - --client-listen=0.0.0.0:7420
+            - --peer-listen=0.0.0.0:7421
+            - --http-listen=0.0.0.0:7422
+            - --etcd-listen=0.0.0.0:2379
+            - --advertise-client=$(HOST):7420
+            - --advertise-peer=$(HOST):7421
+            - --advertise-etcd=$(HOST):2379
+            - --insecure
+            - --log-format=json
+          env:
+            - name: QUORATE_MEMBER
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
+            - name: HOST
+              value: quorate-$(QUORATE_MEMBER).quorate.$(NAMESPACE).svc
+          ports:
+            - {name: client, containerPort: 7420}
+            - {name: peer, containerPort: 7421}
+            - {name: http, containerPort: 7422}
+            - {name: etcd, containerPort: 2379}
+          # Ten minutes to read the snapshot and the log.
+          startupProbe:
+            httpGet: {path: /livez, port: http}
+            periodSeconds: 1
+            failureThreshold: 600
+          # Not /readyz: restarting a member does not bring a quorum back.
+          livenessProbe:
+            httpGet: {path: /livez, port: http}
+            periodSeconds: 10
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet: {path: /readyz, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 2
+          # No limit on the CPU: a throttled leader misses its heartbeats.
+          resources:
+            requests: {cpu: 500m, memory: 1Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/quorate}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 10Gi}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: quorate
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: quorate}
+---
+# There is no authentication, so other namespaces reach metrics and health only.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: quorate
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: quorate}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector: {}
+    - ports:
+        - port: http
