@@ -7,12 +7,12 @@ use std::time::Instant;
 use anyhow::bail;
 
 use crate::workspace::{Workspace, run as run_command};
-use crate::{codegen, documented, milvus, python, settings_page, tidy, walls};
+use crate::{codegen, deploy, documented, milvus, python, settings_page, tidy, walls};
 
 type Check = fn(&Workspace) -> anyhow::Result<()>;
 
 /// Cheap ones first: most mistakes are found within seconds.
-const STEPS: [(&str, Check); 15] = [
+const STEPS: [(&str, Check); 16] = [
     ("format", |workspace| cargo(workspace, &["fmt", "--all", "--check"])),
     ("tidy", tidy::check),
     ("walls", walls::check),
@@ -39,6 +39,7 @@ const STEPS: [(&str, Check); 15] = [
     ("tests of xtask", |workspace| cargo(workspace, &["test", "--locked", "--package", "xtask"])),
     ("documented commands exist", documented::check),
     ("docs/settings.md is fresh", settings_page::check),
+    ("samples for deployment", |workspace| deploy::run(workspace, &[])),
     ("a real etcdctl and Milvus", milvus::check),
 ];
 

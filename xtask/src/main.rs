@@ -6,6 +6,7 @@
 mod changelog;
 mod ci;
 mod codegen;
+mod deploy;
 mod dist;
 mod documented;
 mod fuzz;
@@ -71,6 +72,12 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
     },
+    /// Tests the manifests, units, alert rules and dashboard in docs/sample
+    Deploy {
+        /// For pytest, such as `-k outage`
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Fuzzes the decoders, guided by coverage; needs a C++ compiler
     Fuzz {
         /// Processor time for each target
@@ -121,6 +128,7 @@ fn run(command: &Command) -> anyhow::Result<()> {
             let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
             milvus::run(&workspace, &arguments)
         }
+        Command::Deploy { arguments } => deploy::run(&workspace, arguments),
         Command::Fuzz { minutes, targets } => fuzz::run(&workspace, *minutes, targets),
         Command::Changelog => changelog::print(&workspace),
         Command::Release { version } => release::run(&workspace, version),

@@ -2,7 +2,7 @@
 //! What is tested, and how, is written there.
 //! Called by `cargo xtask milvus` and by the gate.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, ensure};
@@ -29,7 +29,7 @@ impl std::error::Error for LeftOut {}
 
 /// Installs what the tests need, and prints the interpreter.
 pub(crate) fn print(workspace: &Workspace) -> anyhow::Result<()> {
-    println!("{}", prepare(workspace)?.display());
+    println!("{}", prepare(workspace, "milvus")?.display());
     Ok(())
 }
 
@@ -44,8 +44,8 @@ pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
 
 /// Runs one command of the tests, such as `story`, against the program of this workspace.
 pub(crate) fn run(workspace: &Workspace, arguments: &[&str]) -> anyhow::Result<()> {
-    let mut command = python(workspace)?;
-    command.args(arguments);
+    let mut command = interpreter(workspace, "milvus")?;
+    command.args(["-m", "lab"]).args(arguments);
     if !arguments.contains(&"--help") {
         command.env("LAB_QUORATE", workspace.quorate()?);
     }
@@ -57,21 +57,24 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[&str]) -> anyhow::Result<(
     Ok(())
 }
 
-fn python(workspace: &Workspace) -> anyhow::Result<Command> {
-    let mut command = workspace.command(prepare(workspace)?);
-    command.args(["-m", "lab"]).env("PYTHONDONTWRITEBYTECODE", "1");
-    command.env("PYTHONPATH", workspace.root.join(FOLDER));
-    Ok(command)
+/// The Python of this folder of tests/, once its `install.py` has run.
+pub(crate) fn interpreter(workspace: &Workspace, tests: &str) -> anyhow::Result<Command> {
+    Ok(with_lab(workspace, &prepare(workspace, tests)?))
 }
 
-fn prepare(workspace: &Workspace) -> anyhow::Result<PathBuf> {
-    let mut install = workspace.command("python3");
-    install.arg(workspace.root.join(FOLDER).join("install.py"));
-    install.arg(workspace.target.join("milvus")).env("PYTHONDONTWRITEBYTECODE", "1");
+fn with_lab(workspace: &Workspace, python: &Path) -> Command {
+    let mut command = workspace.command(python);
+    command.env("PYTHONDONTWRITEBYTECODE", "1").env("PYTHONPATH", workspace.root.join(FOLDER));
+    command
+}
+
+fn prepare(workspace: &Workspace, tests: &str) -> anyhow::Result<PathBuf> {
+    let mut install = with_lab(workspace, Path::new("python3"));
+    install.arg(format!("tests/{tests}/install.py")).arg(workspace.target.join(tests));
     let done = install.stderr(Stdio::inherit()).output().context("cannot start `python3`")?;
     if done.status.code() == Some(LEFT_OUT) {
         return Err(LeftOut.into());
     }
-    ensure!(done.status.success(), "cannot install what the tests with Milvus need");
+    ensure!(done.status.success(), "cannot install what tests/{tests} needs");
     Ok(PathBuf::from(String::from_utf8(done.stdout)?.trim_end()))
 }

@@ -12,7 +12,7 @@ use crate::workspace::{Workspace, run};
 
 const REQUIREMENTS: &str = "examples/python/requirements.txt";
 const LINTS: &str = "xtask/python-lints.txt";
-const LINTED: &str = "tests/milvus";
+const LINTED: [&str; 2] = ["tests/milvus", "tests/deploy"];
 const STAMP: &str = "made-from";
 
 /// Where the interpreter and the generated modules are.
@@ -45,9 +45,9 @@ pub(crate) fn lint(workspace: &Workspace) -> anyhow::Result<()> {
     fs::create_dir_all(&workspace.target)?;
     let interpreter = install(workspace, "python-lints", LINTS)?;
     let checks: [&[&str]; 3] = [&["ruff", "check"], &["ruff", "format", "--check"], &["mypy"]];
-    for check in checks {
+    for (folder, check) in LINTED.iter().flat_map(|folder| checks.map(|check| (folder, check))) {
         let mut command = workspace.command(&interpreter);
-        command.current_dir(workspace.root.join(LINTED)).arg("-m").args(check);
+        command.current_dir(workspace.root.join(folder)).arg("-m").args(check);
         run(command.env("RUFF_NO_CACHE", "true").env("MYPY_CACHE_DIR", "/dev/null"))?;
     }
     Ok(())

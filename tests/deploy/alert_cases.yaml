@@ -1,0 +1,109 @@
+# For `promtool test rules`. In each case nothing fires at first, and one alert a minute later.
+rule_files: [../../docs/sample/alerts.yaml]
+tests:
+  - name: nobody answers
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1 1 0x9}
+    promql_expr_test:
+      - expr: &firing count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: [{labels: '{alertname="QuorateUnreachable"}', value: 1}]
+  - name: the quorum is lost
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_raft_has_leader{job="quorate",instance="a"}', values: 1 0x9}
+      - {series: 'quorate_raft_has_leader{job="quorate",instance="b"}', values: 1 1 1 0x9}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 3m}
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: [{labels: '{alertname="QuorateNoLeader"}', value: 1}]
+  - name: damage does not wait
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_health_findings{job="quorate",instance="a",severity="damaged"}', values: 0 1}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 0m}
+      - expr: *firing
+        eval_time: 1m
+        exp_samples: [{labels: '{alertname="QuorateDamaged"}', value: 1}]
+  - name: unwell, across a change of leader
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_healthy{job="quorate",instance="a"}', values: 1 0x9}
+      - {series: 'quorate_healthy{job="quorate",instance="b"}', values: 0x9}
+      - {series: 'quorate_raft_is_leader{job="quorate",instance="a"}', values: 1 1 1 0x9}
+      - {series: 'quorate_raft_is_leader{job="quorate",instance="b"}', values: 0 0 0 1x9}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{labels: '{alertname="QuorateUnwell"}', value: 1}]
+  - name: a warning lasts
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_health_findings{job="quorate",instance="a",severity="warning"}', values: 0 1x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 15m}
+      - expr: *firing
+        eval_time: 16m
+        exp_samples: [{labels: '{alertname="QuorateWarning"}', value: 1}]
+  - name: a member is down
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'up{job="quorate",instance="b"}', values: 1 0x9}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{labels: '{alertname="QuorateMemberAway"}', value: 1}]
+  - name: a member is cut off
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_raft_has_leader{job="quorate",instance="a"}', values: 1x9}
+      - {series: 'quorate_raft_has_leader{job="quorate",instance="b"}', values: 1 0x9}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{labels: '{alertname="QuorateMemberAway"}', value: 1}]
+  - name: an election every minute
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_raft_term{job="quorate",instance="a"}', values: 1+1x9}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{labels: '{alertname="QuorateFrequentElections"}', value: 1}]
+  - name: the disk fills
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_raft_disk_low{job="quorate",instance="a"}', values: 0 1}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 0m}
+      - expr: *firing
+        eval_time: 1m
+        exp_samples: [{labels: '{alertname="QuorateDiskLow"}', value: 1}]
+  - name: connections pile up
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_open_files{job="quorate",instance="a"}', values: 80+1x9}
+      - {series: 'quorate_open_files_max{job="quorate",instance="a"}', values: 100x9}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: [{labels: '{alertname="QuorateOpenFiles"}', value: 1}]

@@ -1,0 +1,34 @@
+"""Reads the files of docs/sample."""
+
+from collections import defaultdict
+from typing import Any
+
+import yaml
+from dockerfile_parse import DockerfileParser
+
+from lab.groups import ROOT
+
+SAMPLES = ROOT / "docs/sample"
+Tree = dict[str, Any]
+
+
+def resources(name: str) -> dict[str, Tree]:
+    """What a Kubernetes manifest holds, by kind."""
+    found = list(yaml.safe_load_all((SAMPLES / f"kubernetes/{name}.yaml").read_text()))
+    kinds = {resource["kind"]: resource for resource in found}
+    assert len(kinds) == len(found), "a second resource of a kind would go unchecked"
+    return kinds
+
+
+def instructions(name: str) -> list[str]:
+    """The arguments of each such instruction in the container file."""
+    with (SAMPLES / "Containerfile").open("rb") as file:
+        lines = DockerfileParser(fileobj=file).structure
+    return [line["value"] for line in lines if line["instruction"] == name]
+
+
+def unit(name: str) -> dict[str, str]:
+    """The settings of a systemd unit; those it lacks are empty."""
+    lines = (SAMPLES / name).read_text().splitlines()
+    pairs = (line.partition("=") for line in lines if not line.startswith("#"))
+    return defaultdict(str, {key: value for key, _, value in pairs})

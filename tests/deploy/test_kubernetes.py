@@ -1,0 +1,114 @@
+"""The manifests and the container file: checked as text, and played with real processes."""
+
+import tomllib
+from signal import SIGKILL, SIGTERM
+
+import kubernetes_validate
+import pytest
+
+from cluster import Cluster
+from hosts import PROGRAM, Site
+from lab.groups import ROOT
+from samples import SAMPLES, instructions, resources
+
+
+@pytest.mark.parametrize("version", ["1.31", "1.37"])
+def test_every_resource_fits_the_strict_schema(version: str) -> None:
+    for file in (SAMPLES / "kubernetes").iterdir():
+        for resource in resources(file.stem).values():
+            kubernetes_validate.validate(resource, version, strict=True)
+    misspelt = resources("quorate")["StatefulSet"]
+    misspelt["spec"]["template"]["spec"]["containers"][0]["readynessProbe"] = {}
+    with pytest.raises(kubernetes_validate.ValidationError):
+        kubernetes_validate.validate(misspelt, version, strict=True)
+
+
+def test_service_budget_and_policy_fit_the_pods() -> None:
+    manifest = resources("quorate")
+    members, service = manifest["StatefulSet"]["spec"], manifest["Service"]["spec"]
+    budget, policy = manifest["PodDisruptionBudget"]["spec"], manifest["NetworkPolicy"]["spec"]
+    labels = members["template"]["metadata"]["labels"]
+    assert members["serviceName"] == manifest["Service"]["metadata"]["name"]
+    assert (service["selector"], service["clusterIP"]) == (labels, "None")
+    for selector in (members["selector"], budget["selector"], policy["podSelector"]):
+        assert selector == {"matchLabels": labels}
+    assert 0 < budget["maxUnavailable"] < members["replicas"] / 2
+    (container,) = members["template"]["spec"]["containers"]
+    for port in service["ports"]:
+        assert f"--{port['name']}-listen=0.0.0.0:{port['port']}" in container["args"]
+
+
+def test_the_container_file_fits_the_workspace_and_the_pods() -> None:
+    rust = tomllib.loads((ROOT / "rust-toolchain.toml").read_text())["toolchain"]["channel"]
+    package = tomllib.loads((ROOT / "crates/cli/Cargo.toml").read_text())
+    build, final = instructions("FROM")
+    # The program needs a C library that is no older than the one it was built with.
+    release = final.removeprefix("debian:").removesuffix("-slim")
+    assert build == f"rust:{rust}-{release} AS build"
+    assert instructions("RUN")[0].endswith(f"--release --package {package['package']['name']}")
+    built = f"{instructions('WORKDIR')[0]}/target/release/{package['bin'][0]['name']}"
+    assert instructions("COPY")[-1] == f"--from=build {built} {PROGRAM}"
+    user, group = map(int, instructions("USER")[-1].split(":"))
+    pod = resources("quorate")["StatefulSet"]["spec"]["template"]["spec"]
+    assert user != 0 and group == pod["securityContext"]["fsGroup"]
+
+
+def test_a_group_is_founded_and_comes_back_after_an_outage_of_all(site: Site) -> None:
+    cluster = Cluster(site)
+    cluster.until_started()
+    assert [pod.ready for pod in cluster.pods.values()] == [False] * 3
+    cluster.found()
+    cluster.ask("rg", "create", "before_outage")
+    for ordinal in cluster.ordinals:
+        cluster.delete(ordinal, SIGKILL)
+
+    cluster.pending = {2, 3}
+    cluster.until_started()
+    assert not cluster.pods[1].ready
+    for ordinal in (2, 3):
+        cluster.pending.remove(ordinal)
+        cluster.until_ready()
+    cluster.complete(resources("bootstrap")["Job"])
+    assert "before_outage" in cluster.ask("rg", "list")
+    cluster.ask("rg", "create", "after_outage")
+
+
+def test_a_rolling_update_to_new_addresses_keeps_a_quorum(site: Site) -> None:
+    cluster = Cluster(site)
+    cluster.found()
+    for ordinal in reversed(cluster.ordinals):
+        assert cluster.delete(ordinal, SIGTERM) == 0
+        cluster.ask("rg", "create", f"without_{ordinal}")
+        cluster.until_ready()
+    cluster.ask("member", "witness")
+
+
+def test_a_pod_that_lost_its_volume_is_replaced(site: Site) -> None:
+    cluster = Cluster(site)
+    cluster.found()
+    cluster.wipe(3)
+    cluster.until_started()
+    assert not cluster.pods[3].ready
+    cluster.ask("member", "replace", "3")
+    cluster.until_ready()
+    cluster.delete(2, SIGKILL)
+    cluster.ask("rg", "create", "needs_the_vote_of_3")
+
+
+def test_the_restore_job_brings_back_what_the_backup_job_saved(site: Site) -> None:
+    cluster, backup = Cluster(site), resources("backup")
+    cluster.found()
+    cluster.ask("rg", "create", "in_backup")
+    said = cluster.complete(backup["CronJob"]["spec"]["jobTemplate"])
+    volume = site.volume(backup["PersistentVolumeClaim"]["metadata"]["name"])
+    (file,) = (path.name for path in volume.iterdir() if path.is_file())
+    assert file in said
+    for ordinal in cluster.ordinals:
+        cluster.wipe(ordinal)
+
+    job = resources("restore")["Job"]
+    (container,) = job["spec"]["template"]["spec"]["containers"]
+    container["args"] = [word.replace("BACKUP_FILE", file) for word in container["args"]]
+    cluster.complete(job)
+    cluster.until_ready()
+    assert "in_backup" in cluster.ask("rg", "list")

@@ -1,0 +1,70 @@
+"""Alert rules and dashboard: on made-up series, and on a Prometheus that scrapes a real group."""
+
+import json
+import re
+from functools import partial
+from pathlib import Path
+from signal import SIGKILL
+from urllib.parse import urlencode
+
+import yaml
+
+from cluster import Cluster
+from hosts import Site, get
+from lab.processes import wait_for
+from programs import ENVIRONMENT, run
+from samples import SAMPLES
+
+ALERTS = SAMPLES / "alerts.yaml"
+RULES = {it["alert"]: it["expr"] for it in yaml.safe_load(ALERTS.read_text())["groups"][0]["rules"]}
+PORT = 9090
+
+
+def finds(query: str) -> bool:
+    page = get("127.0.0.1", PORT, f"/api/v1/query?{urlencode({'query': query})}")
+    return page is not None and bool(json.loads(page)["data"]["result"])
+
+
+def until_found(query: str) -> None:
+    wait_for(f"a result of {query}", 30, partial(finds, query))
+
+
+def scrape(site: Site, cluster: Cluster) -> None:
+    targets = [f"{pod.host.address}:{pod.port('http')}" for pod in cluster.pods.values()]
+    job = {"job_name": "quorate", "scrape_interval": "1s", "static_configs": [{"targets": targets}]}
+    file = site.file("prometheus.yaml", json.dumps({"scrape_configs": [job]}))
+    flags = [f"--config.file={file}", f"--storage.tsdb.path={site.folder}/series"]
+    flags.append(f"--web.listen-address=127.0.0.1:{PORT}")
+    site.processes.start("prometheus", ["prometheus", *flags], ENVIRONMENT)
+
+
+def test_every_alert_fires_when_it_should() -> None:
+    cases = Path(__file__).parent / "alert_cases.yaml"
+    run("promtool", "check", "rules", "--lint-fatal", ALERTS)
+    run("promtool", "test", "rules", cases)
+    assert set(re.findall(r'alertname="(\w+)"', cases.read_text())) == set(RULES)
+
+
+def test_every_metric_of_alerts_and_dashboard_exists(site: Site) -> None:
+    cluster = Cluster(site)
+    cluster.found()
+    scrape(site, cluster)
+    text = (SAMPLES / "dashboard.json").read_text()
+    dashboard = json.loads(text.replace("$job", "quorate").replace("$__rate_interval", "1m"))
+    targets = [target for panel in dashboard["panels"] for target in panel["targets"]]
+    queries = [*RULES.values(), *(target["expr"] for target in targets)]
+    queries += [variable["query"] for variable in dashboard["templating"]["list"]]
+    for selector in sorted(set(re.findall(r"quorate_\w+(?:\{.*?\})?", " ".join(queries)))):
+        until_found(selector)
+    until_found(f"absent({' or '.join(f'({rule})' for rule in RULES.values())})")
+
+    cluster.delete(3, SIGKILL)
+    until_found(RULES["QuorateMemberAway"])
+    until_found(RULES["QuorateWarning"])
+    for target in targets:
+        until_found(target["expr"])
+        for label in re.findall(r"\{\{(\w+)\}\}", target.get("legendFormat", "")):
+            # Drops the series that lack this label.
+            until_found(f"({target['expr']}) unless on ({label}) vector(0)")
+    cluster.delete(2, SIGKILL)
+    until_found(RULES["QuorateNoLeader"])

@@ -1,0 +1,89 @@
+"""The units: verified by systemd, and played on three hosts with the sample configuration."""
+
+import re
+import shlex
+import shutil
+import signal
+import socket
+from pathlib import Path
+
+from hosts import PROGRAM, Host, Site, succeeded
+from lab.processes import Process
+from programs import HOME, run
+from samples import SAMPLES, unit
+
+CONFIGURATION = (SAMPLES / "quorate.toml").read_text()
+
+
+def start(host: Host, name: str, env: dict[str, str], mounts: dict[str, Path]) -> Process:
+    """As under ProtectSystem=strict, a service can write to its state directory only."""
+    service = unit(name)
+    env = env | dict(pair.split("=", 1) for pair in shlex.split(service["Environment"]))
+    state = service["StateDirectory"]
+    mounts = mounts | {f"/var/lib/{state}": host.site.volume(f"{host.name}-{state}")}
+    return host.start(shlex.split(service["ExecStart"]), env, mounts)
+
+
+class Coordinator:
+    """quorate.service on a host, with the socket on which systemd would listen."""
+
+    def __init__(self, host: Host, member: int) -> None:
+        text = CONFIGURATION.replace("member = 1", f"member = {member}")
+        file = host.site.file(f"{member}.toml", text.replace("quorate-1.internal", host.name))
+        path = host.site.folder / f"{member}.sock"
+        path.unlink(missing_ok=True)
+        self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        self.socket.bind(str(path))
+        self.socket.settimeout(30)
+        mounts = {"/etc/quorate/quorate.toml": file, "/notify": path}
+        self.process = start(host, "quorate.service", {"NOTIFY_SOCKET": "/notify"}, mounts)
+        assert self.socket.recv(256) == b"READY=1\n"
+        socket.create_connection((host.address, 7420), 10).close()
+
+    def stop(self) -> None:
+        self.process.signal(signal.Signals[unit("quorate.service")["KillSignal"]])
+        assert self.socket.recv(256) == b"STOPPING=1\n"
+        succeeded(self.process)
+
+
+def test_systemd_finds_nothing_wrong_with_the_units(tmp_path: Path) -> None:
+    units = tmp_path / "etc/systemd/system"
+    shutil.copytree(next(HOME.glob("**/system/sysinit.target")).parent, units, symlinks=True)
+    ours = [
+        shutil.copy(it, units) for it in SAMPLES.iterdir() if it.suffix in (".service", ".timer")
+    ]
+    program = tmp_path / PROGRAM.lstrip("/")
+    program.parent.mkdir(parents=True)
+    program.touch(0o755)
+    # It only warns of a setting that it does not know.
+    assert run("systemd-analyze", "verify", f"--root={tmp_path}", *ours) == ""
+
+
+def test_a_start_that_may_succeed_later_is_tried_for_ever(site: Site) -> None:
+    service = unit("quorate.service")
+    assert (service["Restart"], service["StartLimitIntervalSec"]) == ("on-failure", "0")
+    mounts = {"/etc/quorate/quorate.toml": site.file("quorate.toml", CONFIGURATION)}
+    host, final = Host(site, "early"), ["0", *service["RestartPreventExitStatus"].split()]
+    for address, again in {"192.0.2.254:7420": True, "misspelt": False}.items():
+        process = start(host, "quorate.service", {"QUORATE_CLIENT_LISTEN": address}, mounts)
+        assert (str(process.popen.wait(30)) not in final) == again
+        assert address in process.tail()
+
+
+def test_units_start_without_group_or_quorum_and_save_a_backup(site: Site) -> None:
+    assert unit("quorate.service")["Type"] == "notify"
+    hosts = {member: Host(site, f"quorate-{member}.internal") for member in (1, 2, 3)}
+    site.publish({host.name: host for host in hosts.values()})
+    running = [Coordinator(host, member) for member, host in hosts.items()]
+    hosts[1].ask("member", "bootstrap", *re.findall(r"\d=quorate-\S+", CONFIGURATION))
+    # Once a write is acknowledged, the group no longer depends on the member that founded it.
+    hosts[1].ask("rg", "create", "in_backup")
+    for coordinator in running:
+        coordinator.stop()
+
+    # The first must be ready alone, and the backup must not need the member on its own host.
+    running = [Coordinator(hosts[member], member) for member in (2, 3)]
+    succeeded(start(hosts[1], "quorate-backup.service", {}, {}))
+    volume = site.volume(f"{hosts[1].name}-quorate-backups")
+    (file,) = (path for path in volume.iterdir() if path.is_file())
+    assert "in_backup" in run(site.binary, "snapshot", "inspect", file)
