@@ -112,7 +112,7 @@ pub(crate) enum Command {
 
 /// Reads the command line of this process.
 pub(crate) fn parse() -> Result<Arguments, clap::Error> {
-    let matches = Arguments::command().try_get_matches()?;
+    let matches = crate::variables::matches(Arguments::command())?;
     let mut arguments = Arguments::from_arg_matches(&matches)?;
     // Whoever has QUORATE_ACTOR in a profile must still see what the others did.
     if let Command::Events(events) = &mut arguments.command

@@ -39,6 +39,9 @@ impl From<Setting> for Row {
 pub(crate) fn run(command: Config, output: &Output) -> Result<(), Failure> {
     let Config::Show(flags) = command;
     let layers = flags.layers()?;
+    for warning in layers.warnings() {
+        output.note(&warning);
+    }
     let rows: Vec<Row> = layers.settings().into_iter().map(Row::from).collect();
     output.show(&rows, |rows| {
         let mut table = table(["key", "value", "origin", "about"]);

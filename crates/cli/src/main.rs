@@ -34,6 +34,7 @@ mod settings;
 mod shape;
 mod snapshot;
 mod status;
+mod variables;
 mod version;
 mod worker;
 

@@ -178,3 +178,18 @@ fn a_reader_that_goes_away_is_no_error() {
     assert_eq!(String::from_utf8_lossy(&output.stderr), "");
     assert!(output.status.success());
 }
+
+#[test]
+fn variables_for_flags_follow_the_rules_of_the_configuration() {
+    let show = || command(&["config", "show", "--member", "1", "--data-dir", "x"]);
+    for name in ["QUORATE_CONFIG", "QUORATE_COORDINATORS", "QUORATE_ACTOR"] {
+        assert_eq!(ended(show().env(name, "")).code, Some(0), "{name}");
+        let reason = refused(show().env(name, "\"a:1\""), 2);
+        assert!(reason.contains(name) && reason.contains("quotes"), "{reason}");
+    }
+    let reason = refused(show().env("QUORATE_COORDINATORS", "nowhere"), 2);
+    assert!(reason.contains("QUORATE_COORDINATORS = nowhere: must be host:port"), "{reason}");
+    let warned = ended(show().env("QUORATE_MEMBR", "1"));
+    assert_eq!(warned.code, Some(0));
+    assert!(warned.stderr.contains("did you mean `QUORATE_MEMBER`?"), "{}", warned.stderr);
+}

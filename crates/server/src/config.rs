@@ -12,7 +12,7 @@ use std::path::PathBuf;
 
 pub use error::ConfigError;
 pub use keys::{KEYS, Key};
-pub use layers::{Layers, Origin, Setting};
+pub use layers::{Layers, Origin, Setting, is_quoted};
 
 /// How log lines are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

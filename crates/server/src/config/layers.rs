@@ -213,7 +213,9 @@ impl Layers {
     }
 }
 
-fn is_quoted(value: &str) -> bool {
+/// Whether a pair of quotes encloses the value.
+#[must_use]
+pub fn is_quoted(value: &str) -> bool {
     matches!(value.as_bytes(), [b'"', .., b'"'] | [b'\'', .., b'\''])
 }
 
