@@ -99,9 +99,16 @@ fn a_small_group_is_warned_and_grows_from_one_to_five_and_back() {
 
 #[test]
 fn the_same_bootstrap_again_succeeds_and_another_is_refused() {
-    let group = Group::found(None, |_| {});
-    let elsewhere = "--coordinators 127.0.0.1:1";
-    let again = group.must(&format!("member bootstrap {} {elsewhere}", group.listed(&[3, 1, 2])));
+    let mut group = Group::default();
+    group.start(&MEMBERS);
+    let elsewhere = group.add(None).addresses.client.clone();
+    let found = format!("member bootstrap {} --coordinators {elsewhere}", group.listed(&MEMBERS));
+    assert_eq!(group.must(&found)["created"], true);
+    // What is reported as founded outlives its founder.
+    group.member(1).kill();
+    group.must("member list");
+    group.agreed();
+    let again = group.must(&format!("member bootstrap {}", group.listed(&[3, 1, 2])));
     assert_eq!(again["created"], false);
     group.says(&format!("member bootstrap {}", group.listed(&[1, 2])), 4, "other members");
 }

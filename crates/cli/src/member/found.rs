@@ -30,6 +30,10 @@ pub(super) async fn bootstrap(
         }
         Err(error) => return Err(error.into()),
     };
+    if shown.created {
+        // Until a majority holds the first entry, the group lives on one disk.
+        operator.list_members(ListMembersRequest::default()).await?;
+    }
     drop(progress);
     warn_if_fragile(members.len(), output);
     let already = if shown.created { "" } else { " already" };
