@@ -101,10 +101,13 @@ impl Service {
     /// entries are on the disk: a slow one would cost the leader its quorum.
     async fn accepted(&self, vote: Vote, prev: Option<LogId>) {
         let replica = &self.replica;
-        let follows = match replica.raft() {
-            Some(raft) => raft.with_raft_state(move |state| *state.vote_ref() == vote).await,
-            None => Ok(false),
-        };
+        // Not `with_raft_state`, which logs an error whenever its caller is answered otherwise.
+        let (tell, told) = tokio::sync::oneshot::channel();
+        if let Some(raft) = replica.raft() {
+            let asked = raft.external_request(move |now| _ = tell.send(*now.vote_ref() == vote));
+            let _stopped = asked.await;
+        }
+        let follows = told.await;
         let stored = replica.log.clone().read_vote().await;
         let durable = stored.is_ok_and(|stored| stored == Some(vote));
         let holds = prev.is_none_or(|prev| prev.index <= replica.log.end().index);
