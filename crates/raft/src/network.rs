@@ -85,6 +85,11 @@ impl Link {
         self.status.member(self.to.member).unwrap_or_else(|| self.to.clone())
     }
 
+    /// Each connection resolves the name by itself, so any one of them may lead to a stranger.
+    fn answered<T>(&self, answer: Result<T, Status>) -> Result<T, RpcError> {
+        self.peers.answered(&self.target(), answer).map_err(|status| rpc_error(&status))
+    }
+
     fn client(&self, purpose: Purpose) -> Result<Client, RpcError> {
         self.peers.client(&self.target(), purpose).map_err(|status| rpc_error(&status))
     }
@@ -181,8 +186,8 @@ impl Link {
             .take_until(async move { faults.cut_of(me, to).await });
         let opened = tokio::time::timeout(STREAM_STALL, client.append(outbound))
             .await
-            .map_err(|_| rpc_error(&Status::deadline_exceeded("the stream does not open")))?
-            .map_err(|status| rpc_error(&status))?;
+            .map_err(|_| rpc_error(&Status::deadline_exceeded("the stream does not open")))?;
+        let opened = self.answered(opened)?;
         let faults = self.peers.faults.clone();
         let responses = stream::unfold(Some(opened.into_inner()), move |open| {
             let owed = Arc::clone(&owed);
@@ -298,14 +303,14 @@ impl RaftNetworkV2<TypeConfig> for Link {
             tokio::select! {
                 biased;
                 closed = &mut cancel => return Err(StreamingError::Closed(closed)),
-                answer = &mut call => break answer.map_err(|status| rpc_error(&status))?,
+                answer = &mut call => break self.answered(answer)?,
                 moved = tokio::time::timeout(SNAPSHOT_STALL, progress.changed()) => match moved {
                     Ok(Ok(())) => {}
                     // All is sent: the other side restores, within the same patience.
-                    Ok(Err(_)) => break tokio::time::timeout(SNAPSHOT_STALL, &mut call)
-                        .await
-                        .map_err(|_| rpc_error(&stalled()))?
-                        .map_err(|status| rpc_error(&status))?,
+                    Ok(Err(_)) => {
+                        let answer = tokio::time::timeout(SNAPSHOT_STALL, &mut call).await;
+                        break self.answered(answer.unwrap_or_else(|_| Err(stalled())))?;
+                    }
                     Err(_) => return Err(rpc_error(&stalled()).into()),
                 },
             }

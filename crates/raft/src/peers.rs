@@ -116,7 +116,12 @@ impl Peers {
     pub(crate) fn answered<T>(&self, by: &Member, answer: Result<T, Status>) -> Result<T, Status> {
         let mut strangers = self.strangers.lock().unwrap_or_else(PoisonError::into_inner);
         match &answer {
-            Ok(_) => _ = strangers.remove(&by.member),
+            Ok(_) => {
+                if strangers.remove(&by.member).is_some() {
+                    // Connections for other purposes may still lead to the stranger.
+                    self.disconnect(|address| address == by.peer_address);
+                }
+            }
             Err(status) if status.code() == Code::FailedPrecondition => {
                 // The name may resolve to another address by now; only a new connection asks.
                 self.disconnect(|address| address == by.peer_address);
