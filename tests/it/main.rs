@@ -14,6 +14,7 @@ mod directories;
 mod drains;
 mod etcd;
 mod field_reports;
+mod files;
 mod fuzzed;
 mod hands;
 mod hangs;

@@ -112,7 +112,7 @@ pub(crate) enum Command {
 
 /// Reads the command line of this process.
 pub(crate) fn parse() -> Result<Arguments, clap::Error> {
-    let matches = crate::variables::matches(Arguments::command())?;
+    let matches = crate::variables::matches(in_any_case(Arguments::command()))?;
     let mut arguments = Arguments::from_arg_matches(&matches)?;
     // Whoever has QUORATE_ACTOR in a profile must still see what the others did.
     if let Command::Events(events) = &mut arguments.command
@@ -139,6 +139,15 @@ pub(crate) fn refuse(error: &clap::Error) -> Result<(), Failure> {
         .filter(|line| !line.is_empty());
     let line = lines.collect::<Vec<_>>().join("; ").replace(":; ", ": ");
     Err(Failure::usage(line.strip_prefix("error: ").unwrap_or(&line)))
+}
+
+/// Lets every flag with a list of choices take them in any letter case, as in `-o JSON`.
+fn in_any_case(command: clap::Command) -> clap::Command {
+    command
+        .mut_args(
+            |flag| if flag.get_action().takes_values() { flag.ignore_case(true) } else { flag },
+        )
+        .mut_subcommands(in_any_case)
 }
 
 #[cfg(test)]

@@ -1,7 +1,5 @@
 //! `collection ...`: the catalogue and what of it is served.
 
-use std::path::PathBuf;
-
 use clap::{Args, Subcommand, ValueEnum};
 use client::Operator;
 use client::proto::catalog_change::Change;
@@ -16,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::database;
 use crate::operator::show_receipt;
-use crate::put::put;
+use crate::put::{Put, put};
 use crate::replica;
 use crate::segments::segments;
 
@@ -24,14 +22,7 @@ use crate::segments::segments;
 #[derive(Debug, Subcommand)]
 pub(crate) enum Collection {
     /// Put a catalogue from a JSON file: databases, collections, partitions, channels and segments.
-    Put {
-        /// Path of the catalogue file.
-        #[arg(long, value_name = "FILE")]
-        file: PathBuf,
-        /// Also remove sealed segments of these collections that the file does not list.
-        #[arg(long)]
-        prune: bool,
-    },
+    Put(Put),
     /// List collections.
     List,
     /// List databases with the defaults that their collections inherit.
@@ -109,10 +100,10 @@ pub(crate) struct Load {
     /// Resource groups to use: one for all replicas, or one for each.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     group: Vec<String>,
-    /// Priority of the load.
-    #[arg(long, value_enum, default_value_t = Priority::High)]
-    priority: Priority,
-    /// Only these fields.
+    /// Priority of the load; default: as it is loaded, else high.
+    #[arg(long, value_enum)]
+    priority: Option<Priority>,
+    /// Only these fields; default: those that are loaded, else all.
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     field: Vec<u64>,
 }
@@ -120,8 +111,9 @@ pub(crate) struct Load {
 impl From<Load> for LoadCollectionRequest {
     fn from(load: Load) -> Self {
         let priority = match load.priority {
-            Priority::High => LoadPriority::High,
-            Priority::Low => LoadPriority::Low,
+            None => LoadPriority::Unspecified,
+            Some(Priority::High) => LoadPriority::High,
+            Some(Priority::Low) => LoadPriority::Low,
         };
         Self {
             write: None,
@@ -160,9 +152,7 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     let operator = connect(global)?;
     let receipt = match command {
-        Collection::Put { file, prune } => {
-            return put(&operator, &file, prune, global, output).await;
-        }
+        Collection::Put(arguments) => return put(&operator, &arguments, output).await,
         Collection::List => return list(&operator, global, output).await,
         Collection::Databases => return database::list(&operator, global, output).await,
         Collection::Describe { collection } => {

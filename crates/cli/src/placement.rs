@@ -199,5 +199,5 @@ pub(crate) async fn report(
     let operator = connect(global)?;
     let request =
         GetMetricsRequest { read: global.read(), metric_type: name, collection_id: collection };
-    output.text(&operator.get_metrics(request).await?.response)
+    output.json_line(&operator.get_metrics(request).await?.response)
 }

@@ -1,73 +1,93 @@
 //! `collection put`: a catalogue file becomes the catalogue. Called by collection.rs.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::PathBuf;
 
+use clap::Args;
 use client::Operator;
-use client::proto::{ListCollectionsRequest, ListSegmentsRequest, Segment};
-use console::{Failure, Global, Output, Progress, catalog, catalog::CatalogFile};
-use serde_json::json;
+use console::catalog::{self, Comparison, Counts, Difference};
+use console::{Failure, Output, Progress};
+use serde::Serialize;
 
-use crate::collection::collection_ref;
+/// Arguments of `collection put`.
+#[derive(Debug, Args)]
+pub(crate) struct Put {
+    /// Path of the catalogue file; `-` reads standard input.
+    #[arg(long, value_name = "FILE")]
+    file: PathBuf,
+    /// Also remove sealed segments of these collections that the file does not list.
+    #[arg(long)]
+    prune: bool,
+    /// Show what would be created, changed and removed, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+}
 
-/// Sealed segments that the catalogue has of the collections of a file, and the file does not name.
-/// Growing ones belong to whoever writes them; a collection without a list of segments keeps all.
-async fn stale(
-    operator: &Operator,
-    catalog: &CatalogFile,
-    global: &Global,
-) -> Result<BTreeMap<u64, Vec<u64>>, Failure> {
-    let request = ListCollectionsRequest { read: global.read(), ..Default::default() };
-    let known = operator.all_collections(request).await?;
-    let known: BTreeSet<u64> = known.iter().map(|one| one.collection_id).collect();
-    let mut stale = BTreeMap::new();
-    let judged = catalog.collections.iter().filter(|one| one.segments.is_some());
-    for collection in judged.filter(|one| known.contains(&one.collection_id)) {
-        let id = collection.collection_id;
-        let request = ListSegmentsRequest {
-            read: global.read(),
-            collection: Some(collection_ref(&id.to_string())),
-            ..Default::default()
-        };
-        let named: BTreeSet<u64> = collection.segment_ids().collect();
-        let goes = |segment: Segment| {
-            let there = !segment.growing && segment.until_revision == 0;
-            let id = segment.spec.map(|spec| spec.segment_id).filter(|_| there)?;
-            (!named.contains(&id)).then_some(id)
-        };
-        stale.insert(
-            id,
-            operator.all_segments(request).await?.into_iter().filter_map(goes).collect(),
-        );
-    }
-    Ok(stale)
+#[derive(Serialize)]
+struct Summary {
+    collections: usize,
+    channels: usize,
+    segments: usize,
+    removed: usize,
+    dry_run: bool,
+    changes: Comparison,
 }
 
 /// Reads a file, judges it and puts it.
-pub(crate) async fn put(
-    operator: &Operator,
-    file: &Path,
-    prune: bool,
-    global: &Global,
-    output: &Output,
-) -> Result<(), Failure> {
-    let spinner = Progress::spinner(output, "putting the catalogue");
-    let catalog = catalog::read(file)?;
-    let stale = if prune { stale(operator, &catalog, global).await? } else { BTreeMap::new() };
-    catalog.put(operator, &stale).await?;
+pub(crate) async fn put(operator: &Operator, put: &Put, output: &Output) -> Result<(), Failure> {
+    let mut file = catalog::read(&put.file)?;
+    let doing = if put.dry_run { "comparing the catalogue" } else { "putting the catalogue" };
+    let spinner = Progress::spinner(output, doing);
+    let changes = file.compare(operator, put.prune).await?;
+    if put.dry_run {
+        file.rehearse(operator, &changes).await?;
+    } else {
+        file.put(operator, &changes.stale).await?;
+    }
     drop(spinner);
-    let put = json!({
-        "collections": catalog.collections.len(),
-        "channels": catalog.channels(),
-        "segments": catalog.segments(),
-        "removed": stale.values().map(Vec::len).sum::<usize>(),
-    });
-    output.show(&put, |put| {
-        let removed = &put["removed"];
-        let removed =
-            if *removed == 0 { String::new() } else { format!("; {removed} segments removed") };
-        let (collections, segments) = (&put["collections"], &put["segments"]);
-        let channels = &put["channels"];
-        format!("{collections} collections, {channels} channels, {segments} segments{removed}")
+    let summary = Summary {
+        collections: file.collections.len(),
+        channels: file.channels(),
+        segments: file.segments(),
+        removed: changes.segments.removed,
+        dry_run: put.dry_run,
+        changes,
+    };
+    output.show(&summary, text)
+}
+
+fn text(summary: &Summary) -> String {
+    let Summary { collections, channels, segments, removed, dry_run, changes } = summary;
+    let end = match (dry_run, removed) {
+        (true, _) => "; dry run, nothing was changed".to_owned(),
+        (false, 0) => String::new(),
+        (false, _) => format!("; {removed} segments removed"),
+    };
+    let mut lines =
+        vec![format!("{collections} collections, {channels} channels, {segments} segments{end}")];
+    lines.extend(counts("databases", changes.databases));
+    lines.extend(counts("collections", changes.collections));
+    lines.extend(counts("segments", changes.segments));
+    let told = changes.differences.iter().filter(|one| *dry_run || !one.created);
+    lines.extend(told.map(difference));
+    lines.join("\n")
+}
+
+fn counts(kind: &str, counts: Counts) -> Option<String> {
+    let Counts { created, changed, unchanged, removed } = counts;
+    (counts != Counts::default()).then(|| {
+        format!(
+            "{kind}: {created} created, {changed} changed, {unchanged} unchanged, {removed} removed"
+        )
     })
+}
+
+fn difference(one: &Difference) -> String {
+    let fields = one.fields.join(", ");
+    let what = match &one.renamed_from {
+        Some(old) if one.fields.len() == 1 => format!("renamed from {old:?}"),
+        Some(old) => format!("renamed from {old:?}; changed {fields}"),
+        None if one.created => "created".to_owned(),
+        None => format!("changed {fields}"),
+    };
+    format!("collection {} {:?}: {what}", one.collection_id, one.name)
 }

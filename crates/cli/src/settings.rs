@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use clap::Subcommand;
-use client::Operator;
 use client::proto::{GetSettingsRequest, SetSettingsRequest};
+use client::{ErrorKind, Operator};
 use console::{Code, Failure, Global, Output, connect, table};
 use serde::Serialize;
 
@@ -26,7 +26,7 @@ pub(crate) enum Settings {
     },
     /// Change settings: all of them or none.
     Set {
-        /// Settings to change.
+        /// Settings to change; times may have units, as in ttl_ms=5m.
         #[arg(required = true, value_parser = assignment, value_name = "NAME=VALUE")]
         values: Vec<(String, String)>,
     },
@@ -56,6 +56,7 @@ pub(crate) async fn run(
             output.show(&all(&operator, global).await?, |settings| list(settings))
         }
         Settings::Get { name } => {
+            let name = plain_name(&name);
             let settings = all(&operator, global).await?;
             let Some(setting) = settings.iter().find(|setting| setting.name == name) else {
                 return Err(Failure::new(Code::NotFound, unknown(&name, &settings)));
@@ -64,22 +65,44 @@ pub(crate) async fn run(
         }
         Settings::Set { values } => {
             let values = each_once(values)?;
-            let request = SetSettingsRequest { write: None, values };
-            show_receipt(output, operator.set_settings(request).await?.receipt)
+            let request = SetSettingsRequest { write: None, values: values.clone() };
+            let answer = operator.set_settings(request).await;
+            if answer.as_ref().is_err_and(|error| error.kind() == ErrorKind::Invalid)
+                && let Ok(known) = all(&operator, global).await
+                && let Some(name) =
+                    values.keys().find(|name| known.iter().all(|one| one.name != **name))
+            {
+                return Err(Failure::usage(unknown(name, &known)));
+            }
+            show_receipt(output, answer?.receipt)
         }
     }
 }
 
-/// One value for each name: which of two was meant is not for us to say.
+/// Names and values as the group spells them, one value for each name:
+/// which of two was meant is not for us to say.
 pub(crate) fn each_once(given: Vec<(String, String)>) -> Result<HashMap<String, String>, Failure> {
     let mut values = HashMap::new();
     for (name, value) in given {
+        let name = plain_name(&name);
+        let value = plain_value(&name, input::trim(&value));
         if let Some(earlier) = values.insert(name.clone(), value.clone()) {
             let both = format!("setting {name} is given twice, as {earlier} and as {value}");
             return Err(Failure::usage(both));
         }
     }
     Ok(values)
+}
+
+fn plain_name(given: &str) -> String {
+    input::trim(given).to_lowercase().replace('-', "_")
+}
+
+fn plain_value(name: &str, given: &str) -> String {
+    match input::in_unit_of(name, given) {
+        Some(number) => number.to_string(),
+        None => server::settings::choice(name, given).unwrap_or(given).to_owned(),
+    }
 }
 
 async fn all(operator: &Operator, global: &Global) -> Result<Vec<Setting>, Failure> {
@@ -110,7 +133,9 @@ fn list(settings: &[Setting]) -> String {
 
 fn unknown(name: &str, settings: &[Setting]) -> String {
     let known = settings.iter().map(|setting| setting.name.as_str());
-    match server::settings::similar(name, known) {
+    // `ttl` is too short to be similar to anything, and yet it is clear what it means.
+    let longer = known.clone().filter(|known| known.contains(name)).min_by_key(|known| known.len());
+    match server::settings::similar(name, known).or(longer) {
         Some(similar) => format!("unknown setting `{name}`; did you mean `{similar}`?"),
         None => format!("unknown setting `{name}`; `quorate settings list` shows all"),
     }

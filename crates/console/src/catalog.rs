@@ -2,7 +2,10 @@
 //! and cut into messages of bounded size.
 
 mod bounds;
+mod comparison;
+mod json;
 mod messages;
+mod stored;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +23,8 @@ use serde::de::IgnoredAny;
 
 use crate::{Code, Failure};
 
+pub use comparison::{Comparison, Counts, Difference};
+
 /// Largest file that is read.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 const ROWS_MAX: u64 = 1 << 40;
@@ -32,69 +37,76 @@ const BYTES_MAX: u64 = 1 << 40;
 pub struct CatalogFile {
     #[serde(default, rename = "about")]
     _about: IgnoredAny,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "json::nullable")]
     databases: Vec<Database>,
+    #[serde(deserialize_with = "json::nullable")]
     pub collections: Vec<Collection>,
 }
 
 /// What collections of a database have unless they say otherwise.
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "a database in braces")]
 struct Database {
     /// Empty: the default one.
     name: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "json::replicas")]
     replica_number: u32,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "json::nullable")]
     resource_groups: Vec<String>,
 }
 
 /// A collection of the file.
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "a collection in braces")]
 pub struct Collection {
     #[serde(default, rename = "dim")]
     _dim: IgnoredAny,
     #[serde(default, rename = "rows")]
     _rows: IgnoredAny,
+    #[serde(deserialize_with = "json::number")]
     pub collection_id: u64,
     pub name: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "json::nullable")]
     aliases: Vec<String>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "json::nullable")]
     database: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "json::nullable")]
     schema: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "json::replicas")]
     replica_number: u32,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "json::nullable")]
     resource_groups: Vec<String>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "json::nullable")]
     partitions: Vec<FilePartition>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "json::nullable")]
     pub channels: Vec<String>,
     #[serde(default)]
     pub segments: Option<Vec<Segment>>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "json::nullable")]
     growing: Vec<Growing>,
 }
 
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "a partition in braces")]
 struct FilePartition {
+    #[serde(deserialize_with = "json::number")]
     partition_id: u64,
     name: String,
 }
 
 /// A sealed segment of the file.
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "a segment in braces")]
 pub struct Segment {
+    #[serde(deserialize_with = "json::number")]
     segment_id: u64,
+    #[serde(deserialize_with = "json::number")]
     partition_id: u64,
     #[serde(default)]
     channel: Option<String>,
+    #[serde(deserialize_with = "json::number")]
     rows: i128,
+    #[serde(deserialize_with = "json::number")]
     pub bytes: i128,
     #[serde(default)]
     level: Option<String>,
@@ -103,12 +115,15 @@ pub struct Segment {
 }
 
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "a growing segment in braces")]
 struct Growing {
+    #[serde(deserialize_with = "json::number")]
     segment_id: u64,
+    #[serde(deserialize_with = "json::number")]
     partition_id: u64,
     #[serde(default)]
     channel: Option<String>,
+    #[serde(deserialize_with = "json::number")]
     rows: i128,
 }
 
@@ -116,29 +131,24 @@ fn wrong(place: &str, value: impl std::fmt::Display, allowed: &str) -> Failure {
     Failure::usage(format!("{place} = {value}: {allowed}"))
 }
 
-/// Reads and judges a file.
+/// Reads and judges a file, or standard input for `-`.
 pub fn read(path: &Path) -> Result<CatalogFile, Failure> {
-    let shown = path.display();
+    let shown =
+        if input::file::is_stdin(path) { "standard input".into() } else { path.to_string_lossy() };
     let failed = |error: std::io::Error| {
         let code = match error.kind() {
             std::io::ErrorKind::NotFound => Code::NotFound,
+            std::io::ErrorKind::FileTooLarge => Code::Usage,
             _ => Code::Failed,
         };
         Failure::new(code, format!("{shown}: {error}"))
     };
-    let length = std::fs::metadata(path).map_err(failed)?.len();
-    if length > FILE_BYTES_MAX {
-        return Err(wrong("--file", format!("{length} bytes"), "at most 1 GiB"));
-    }
-    let bytes = std::fs::read(path).map_err(failed)?;
-    parse(&bytes, &shown.to_string())
+    parse(&input::file::read(path, FILE_BYTES_MAX).map_err(failed)?, &shown)
 }
 
 /// Judges what is in a file of that name.
 pub fn parse(bytes: &[u8], shown: &str) -> Result<CatalogFile, Failure> {
-    // Some editors begin a file with this mark; JSON does not know it.
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-    let file: CatalogFile = serde_json::from_slice(bytes)
+    let file = json::parse(bytes)
         .map_err(|error| Failure::usage(format!("{shown} is not a valid catalogue: {error}")))?;
     file.check()?;
     Ok(file)
@@ -282,9 +292,10 @@ impl Collection {
                     let place = format!("{place}.partition_id");
                     return Err(wrong(&place, partition, "a partition of its collection"));
                 }
-                let known = channel.as_ref().is_some_and(|name| self.channels.contains(name));
+                let known = channel.as_ref().is_some_and(|name| self.has_channel(name));
                 if !known {
-                    let shown = channel.as_ref().map_or("none", String::as_str);
+                    let shown =
+                        channel.as_ref().map_or("none".to_owned(), |name| format!("{name:?}"));
                     let place = format!("{place}.channel");
                     return Err(wrong(&place, shown, "a channel of its collection"));
                 }
@@ -324,12 +335,17 @@ impl Collection {
         }
     }
 
+    fn has_channel(&self, name: &String) -> bool {
+        let clean = |name: &String| input::respelt(name, || false).unwrap_or_else(|| name.clone());
+        self.channels.contains(name) || self.channels.iter().any(|one| clean(one) == clean(name))
+    }
+
     fn sealed(&self) -> &[Segment] {
         self.segments.as_deref().unwrap_or_default()
     }
 
     /// Its segments, sealed or growing.
-    pub fn segment_ids(&self) -> impl Iterator<Item = u64> {
+    fn segment_ids(&self) -> impl Iterator<Item = u64> {
         let growing = self.growing.iter().map(|segment| segment.segment_id);
         self.sealed().iter().map(|segment| segment.segment_id).chain(growing)
     }
@@ -344,7 +360,7 @@ impl Collection {
 
 impl Segment {
     fn level(&self, place: &str) -> Result<SegmentLevel, Failure> {
-        match self.level.as_deref() {
+        match self.level.as_deref().map(|level| input::trim(level).to_uppercase()).as_deref() {
             None | Some("L1") => Ok(SegmentLevel::L1),
             Some("L0") => Ok(SegmentLevel::L0),
             Some("L2") => Ok(SegmentLevel::L2),
@@ -353,7 +369,7 @@ impl Segment {
     }
 
     fn index(&self, place: &str) -> Result<IndexState, Failure> {
-        match self.index.as_deref() {
+        match self.index.as_deref().map(|index| input::trim(index).to_lowercase()).as_deref() {
             None | Some("none") => Ok(IndexState::None),
             Some("building") => Ok(IndexState::Building),
             Some("built") => Ok(IndexState::Built),

@@ -27,6 +27,7 @@ impl From<client::Error> for Failure {
         let code = match error.kind() {
             ErrorKind::NotFound => Code::NotFound,
             ErrorKind::Precondition | ErrorKind::Conflict => Code::Conflict,
+            ErrorKind::Invalid if crate::conflict::with_stored(&error) => Code::Conflict,
             ErrorKind::Invalid => Code::Usage,
             ErrorKind::Unavailable | ErrorKind::Timeout => Code::Unavailable,
             ErrorKind::Integrity => Code::Integrity,

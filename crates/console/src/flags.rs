@@ -18,6 +18,9 @@ pub struct Global {
     /// Output format.
     #[arg(short, long, global = true, value_enum, default_value_t = Format::Table)]
     pub output: Format,
+    /// Write ids in JSON as text, for readers that round numbers above 2^53.
+    #[arg(long, global = true)]
+    pub text_ids: bool,
     /// Time limit for one request, including retries.
     #[arg(long, global = true, default_value = "10s", value_parser = timeout)]
     pub timeout: Duration,

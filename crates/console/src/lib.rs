@@ -2,6 +2,7 @@
 //! catalogue files. Used by cli for operators, and by lab for drills and measurements.
 
 pub mod catalog;
+mod conflict;
 mod connect;
 mod exit;
 mod flags;
@@ -11,6 +12,7 @@ mod progress;
 mod record;
 pub mod render;
 pub mod stop;
+mod text_ids;
 
 pub use connect::{connect, connect_to};
 pub use exit::{Code, EXIT_CODES, Failure};

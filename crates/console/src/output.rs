@@ -7,17 +7,18 @@ use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::{Failure, Format, Global};
+use crate::{Failure, Format, Global, text_ids};
 
 /// Where results go.
 #[derive(Debug, Clone)]
 pub struct Output {
     format: Format,
+    text_ids: bool,
 }
 
 impl Output {
     pub fn new(global: &Global) -> Self {
-        Self { format: global.output }
+        Self { format: global.output, text_ids: global.text_ids }
     }
 
     pub fn json(&self) -> bool {
@@ -33,9 +34,10 @@ impl Output {
         if !self.json() {
             return self.text(&people(value));
         }
-        let text = serde_json::to_string_pretty(value)
-            .map_err(|error| Failure::failed(format!("cannot write the answer: {error}")))?;
-        self.text(&text)
+        if self.text_ids {
+            return self.text(&format!("{:#}", with_text_ids(serde_json::to_value(value))?));
+        }
+        self.text(&serde_json::to_string_pretty(value).map_err(unwritable)?)
     }
 
     /// Writes one element of a stream: a line of JSON, or what `people` makes of it.
@@ -47,9 +49,15 @@ impl Output {
         if !self.json() {
             return self.text(&people(value));
         }
-        let text = serde_json::to_string(value)
-            .map_err(|error| Failure::failed(format!("cannot write the answer: {error}")))?;
-        self.text(&text)
+        self.json_line(&serde_json::to_string(value).map_err(unwritable)?)
+    }
+
+    /// Writes a line that is JSON already.
+    pub fn json_line(&self, line: &str) -> Result<(), Failure> {
+        if self.text_ids {
+            return self.text(&with_text_ids(serde_json::from_str(line))?.to_string());
+        }
+        self.text(line)
     }
 
     /// Writes `text` and ends the line.
@@ -115,5 +123,15 @@ pub fn pairs<const N: usize>(pairs: [(&str, String); N]) -> String {
 
 /// Writes text before there is an `Output`.
 pub fn plain(text: &str) -> Result<(), Failure> {
-    Output { format: Format::Table }.text(text)
+    Output { format: Format::Table, text_ids: false }.text(text)
+}
+
+fn with_text_ids(value: serde_json::Result<Value>) -> Result<Value, Failure> {
+    let mut value = value.map_err(unwritable)?;
+    text_ids::quote(&mut value);
+    Ok(value)
+}
+
+fn unwritable(error: serde_json::Error) -> Failure {
+    Failure::failed(format!("cannot write the answer: {error}"))
 }

@@ -22,6 +22,7 @@ pub fn address(text: &str) -> Result<String, String> {
 /// Accepts durations such as `500ms`, `10s` or `2m`.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let duration = humantime::parse_duration(text)
+        .or_else(|_error| humantime::parse_duration(&text.to_lowercase()))
         .map_err(|_error| "must be a duration such as 500ms, 10s or 2m".to_owned())?;
     if duration > DURATION_MAX {
         return Err("must be at most a million years".to_owned());

@@ -6,6 +6,7 @@ mod error;
 mod keys;
 mod layers;
 mod variables;
+mod written;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

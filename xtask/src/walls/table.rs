@@ -10,10 +10,11 @@ use anyhow::Context;
 use crate::workspace::Workspace;
 
 /// Our crates, and which of our crates each may name. `None`: any.
-const OURS: [(&str, Option<&[&str]>); 14] = [
+const OURS: [(&str, Option<&[&str]>); 15] = [
     ("quorate-state", Some(&[])),
     ("quorate-planner", Some(&["quorate-state"])),
     ("quorate-proto", Some(&[])),
+    ("quorate-input", Some(&[])),
     ("quorate-raft", Some(&["quorate-proto"])),
     ("quorate-milvus", Some(&["quorate-state", "quorate-proto"])),
     (
@@ -24,12 +25,22 @@ const OURS: [(&str, Option<&[&str]>); 14] = [
             "quorate-proto",
             "quorate-raft",
             "quorate-milvus",
+            "quorate-input",
         ]),
     ),
     ("quorate-client", Some(&["quorate-proto"])),
-    ("quorate-console", Some(&["quorate-client"])),
+    ("quorate-console", Some(&["quorate-client", "quorate-input"])),
     ("quorate-lab", Some(&["quorate-client", "quorate-console", "quorate-proto"])),
-    ("quorate", Some(&["quorate-client", "quorate-server", "quorate-console", "quorate-lab"])),
+    (
+        "quorate",
+        Some(&[
+            "quorate-client",
+            "quorate-server",
+            "quorate-console",
+            "quorate-lab",
+            "quorate-input",
+        ]),
+    ),
     ("client", Some(&["quorate-client"])),
     ("tests", None),
     ("fuzz", None),

@@ -25,6 +25,9 @@ pub(super) fn at_most(place: &str, found: usize, max: usize) -> Result<(), Failu
 
 /// A name that may be empty.
 pub(super) fn text(place: &str, found: &str) -> Result<(), Failure> {
+    if input::trim(found).contains(char::is_control) {
+        return Err(wrong(place, format!("{found:?}"), "no control characters"));
+    }
     within(place, found, NAME_BYTES_MAX)
 }
 

@@ -3,8 +3,7 @@
 use super::*;
 
 fn judged(text: &str) -> Result<CatalogFile, String> {
-    let file: CatalogFile = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    file.check().map(|()| file).map_err(|failure| format!("{failure:?}"))
+    parse(text.as_bytes(), "file").map_err(|failure| failure.reason().unwrap().to_owned())
 }
 
 fn with_segment(segment: &str) -> String {
@@ -41,7 +40,7 @@ fn what_is_wrong_is_named_with_its_place_and_what_is_allowed() {
     for (segment, place) in [
         (format!("{good},{good}"), "segments[1].segment_id = 1"),
         (good.replace(r#""channel":"c","#, ""), "segments[0].channel = none"),
-        (good.replace(r#""c""#, r#""d""#), "segments[0].channel = d"),
+        (good.replace(r#""c""#, r#""d""#), "segments[0].channel = \"d\""),
         (good.replace(r#""bytes":1"#, r#""bytes":-5"#), "segments[0].bytes = -5"),
         (good.replace(r#""bytes":1"#, r#""bytes":1000000000000000"#), "segments[0].bytes = 1"),
         (good.replace(r#""rows":1"#, r#""rows":-1"#), "segments[0].rows = -1"),

@@ -4672,7 +4672,8 @@ pub struct PutCatalogResponse {
     #[prost(message, optional, tag = "1")]
     pub receipt: ::core::option::Option<WriteReceipt>,
 }
-/// By id, or by database and name (or alias) when the id is 0.
+/// By id, or by database and name (or alias) when the id is 0. Here and in changes, a name that is
+/// not stored exactly as given is trimmed and normalised (NFC).
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CollectionRef {
     #[prost(uint64, tag = "1")]
@@ -4873,7 +4874,7 @@ pub struct LoadCollectionRequest {
     pub resource_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(enumeration = "LoadPriority", tag = "6")]
     pub priority: i32,
-    /// Empty: all.
+    /// Empty: those that are loaded, else all.
     #[prost(uint64, repeated, tag = "7")]
     pub field_ids: ::prost::alloc::vec::Vec<u64>,
 }
@@ -5294,7 +5295,7 @@ impl LoadStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum LoadPriority {
-    /// Taken for HIGH.
+    /// As the collection is loaded, else HIGH.
     Unspecified = 0,
     High = 1,
     Low = 2,

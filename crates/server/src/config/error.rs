@@ -33,7 +33,7 @@ pub enum ConfigError {
         place: String,
         /// The key as written.
         key: String,
-        /// What to do: the nearest known key, or all of them.
+        /// What to do: the nearest known key, or where to find all.
         hint: String,
     },
     /// A value that is not allowed.

@@ -7,8 +7,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use super::error::ConfigError;
-use super::keys::{KEYS, Key};
-use super::variables;
+use super::keys::{KEYS, Key, Kind};
+use super::{variables, written};
 
 /// Where a value comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,20 +64,12 @@ impl Default for Layers {
 }
 
 impl Layers {
-    /// Adds the values of a TOML file.
+    /// Adds the values of a TOML file; `-` is standard input.
     ///
     /// # Errors
     /// A file that cannot be read or is not TOML, an unknown key, a value that is not allowed.
     pub fn file(&mut self, path: &Path) -> Result<(), ConfigError> {
-        let text = std::fs::read_to_string(path)
-            .map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
-        let table: toml::Table = text.parse().map_err(|error: toml::de::Error| {
-            let start = error.span().map_or(0, |span| span.start);
-            let line = text.bytes().take(start).filter(|byte| *byte == b'\n').count() + 1;
-            let message = error.message().replace('\n', " ");
-            ConfigError::Syntax { path: path.to_owned(), line, message }
-        })?;
-        self.table("", table, &Origin::File(path.to_owned()))
+        self.table("", written::table(path)?, &Origin::File(path.to_owned()))
     }
 
     /// Adds the values of environment variables; unknown ones are passed over. So are empty ones,
@@ -89,7 +81,7 @@ impl Layers {
         &mut self,
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<(), ConfigError> {
-        for (name, value) in variables.into_iter().filter(|(_, value)| !value.is_empty()) {
+        for (name, value) in variables.into_iter().filter(|(_, value)| !value.trim().is_empty()) {
             if let Some(key) = variables::key(&name) {
                 self.set(key.name, value, Origin::Environment(name))?;
             } else if let Some(meant) = variables::meant(&name) {
@@ -181,6 +173,18 @@ impl Layers {
                     continue;
                 }
                 toml::Value::String(text) => text,
+                // As text, these would pass for the name of a file.
+                toml::Value::Array(_) | toml::Value::Boolean(_)
+                    if Key::named(&key).is_some_and(|key| key.kind == Kind::Path) =>
+                {
+                    let (value, allowed) = (value.to_string(), "one path in quotes".to_owned());
+                    return Err(ConfigError::BadValue {
+                        place: place(origin),
+                        key,
+                        value,
+                        allowed,
+                    });
+                }
                 other => other.to_string(),
             };
             self.set(&key, text, origin.clone())?;
@@ -193,14 +197,15 @@ impl Layers {
             return Err(ConfigError::UnknownKey {
                 place: place(&origin),
                 key: name.to_owned(),
-                hint: hint(name, &origin),
+                hint: hint(&name.to_lowercase(), &origin),
             });
         };
+        let meant = written::value(key, &value);
         // In a file the parser has taken one pair off, so a second one is there on purpose.
-        if !matches!(origin, Origin::File(_)) && is_quoted(&value) {
+        if !matches!(origin, Origin::File(_)) && is_quoted(&meant) {
             return Err(ConfigError::Quoted { place: place(&origin), value });
         }
-        if !key.accepts(&value) {
+        if !key.accepts(&meant) {
             return Err(ConfigError::BadValue {
                 place: place(&origin),
                 key: key.name.to_owned(),
@@ -208,7 +213,7 @@ impl Layers {
                 allowed: key.allowed(),
             });
         }
-        self.values.insert(key.name, (value, origin));
+        self.values.insert(key.name, (meant, origin));
         Ok(())
     }
 }
@@ -230,6 +235,9 @@ fn place(origin: &Origin) -> String {
 
 fn hint(name: &str, origin: &Origin) -> String {
     let last = |key: &str| key.rsplit('.').next().map_or_else(String::new, str::to_owned);
+    if state::State::new(0).settings().iter().any(|setting| setting.name == last(name)) {
+        return "; it is a setting of the whole group: use `quorate settings set`".to_owned();
+    }
     // A right name in the wrong section is as near as a misspelt one.
     let likeness = |key: &Key| {
         let whole = strsim::jaro_winkler(name, key.name);
@@ -248,10 +256,7 @@ fn hint(name: &str, origin: &Origin) -> String {
         Some((likeness, key)) if likeness > 0.8 => {
             format!("; did you mean `{}`?", written(key))
         }
-        _ => {
-            let all: Vec<String> = KEYS.iter().map(written).collect();
-            format!("; known are {}", all.join(", "))
-        }
+        _ => "; `quorate config show` lists all".to_owned(),
     }
 }
 

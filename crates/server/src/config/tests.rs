@@ -66,7 +66,7 @@ fn a_misspelt_key_is_refused_with_the_right_one() {
     let message = error_of("heartbeat_ms = 1\n");
     assert!(message.ends_with("did you mean `raft.heartbeat_ms`?"), "{message}");
     let message = error_of("zzz = 1\n");
-    assert!(message.contains("known are member, data_dir"), "{message}");
+    assert!(message.contains("`quorate config show` lists all"), "{message}");
 }
 
 #[test]
@@ -193,6 +193,19 @@ fn a_variable_that_is_nearly_ours_is_passed_over_with_a_warning() {
             format!("environment variable {name} is unknown and ignored; did you mean `{meant}`?");
         assert_eq!(warnings, [expected]);
     }
+}
+
+#[test]
+fn a_path_keeps_its_blanks_only_where_it_exists_with_them() {
+    let folder = tempfile::tempdir().expect("accepted");
+    let given = folder.path().join("data ");
+    let read = || {
+        let layers = with_variable("QUORATE_DATA_DIR", &given.to_string_lossy());
+        Config::from_layers(&layers.expect("accepted")).expect("accepted").data_dir
+    };
+    assert_eq!(read(), folder.path().join("data"));
+    std::fs::create_dir(&given).expect("accepted");
+    assert_eq!(read(), given);
 }
 
 #[test]

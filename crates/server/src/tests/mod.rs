@@ -14,4 +14,5 @@ mod rest;
 mod samples;
 mod sessions;
 mod silence;
+mod spelling;
 mod verdict;

@@ -58,6 +58,17 @@ impl Kind {
         }
     }
 
+    /// The permitted word that differs from this one at most in letter case.
+    pub(super) fn choice(self, value: &str) -> Option<&'static str> {
+        let same = |word: &&str| word.eq_ignore_ascii_case(value);
+        match self {
+            Self::Flag => ["true", "false"].into_iter().find(same),
+            Self::OneOf(names) => names.iter().copied().find(same),
+            Self::Balancer => BALANCERS.into_iter().flat_map(<[&str; 2]>::from).find(same),
+            _ => None,
+        }
+    }
+
     /// Whether this value is permitted.
     pub(super) fn permits(self, value: &str) -> bool {
         match self {

@@ -29,7 +29,7 @@ use table::FIELDS;
 pub use kind::{Factor, version};
 pub use page::page;
 pub use read::SettingInfo;
-pub use similar::similar;
+pub use similar::{choice, similar};
 pub use table::{BY_NAME, Policy, Setting};
 
 /// The settings that name how data channels are placed and moved. The ways themselves are in the

@@ -16,6 +16,13 @@ pub fn similar<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&
     changes.min().filter(|(changes, _)| *changes <= changes_max).map(|(_, known)| known)
 }
 
+/// The value of this setting that is meant by a word in any letter case; none: it has no such one.
+#[must_use]
+pub fn choice(name: &str, value: &str) -> Option<&'static str> {
+    let field = FIELDS.iter().map(|field| &field.entry).find(|entry| entry.name == name);
+    field.or_else(|| Setting::of(name).map(Setting::entry))?.kind.choice(value)
+}
+
 /// What to say of a name that is no setting.
 pub(super) fn unknown(name: &str) -> String {
     let fields = FIELDS.iter().map(|field| field.entry.name);

@@ -21,6 +21,7 @@ use state::serving::command::QueryCommand;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
+use super::convert::spelling::{self, Spelling};
 use super::convert::{self, catalog, replicas};
 use super::read::page_rows;
 use super::status::query::{self, COLLECTION_NOT_FOUND};
@@ -51,8 +52,11 @@ pub fn find(state: &State, meant: Option<&v1::CollectionRef>) -> Result<Collecti
     if meant.collection_id != 0 {
         return known(state, CollectionId(meant.collection_id));
     }
-    let name = catalog::name("collection.name", &meant.name)?;
-    let database = convert::text("collection.database", &meant.database)?;
+    let mut name = catalog::name("collection.name", &meant.name)?;
+    let mut database = convert::text("collection.database", &meant.database)?;
+    let spelling = Spelling::new(state);
+    spelling.database(&mut database)?;
+    spelling.collection(&database, &mut name)?;
     state.collection_named(&database, &name).ok_or_else(|| {
         let (database, name) = (database.as_str(), name.as_str());
         let message = format!("database {database:?} has no collection {name:?}");
@@ -80,6 +84,7 @@ impl Collections {
         write: Option<v1::WriteOptions>,
         command: QueryCommand,
     ) -> Result<Option<v1::WriteReceipt>, Status> {
+        let command = spelling::meant(&self.0, command).await?;
         self.0.writes.write(write, Command::Query(command)).await.map(Some)
     }
 }
@@ -228,7 +233,17 @@ impl CollectionService for Collections {
     ) -> Result<Response<v1::LoadCollectionResponse>, Status> {
         let request = request.into_inner();
         let collection = self.meant(request.collection.as_ref()).await?;
-        let load = load_request(collection, &request)?;
+        let mut load = load_request(collection, &request)?;
+        // In the log, no fields mean all and there is always a priority: what is kept is filled in.
+        self.0.writes.leader_term().await?;
+        if let Some(old) = self.0.reads.view(None).await?.state.load(collection) {
+            if load.fields.is_empty() {
+                load.fields.clone_from(&old.fields);
+            }
+            if request.priority() == v1::LoadPriority::Unspecified {
+                load.priority = old.priority;
+            }
+        }
         let receipt = self.write(request.write, QueryCommand::Load(load)).await?;
         Ok(Response::new(v1::LoadCollectionResponse { receipt }))
     }

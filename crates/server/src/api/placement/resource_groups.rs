@@ -13,6 +13,7 @@ use state::serving::command::QueryCommand;
 use tonic::{Request, Response, Status};
 
 use crate::api::ApiContext;
+use crate::api::convert::spelling::{self, Spelling};
 use crate::api::convert::{catalog, groups};
 use crate::api::status::query::{self, GROUP_NOT_FOUND};
 
@@ -26,6 +27,7 @@ impl ResourceGroups {
         write: Option<v1::WriteOptions>,
         command: QueryCommand,
     ) -> Result<Option<v1::WriteReceipt>, Status> {
+        let command = spelling::meant(&self.0, command).await?;
         self.0.writes.write(write, Command::Query(command)).await.map(Some)
     }
 }
@@ -132,8 +134,9 @@ impl ResourceGroupService for ResourceGroups {
         request: Request<v1::DescribeResourceGroupRequest>,
     ) -> Result<Response<v1::DescribeResourceGroupResponse>, Status> {
         let request = request.into_inner();
-        let name = catalog::group_name("name", &request.name)?;
+        let mut name = catalog::group_name("name", &request.name)?;
         let view = self.0.reads.view(request.read.as_ref()).await?;
+        Spelling::new(&view.state).group(&mut name)?;
         let config = view.state.group(&name).ok_or_else(|| {
             query::refuse(GROUP_NOT_FOUND, format!("resource group {name} is unknown"))
         })?;

@@ -1,0 +1,99 @@
+//! What a group already has of a catalogue file, and the file's names as the group will spell them.
+//! Called by comparison.rs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use client::proto::{
+    CollectionSpec, DatabaseSpec, DescribeCollectionRequest, ListSegmentsRequest, Segment,
+};
+use client::{Error, Operator, collection_numbered};
+use futures::{StreamExt, TryStreamExt, stream};
+
+use super::{CatalogFile, Collection};
+
+/// Collections that are asked for at a time.
+const READS_MAX: usize = 8;
+/// The largest page that coordinators give.
+const SEGMENT_PAGE: u32 = 10_000;
+
+pub(super) struct Stored {
+    pub(super) databases: BTreeMap<String, DatabaseSpec>,
+    /// Only those whose id is in the file.
+    pub(super) collections: BTreeMap<u64, StoredCollection>,
+    groups: BTreeSet<String>,
+}
+
+#[derive(Default)]
+pub(super) struct StoredCollection {
+    pub(super) spec: CollectionSpec,
+    /// Not read where the file says nothing about segments.
+    pub(super) segments: Vec<Segment>,
+}
+
+impl Stored {
+    pub(super) async fn read(operator: &Operator, file: &CatalogFile) -> Result<Self, Error> {
+        let listed = operator.all_collections(Default::default()).await?;
+        let ids: BTreeSet<u64> = listed.iter().map(|one| one.collection_id).collect();
+        let known = file.collections.iter().filter(|one| ids.contains(&one.collection_id));
+        let reads = stream::iter(known).map(|one| collection(operator, one));
+        let databases = operator.all_databases(Default::default()).await?;
+        let databases = databases.into_iter().filter_map(|one| one.spec);
+        let groups = operator.list_resource_groups(Default::default()).await?.groups;
+        Ok(Self {
+            databases: databases.map(|spec| (spec.name.clone(), spec)).collect(),
+            collections: reads.buffer_unordered(READS_MAX).try_collect().await?,
+            groups: groups.into_iter().map(|group| group.name).collect(),
+        })
+    }
+
+    /// Without this a stray blank would look like a new name, or add a channel.
+    pub(super) fn respell(&self, file: &mut CatalogFile) {
+        let is_database = |name: &String| self.databases.contains_key(name);
+        let is_group = |name: &String| self.groups.contains(name);
+        for database in &mut file.databases {
+            respell([&mut database.name], is_database);
+            respell(&mut database.resource_groups, is_group);
+        }
+        let none = StoredCollection::default();
+        for new in &mut file.collections {
+            let old = &self.collections.get(&new.collection_id).unwrap_or(&none).spec;
+            respell([&mut new.database], is_database);
+            respell(&mut new.resource_groups, is_group);
+            let names = new.aliases.iter_mut().chain([&mut new.name]);
+            respell(names, |name| old.name == *name || old.aliases.contains(name));
+            let partitions = new.partitions.iter_mut().map(|one| &mut one.name);
+            respell(partitions, |name| old.partitions.iter().any(|one| one.name == *name));
+            let sealed = new.segments.iter_mut().flatten().flat_map(|one| &mut one.channel);
+            let growing = new.growing.iter_mut().flat_map(|one| &mut one.channel);
+            let channels = new.channels.iter_mut().chain(sealed).chain(growing);
+            respell(channels, |name| old.channels.contains(name));
+        }
+    }
+}
+
+fn respell<'a>(
+    names: impl IntoIterator<Item = &'a mut String>,
+    is_stored: impl Fn(&String) -> bool,
+) {
+    for name in names {
+        if let Some(meant) = input::respelt(name, || is_stored(name)) {
+            *name = meant;
+        }
+    }
+}
+
+async fn collection(
+    operator: &Operator,
+    named: &Collection,
+) -> Result<(u64, StoredCollection), Error> {
+    let collection = Some(collection_numbered(named.collection_id));
+    let request = DescribeCollectionRequest { read: None, collection: collection.clone() };
+    let spec = operator.describe_collection(request).await?.spec.unwrap_or_default();
+    let mut segments = Vec::new();
+    if named.segments.is_some() || !named.growing.is_empty() {
+        let request =
+            ListSegmentsRequest { collection, page_size: SEGMENT_PAGE, ..Default::default() };
+        segments = operator.all_segments(request).await?;
+    }
+    Ok((named.collection_id, StoredCollection { spec, segments }))
+}

@@ -1,0 +1,11 @@
+//! Refusals that the API calls invalid arguments although they only contradict what the group has.
+//! Programs rely on that status, so only the exit code tells them apart.
+
+/// Whether the same command line would be taken by a group with other contents.
+pub(crate) fn with_stored(error: &client::Error) -> bool {
+    let Some(refused) = error.refused() else { return false };
+    // The words of rejections are stored and hashed, so they are as stable as the reasons.
+    let while_loaded = ["as long as it is loaded", "as long as partitions are loaded"];
+    matches!(refused.reason.as_str(), "CATALOG" | "CHANNEL_TAKEN")
+        || while_loaded.iter().any(|words| refused.message.contains(words))
+}

@@ -1,0 +1,42 @@
+//! Files, names and numbers as people write them, brought into one form for server and commands.
+//! Never for apply: members of different versions have different tables of Unicode.
+
+pub mod file;
+
+use bytesize::ByteSize;
+use unicode_normalization::UnicodeNormalization;
+
+/// Takes off blanks, also the invisible ones that come with text copied from a page.
+pub fn trim(text: &str) -> &str {
+    text.trim_matches(|char: char| char.is_whitespace() || matches!(char, '\u{200b}' | '\u{feff}'))
+}
+
+/// The name that is meant, if it is not the given one: trimmed, and with composed accents (NFC).
+/// A name that `is_stored` exactly as given always means itself.
+pub fn respelt(given: &str, is_stored: impl FnOnce() -> bool) -> Option<String> {
+    let trimmed = trim(given);
+    if trimmed.len() == given.len() && given.is_ascii() {
+        return None;
+    }
+    let clean: String = trimmed.nfc().collect();
+    (clean != given && !is_stored()).then_some(clean)
+}
+
+/// A value with a unit, in the unit that `key` ends with: `5m` for `ttl_ms` is 300000.
+/// None: it has no unit, or not one that fits.
+pub fn in_unit_of(key: &str, value: &str) -> Option<u64> {
+    // Without a unit, 1.000 is one to some people and a thousand to others.
+    if value.ends_with(|char: char| char.is_ascii_digit()) {
+        return None;
+    }
+    match key.rsplit(['_', '.']).next()? {
+        "ms" => {
+            let span = humantime::parse_duration(&value.to_lowercase()).ok()?;
+            let is_whole = span.subsec_nanos().is_multiple_of(1_000_000);
+            span.as_millis().try_into().ok().filter(|_| is_whole)
+        }
+        "bytes" => value.parse::<ByteSize>().ok().map(|size| size.as_u64()),
+        "percent" | "percentage" => value.strip_suffix('%')?.trim_end().parse().ok(),
+        _ => None,
+    }
+}
