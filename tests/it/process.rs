@@ -5,7 +5,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use rustix::process::{Pid, Signal, test_kill_process};
+use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde_json::Value;
 use tests::processes::{Dev, json, quorate, wait_for};
 
@@ -17,7 +17,9 @@ fn run(arguments: &[&str]) -> Output {
 fn refused(output: &Output, code: i32) -> String {
     let reason = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(code), "{reason}");
-    assert_eq!(reason.trim_end().lines().count(), 1, "{reason}");
+    // On a busy machine any answer may take a second.
+    let lines = reason.lines().filter(|line| !line.contains("still waiting"));
+    assert_eq!(lines.count(), 1, "{reason}");
     reason
 }
 
@@ -299,4 +301,16 @@ fn nothing_runs_once_dev_was_killed() {
     dev.signal(Signal::KILL);
     dev.process.wait().expect("it ends");
     wait_for("the children to end", || gone(&children));
+}
+
+#[test]
+fn dev_takes_the_port_it_wishes_for_and_keeps_its_logs_after_a_failure() {
+    // Neither the system nor another `dev` hands these out.
+    let is_free = |port: &u16| std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok();
+    let port = (16_000..16_900).step_by(30).find(is_free).expect("a free port").to_string();
+    let mut dev = Dev::start(&["--workers", "1", "--port", &port]);
+    assert!(dev.coordinators().starts_with(&format!("127.0.0.1:{port},")));
+    kill_process(children_of(dev.process.id())[0], Signal::KILL).expect("it runs");
+    assert_eq!(dev.process.wait().expect("it ends").code(), Some(1));
+    assert!(dev.data(1).with_extension("log").exists());
 }

@@ -29,6 +29,8 @@ use crate::api::reason;
 pub(crate) struct Behaviour {
     /// Segments and channels are not acknowledged.
     pub(crate) idle: bool,
+    /// Does its work, and reports it only once this is off again.
+    pub(crate) slow: bool,
     /// Loads fail like this.
     pub(crate) fails: Option<(v1::ItemResult, String)>,
     /// Views are not acknowledged; they are once it sees again.
@@ -189,7 +191,7 @@ impl Run {
         let report = v1::Report {
             node_id: self.me.node_id,
             node_epoch: self.me.node_epoch,
-            item_acks: self.acks.clone(),
+            item_acks: if behaviour.slow { Vec::new() } else { self.acks.clone() },
             view_acks: if behaviour.blind { Vec::new() } else { std::mem::take(&mut self.views) },
             memory_bytes: behaviour.memory_bytes,
             cpus: behaviour.cpus,

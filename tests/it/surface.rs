@@ -12,14 +12,23 @@ const RELEASED: &str = include_str!("../data/released/7415df3/surface.list");
 
 const CLIENT: &str = "../crates/quorate-client/src";
 
+/// What help calls the value of a flag, and that it may be left out, breaks no program.
+fn without_placeholder(line: &str) -> String {
+    match line.split_once(['<', '[']) {
+        Some((flag, _)) if line.starts_with("flag ") => format!("{flag}VALUE"),
+        _ => line.to_owned(),
+    }
+}
+
 #[test]
 fn what_the_released_version_offered_is_still_there() {
-    let old: Lines = RELEASED.lines().map(str::to_owned).collect();
+    let old: Lines = RELEASED.lines().map(without_placeholder).collect();
     assert!(old.len() > 1_000, "{} lines are no whole surface", old.len());
     let descriptors = FileDescriptorSet::decode(proto::FILE_DESCRIPTOR_SET).unwrap();
     let mut new = of_binary(quorate());
     new.extend(of_protocol(&descriptors));
     new.extend(of_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(CLIENT)));
+    let new: Lines = new.iter().map(|line| without_placeholder(line)).collect();
     let gone: Vec<&String> = old.difference(&new).collect();
     assert!(gone.is_empty(), "{} lines are gone:\n{gone:#?}", gone.len());
 }

@@ -92,10 +92,15 @@ impl Dev {
     #[must_use]
     pub fn start_binary(binary: &Path, extra: &[&str]) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
+        // Tests run side by side. Released versions have no such flag, and take any ports.
+        let help = Command::new(binary).args(["dev", "--help"]).output().expect("it starts");
+        let has_flag = String::from_utf8_lossy(&help.stdout).contains("--port ");
+        let any_port = (has_flag && !extra.contains(&"--port")).then_some("--port=0");
         let mut process = Command::new(binary)
             .args(["dev", "--data-dir"])
             .arg(directory.path().join("group"))
             .args(extra)
+            .args(any_port)
             .stdout(Stdio::piped())
             .spawn()
             .expect("the binary starts");

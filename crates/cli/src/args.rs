@@ -73,9 +73,9 @@ pub(crate) enum Command {
     Report {
         /// Name of the report.
         name: String,
-        /// Only of this collection, by id.
-        #[arg(long, default_value_t = 0, hide_default_value = true)]
-        collection: u64,
+        /// Only of this collection, by id or name.
+        #[arg(long, default_value = "0", hide_default_value = true)]
+        collection: String,
     },
     /// Manage cleaners, which remove what former owners left behind.
     #[command(subcommand)]

@@ -6,10 +6,11 @@ use client::proto::{
     ChannelPhase, ChannelSpec, CheckOwnerRequest, DescribeChannelRequest, DropChannelRequest,
     ListChannelsRequest, ReleaseChannelRequest, RemoveChannelRequest, WatchChannelsRequest,
 };
-use console::{Failure, Global, Output, Progress, connect, pairs, render, table};
+use console::{Code, Failure, Global, Output, Progress, connect, pairs, render, table};
 use serde::Serialize;
 
 use crate::cleaner::Claim;
+use crate::names::Names;
 use crate::operator::show_receipt;
 use crate::shape;
 
@@ -58,9 +59,9 @@ pub(crate) struct Watch {
     /// Names of the channels.
     #[arg(required = true)]
     names: Vec<String>,
-    /// Id of their collection.
+    /// Their collection, by id or name.
     #[arg(long)]
-    collection: u64,
+    collection: String,
     /// Physical channel; default: the name up to its last underscore.
     #[arg(long, default_value = "")]
     pchannel: String,
@@ -75,12 +76,12 @@ pub(crate) struct Watch {
 /// Arguments of `channel list`.
 #[derive(Debug, Default, Args)]
 pub(crate) struct List {
-    /// Only channels of this collection.
+    /// Only channels of this collection, by id or name.
     #[arg(long)]
-    collection: Option<u64>,
-    /// Only channels of the node with this id.
+    collection: Option<String>,
+    /// Only channels of this node, by id or name.
     #[arg(long)]
-    node: Option<u64>,
+    node: Option<String>,
     /// Only channels in this phase.
     #[arg(long, value_enum)]
     phase: Option<Phase>,
@@ -99,7 +100,7 @@ enum Phase {
 pub(crate) async fn run(command: Channel, global: &Global, output: &Output) -> Result<(), Failure> {
     let operator = connect(global)?;
     let receipt = match command {
-        Channel::Watch(arguments) => watch(&operator, arguments).await?,
+        Channel::Watch(arguments) => watch(&operator, arguments, global).await?,
         Channel::List(arguments) => return list(&operator, &arguments, global, output).await,
         Channel::Describe { name } => return describe(&operator, name, global, output).await,
         Channel::Check { name, claim } => {
@@ -130,10 +131,12 @@ pub(crate) async fn run(command: Channel, global: &Global, output: &Output) -> R
 async fn watch(
     operator: &Operator,
     arguments: Watch,
+    global: &Global,
 ) -> Result<Option<client::proto::WriteReceipt>, Failure> {
+    let collection = Names::new(operator, global).collection_id(&arguments.collection).await?;
     let spec = |name| ChannelSpec {
         name,
-        collection: arguments.collection,
+        collection,
         pchannel: arguments.pchannel.clone(),
         positions: arguments.positions.clone().into_bytes().into(),
         schema_ref: arguments.schema_ref.clone(),
@@ -157,6 +160,16 @@ pub(crate) async fn all(
         Some(Phase::Watched) => ChannelPhase::Watched,
         Some(Phase::ToRelease) => ChannelPhase::ToRelease,
     };
+    let names = Names::new(operator, global);
+    // To the API, 0 is no filter.
+    let collection = names.collection_id(filter.collection.as_deref().unwrap_or("0")).await?;
+    let node_id = match filter.node.as_deref() {
+        None => 0,
+        Some(node) => match names.node_id(node).await {
+            Err(Failure::Because(Code::NotFound, _)) if node == "0" => 0,
+            node_id => node_id?,
+        },
+    };
     let mut channels = Vec::new();
     let mut page_token = String::new();
     loop {
@@ -164,8 +177,8 @@ pub(crate) async fn all(
             read: global.read(),
             page_size: 1000,
             page_token,
-            collection: filter.collection.unwrap_or(0),
-            node_id: filter.node.unwrap_or(0),
+            collection,
+            node_id,
             phase: phase.into(),
         };
         let answer = operator.list_channels(request).await?;
@@ -233,8 +246,8 @@ async fn check(
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
-    let request =
-        CheckOwnerRequest { read: global.read(), name: name.clone(), claim: Some(claim.into()) };
+    let claim = Some(claim.resolve(&Names::new(operator, global)).await?);
+    let request = CheckOwnerRequest { read: global.read(), name: name.clone(), claim };
     let answer = operator.check_owner(request).await?;
     let checked = Checked {
         channel: name,

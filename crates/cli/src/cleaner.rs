@@ -5,9 +5,10 @@ use client::proto::{
     self, CompleteCleanupRequest, DeregisterCleanerRequest, ListCleanersRequest, OwnerClaim,
     RegisterCleanerRequest,
 };
-use console::{Consistency, Failure, Global, Output, connect, table};
+use console::{Consistency, Failure, Global, Output, connect, render, table};
 use serde::Serialize;
 
+use crate::names::Names;
 use crate::operator::show_receipt;
 use crate::shape::Owner;
 
@@ -36,11 +37,11 @@ pub(crate) enum Cleaner {
 }
 
 /// A claim of ownership, present or former.
-#[derive(Debug, Clone, Copy, Args)]
+#[derive(Debug, Args)]
 pub(crate) struct Claim {
-    /// Id of the node.
-    #[arg(long, value_name = "ID")]
-    node: u64,
+    /// Node id, or name of the worker.
+    #[arg(long)]
+    node: String,
     /// Epoch of its session.
     #[arg(long)]
     epoch: u64,
@@ -49,9 +50,10 @@ pub(crate) struct Claim {
     term: u64,
 }
 
-impl From<Claim> for OwnerClaim {
-    fn from(claim: Claim) -> Self {
-        Self { node_id: claim.node, node_epoch: claim.epoch, term: claim.term }
+impl Claim {
+    pub(crate) async fn resolve(self, names: &Names<'_>) -> Result<OwnerClaim, Failure> {
+        let node_id = names.session_id(&self.node, self.epoch).await?;
+        Ok(OwnerClaim { node_id, node_epoch: self.epoch, term: self.term })
     }
 }
 
@@ -97,7 +99,7 @@ pub(crate) async fn run(command: Cleaner, global: &Global, output: &Output) -> R
             operator.deregister_cleaner(request).await?.receipt
         }
         Cleaner::Complete { channel, former_owner } => {
-            let former_owner = Some(former_owner.into());
+            let former_owner = Some(former_owner.resolve(&Names::new(&operator, global)).await?);
             let request = CompleteCleanupRequest { write: None, name: channel, former_owner };
             operator.complete_cleanup(request).await?.receipt
         }
@@ -145,6 +147,7 @@ fn text(listed: &Listed) -> String {
             cleanup.subscription.clone(),
         ]);
     }
+    let cleanups = render::with_rest(&cleanups, listed.waiting);
     let waiting = match listed.waiting {
         0 => String::from("nothing waits to be cleaned up"),
         1 => format!("1 clean-up waits\n{cleanups}"),

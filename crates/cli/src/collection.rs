@@ -1,22 +1,28 @@
 //! `collection ...`: the catalogue and what of it is served.
 
-use clap::{Args, Subcommand, ValueEnum};
+mod loads;
+mod wait;
+
+use clap::Subcommand;
 use client::Operator;
 use client::proto::catalog_change::Change;
 use client::proto::{
     CatalogChange, CollectionRef, CollectionSummary, DescribeCollectionRequest,
     DescribeCollectionResponse, GetLoadProgressRequest, GetShardLeadersRequest,
-    ListCollectionsRequest, LoadCollectionRequest, LoadPriority, LoadProgress, LoadStatus,
-    PutCatalogRequest, RefreshTargetRequest, ReleaseCollectionRequest, UpdateLoadRequest,
+    ListCollectionsRequest, LoadProgress, LoadStatus, PutCatalogRequest, RefreshTargetRequest,
 };
 use console::{Failure, Global, Output, columns, connect, pairs, render, table};
 use serde_json::{Value, json};
 
 use crate::database;
+use crate::names::Names;
 use crate::operator::show_receipt;
 use crate::put::{Put, put};
 use crate::replica;
 use crate::segments::segments;
+
+/// A coordinator ends its list of loads here.
+const LOADS_LISTED_MAX: usize = 10_000;
 
 /// Commands about collections.
 #[derive(Debug, Subcommand)]
@@ -33,26 +39,11 @@ pub(crate) enum Collection {
         collection: String,
     },
     /// Load a collection, so that query nodes serve it.
-    Load(Load),
+    Load(loads::Load),
     /// Release a collection, so that it is no longer served.
-    Release {
-        /// Id or name of the collection.
-        collection: String,
-        /// Only these partitions.
-        #[arg(long, value_name = "ID", value_delimiter = ',')]
-        partition: Vec<u64>,
-    },
+    Release(loads::Release),
     /// Change the number of replicas or the resource groups of a loaded collection.
-    Update {
-        /// Id or name of the collection.
-        collection: String,
-        /// Number of replicas.
-        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
-        replicas: Option<u32>,
-        /// Resource groups to use: one for all replicas, or one for each.
-        #[arg(long, value_name = "NAME", value_delimiter = ',')]
-        group: Vec<String>,
-    },
+    Update(loads::Update),
     /// Show how far loads have come, and what they wait for.
     Progress {
         /// Ids or names of collections; default: all.
@@ -86,53 +77,6 @@ pub(crate) enum Collection {
     },
 }
 
-/// Arguments of `collection load`.
-#[derive(Debug, Args)]
-pub(crate) struct Load {
-    /// Id or name of the collection.
-    collection: String,
-    /// Only these partitions.
-    #[arg(long, value_name = "ID", value_delimiter = ',')]
-    partition: Vec<u64>,
-    /// Number of replicas; default: that of the collection, its database or the settings, else 1.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
-    replicas: Option<u32>,
-    /// Resource groups to use: one for all replicas, or one for each.
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    group: Vec<String>,
-    /// Priority of the load; default: as it is loaded, else high.
-    #[arg(long, value_enum)]
-    priority: Option<Priority>,
-    /// Only these fields; default: those that are loaded, else all.
-    #[arg(long, value_name = "ID", value_delimiter = ',')]
-    field: Vec<u64>,
-}
-
-impl From<Load> for LoadCollectionRequest {
-    fn from(load: Load) -> Self {
-        let priority = match load.priority {
-            None => LoadPriority::Unspecified,
-            Some(Priority::High) => LoadPriority::High,
-            Some(Priority::Low) => LoadPriority::Low,
-        };
-        Self {
-            write: None,
-            collection: Some(collection_ref(&load.collection)),
-            partition_ids: load.partition,
-            replica_number: load.replicas.unwrap_or(0),
-            resource_groups: load.group,
-            priority: priority.into(),
-            field_ids: load.field,
-        }
-    }
-}
-
-#[derive(Debug, Clone, Copy, ValueEnum)]
-enum Priority {
-    High,
-    Low,
-}
-
 /// A collection by id when `text` is a number, else by name in the default database, or
 /// `database/name`.
 pub(crate) fn collection_ref(text: &str) -> CollectionRef {
@@ -158,30 +102,14 @@ pub(crate) async fn run(
         Collection::Describe { collection } => {
             return describe(&operator, &collection, global, output).await;
         }
-        Collection::Load(load) => {
-            operator.load_collection(LoadCollectionRequest::from(load)).await?.receipt
-        }
-        Collection::Release { collection, partition } => {
-            let request = ReleaseCollectionRequest {
-                write: None,
-                collection: Some(collection_ref(&collection)),
-                partition_ids: partition,
-            };
-            operator.release_collection(request).await?.receipt
-        }
-        Collection::Update { collection, replicas, group } => {
-            let request = UpdateLoadRequest {
-                write: None,
-                collection_ids: vec![id_of(&operator, &collection, global).await?],
-                replica_number: replicas.unwrap_or(0),
-                resource_groups: group,
-            };
-            operator.update_load(request).await?.receipt
-        }
+        Collection::Load(load) => Some(load.run(&operator, global, output).await?),
+        Collection::Release(release) => Some(release.run(&operator, global, output).await?),
+        Collection::Update(update) => Some(update.run(&operator, global, output).await?),
         Collection::Progress { collections } => {
             return progress(&operator, &collections, global, output).await;
         }
         Collection::Leaders { collection, all } => {
+            let operator = console::waiting::not_for("CHANNEL_NOT_AVAILABLE", operator);
             return leaders(&operator, &collection, all, global, output).await;
         }
         Collection::Segments { collection, current } => {
@@ -193,7 +121,7 @@ pub(crate) async fn run(
             operator.refresh_target(request).await?.receipt
         }
         Collection::Drop { collection } => {
-            let id = id_of(&operator, &collection, global).await?;
+            let id = Names::new(&operator, global).collection_id(&collection).await?;
             let change = CatalogChange { change: Some(Change::DropCollection(id)) };
             let request = PutCatalogRequest { write: None, changes: vec![change] };
             operator.put_catalog(request).await?.receipt
@@ -210,14 +138,6 @@ async fn describe_one(
     let collection = Some(collection_ref(collection));
     let request = DescribeCollectionRequest { read: global.read(), collection };
     Ok(operator.describe_collection(request).await?)
-}
-
-async fn id_of(operator: &Operator, collection: &str, global: &Global) -> Result<u64, Failure> {
-    if let Ok(id) = collection.parse() {
-        return Ok(id);
-    }
-    let found = describe_one(operator, collection, global).await?;
-    Ok(found.spec.unwrap_or_default().collection_id)
 }
 
 fn status(status: LoadStatus) -> &'static str {
@@ -373,10 +293,13 @@ async fn progress(
 ) -> Result<(), Failure> {
     let mut collection_ids = Vec::new();
     for collection in collections {
-        collection_ids.push(id_of(operator, collection, global).await?);
+        collection_ids.push(Names::new(operator, global).collection_id(collection).await?);
     }
     let request = GetLoadProgressRequest { read: global.read(), collection_ids };
     let loads = operator.get_load_progress(request).await?.loads;
+    if collections.is_empty() && loads.len() >= LOADS_LISTED_MAX {
+        output.note(&format!("only the first {LOADS_LISTED_MAX}: `collection list` has all"));
+    }
     let shown: Vec<Value> = loads.iter().map(progress_json).collect();
     output.show(&shown, |_| {
         let mut table = table(["collection", "status", "percent", "readable", "waits for"]);

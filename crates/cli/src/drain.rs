@@ -1,19 +1,21 @@
-//! `node drain`: what it would do, doing it, and waiting until it is done.
-
-use std::time::Duration;
+//! `node drain` and `node freeze`: what a drain would do, doing it, and waiting until it is done.
 
 use clap::Args;
 use client::Operator;
 use client::proto;
-use client::proto::{DescribeNodeRequest, DrainNodeRequest, ForecastDrainRequest};
-use console::{Code, Failure, Global, Output, Progress, pairs, parse, render, table};
+use client::proto::{
+    DescribeNodeRequest, DrainNodeRequest, ForecastDrainRequest, FreezeNodeRequest, NodeRef,
+    WriteReceipt,
+};
+use console::{Code, Failure, Global, Output, Progress, pairs, render, table};
 use serde::Serialize;
-use tokio::time::{Instant, sleep};
 
-use crate::operator::{node_ref, show_receipt};
+use crate::change::{ChangeFlags, Wait, held_up};
+use crate::names::Names;
+use crate::operator::show_receipt;
 
-/// Between two looks at a running drain.
-const LOOK: Duration = Duration::from_millis(200);
+/// A coordinator ends each list of a forecast here.
+const FORECAST_ROWS_MAX: usize = 10_000;
 
 /// How far the emptying of a node is.
 #[derive(Debug, Serialize)]
@@ -98,11 +100,10 @@ pub(crate) struct Arguments {
     /// Node id, or name of the worker.
     node: String,
     /// Only show where each channel would go, and which would stay and why.
-    #[arg(long, conflicts_with_all = ["wait", "force"])]
+    #[arg(long, conflicts_with_all = ["wait", "reason", "force"])]
     forecast: bool,
-    /// Wait until the node is empty, or fail with exit code 5 after this time.
-    #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
-    wait: Option<Duration>,
+    #[command(flatten)]
+    flags: ChangeFlags,
     /// Drain even the last query node of its resource group that can serve what it has.
     #[arg(long)]
     force: bool,
@@ -115,29 +116,51 @@ pub(crate) async fn run(
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
-    let Arguments { node, forecast, wait, force } = arguments;
-    let node = node.as_str();
+    let Arguments { node, forecast, flags, force } = arguments;
+    let meant = Names::new(operator, global).node(&node).await?;
     if forecast {
-        return show_forecast(operator, node, global, output).await;
+        return show_forecast(operator, meant, global, output).await;
     }
-    let request = DrainNodeRequest { node: Some(node_ref(node)), write: None, force };
-    let receipt = operator.drain_node(request).await?.receipt;
-    let Some(wait) = wait else { return show_receipt(output, receipt) };
-    let drain = until_empty(operator, node, wait, global, output).await?;
+    let request = DrainNodeRequest { node: Some(meant.clone()), write: None, force };
+    let drain = async |operator: &Operator| Ok(operator.drain_node(request).await?.receipt);
+    let receipt = flags.write(operator, output, drain).await?;
+    let Some(wait) = flags.wait() else {
+        if !output.json() {
+            output.note("the node is emptied in the background; --wait returns when that is done");
+        }
+        return show_receipt(output, Some(receipt));
+    };
+    let drain = until_empty(operator, (&node, meant), wait, output).await?;
     output.show(&drain, Drain::text)
+}
+
+/// Freezes a worker; with `--wait`, returns when it is empty.
+pub(crate) async fn freeze(
+    operator: &Operator,
+    request: FreezeNodeRequest,
+    flags: &ChangeFlags,
+    output: &Output,
+) -> Result<WriteReceipt, Failure> {
+    let name = request.name.clone();
+    let freeze = async |operator: &Operator| Ok(operator.freeze_node(request).await?.receipt);
+    let receipt = flags.write(operator, output, freeze).await?;
+    let Some(wait) = flags.wait() else { return Ok(receipt) };
+    match until_empty(operator, (&name, client::node_named(&name)), wait, output).await {
+        // A worker that is not up has nothing.
+        Ok(_) | Err(Failure::Because(Code::NotFound, _)) => Ok(receipt),
+        Err(failure) => Err(failure),
+    }
 }
 
 async fn until_empty(
     operator: &Operator,
-    node: &str,
-    wait: Duration,
-    global: &Global,
+    (node, meant): (&str, NodeRef),
+    mut wait: Wait,
     output: &Output,
 ) -> Result<Drain, Failure> {
-    let end = Instant::now().checked_add(wait);
     let mut progress: Option<(u32, Progress)> = None;
     loop {
-        let request = DescribeNodeRequest { read: global.read(), node: Some(node_ref(node)) };
+        let request = DescribeNodeRequest { read: None, node: Some(meant.clone()) };
         let Some(drain) = operator.describe_node(request).await?.drain else {
             return Err(Failure::new(
                 Code::Conflict,
@@ -154,26 +177,18 @@ async fn until_empty(
         let (total, bar) = progress
             .get_or_insert_with(|| (left, Progress::bar(output, "draining", u64::from(left))));
         bar.set(u64::from(total.saturating_sub(left)));
-        if end.is_some_and(|end| Instant::now() >= end) {
-            let reason = match drain.waiting_for.as_str() {
-                "" => String::new(),
-                why if drain.unblocked_by.is_empty() => format!(": {why}"),
-                why => format!(": {why}; {}", drain.unblocked_by),
-            };
-            let text = format!("{node} still has {left} items to hand over{reason}");
-            return Err(Failure::new(Code::Unavailable, text));
-        }
-        sleep(LOOK).await;
+        let why = held_up(&drain.waiting_for, &drain.unblocked_by);
+        wait.pause(&format!("{node} still has {left} items to hand over{why}")).await?;
     }
 }
 
 async fn show_forecast(
     operator: &Operator,
-    node: &str,
+    node: NodeRef,
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
-    let request = ForecastDrainRequest { read: global.read(), node: Some(node_ref(node)) };
+    let request = ForecastDrainRequest { read: global.read(), node: Some(node) };
     let answer = operator.forecast_drain(request).await?;
     let moves = answer.moves.into_iter().map(|step| Move {
         channel: step.channel,
@@ -194,6 +209,9 @@ async fn show_forecast(
         moves: moves.collect(),
         stays: stays.collect(),
     };
+    if forecast.moves.len().max(forecast.stays.len()) >= FORECAST_ROWS_MAX {
+        output.note(&format!("only the first {FORECAST_ROWS_MAX} channels are listed and counted"));
+    }
     output.show(&forecast, forecast_text)
 }
 
@@ -223,7 +241,7 @@ fn forecast_text(forecast: &Forecast) -> String {
         for stay in &forecast.stays {
             table.add_row([
                 stay.channel.clone(),
-                stay.waiting_for.clone(),
+                render::moments(&stay.waiting_for),
                 render::time(stay.waiting_until_ms),
                 stay.unblocked_by.clone(),
             ]);

@@ -3,12 +3,13 @@
 use std::collections::VecDeque;
 
 use clap::Args;
-use client::proto::ListEventsRequest;
-use client::{WatchItem, WatchOptions};
-use console::{EventRecord, Failure, Global, Output, connect, render, stop};
+use client::proto::{self, ListEventsRequest};
+use client::{Operator, WatchItem, WatchOptions};
+use console::{EventRecord, Failure, Global, Moment, Output, connect, render, stop};
 use serde::Serialize;
 
 use crate::shape::{Channel, Node};
+use crate::timeline::Timeline;
 
 /// Arguments of `events`.
 #[derive(Debug, Args)]
@@ -16,6 +17,15 @@ pub(crate) struct Events {
     /// First revision to show; 0: the oldest kept. Default with --follow: from now on.
     #[arg(long, value_name = "REV")]
     from: Option<u64>,
+    /// Only the newest N records.
+    #[arg(long, value_name = "N", conflicts_with = "limit")]
+    last: Option<usize>,
+    /// Begin here: 10m, "10 minutes ago", 2026-03-01T14:30:00Z, or a revision.
+    #[arg(long, value_name = "WHEN", conflicts_with = "from")]
+    since: Option<Moment>,
+    /// End here; written like --since.
+    #[arg(long, visible_alias = "at", value_name = "WHEN", conflicts_with = "follow")]
+    until: Option<Moment>,
     /// Keep showing what happens, until interrupted.
     #[arg(long)]
     follow: bool,
@@ -54,58 +64,136 @@ pub(crate) async fn run(
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
-    if arguments.follow {
-        return tokio::select! {
-            ended = follow(&arguments, global, output) => ended,
-            stopped = stop::requested(false) => stopped,
-        };
-    }
     let operator = connect(global)?;
-    let mut from_revision = arguments.from.unwrap_or(0);
-    let people = if arguments.audit { audited } else { EventRecord::text };
-    let show = |record| output.element(&EventRecord::from(record), people);
-    // An audit can only be read forwards: each record needs what was before it.
-    let only_newest = arguments.audit && arguments.limit > 0 && arguments.from.is_none();
-    let mut newest = VecDeque::new();
-    let mut left = if arguments.limit == 0 || only_newest { usize::MAX } else { arguments.limit };
-    loop {
-        let rows = if arguments.by.is_some() { 1000 } else { left.min(1000) };
-        let request = ListEventsRequest {
-            read: global.read(),
-            from_revision,
-            page_size: u32::try_from(rows).unwrap_or(1000),
-            channel: arguments.channel.clone(),
-            descending: false,
-            audit: arguments.audit,
-        };
-        let answer = operator.list_events(request).await?;
-        for gap in answer.missing {
-            let (first, last) = (gap.first, gap.last);
-            output.note(&format!("revisions {first} to {last} are not kept by who answered"));
-        }
-        let wanted = answer.records.into_iter().filter(|record| arguments.wants(&record.actor));
-        if only_newest {
-            newest.extend(wanted);
-            newest.drain(..newest.len().saturating_sub(arguments.limit));
+    let reader = Reader { arguments: &arguments, operator: &operator, global, output };
+    if !arguments.follow {
+        return reader.past().await.map(drop);
+    }
+    let following = async {
+        let from_revision = if arguments.last.is_some() || arguments.since.is_some() {
+            Some(reader.past().await?)
         } else {
-            for record in wanted.take(left) {
-                left = left.saturating_sub(1);
-                show(record)?;
-            }
+            // The watch takes the last revision the caller has, the flag the first one wanted.
+            arguments.from.map(|first| first.saturating_sub(1))
+        };
+        follow(&arguments, &operator, from_revision, output).await
+    };
+    tokio::select! {
+        ended = following => ended,
+        stopped = stop::requested(false) => stopped,
+    }
+}
+
+struct Reader<'a> {
+    arguments: &'a Events,
+    operator: &'a Operator,
+    global: &'a Global,
+    output: &'a Output,
+}
+
+impl Reader<'_> {
+    /// Shows what has happened, and gives the revision at which that ends.
+    async fn past(&self) -> Result<u64, Failure> {
+        let Events { from, since, until, last, limit, audit, .. } = *self.arguments;
+        let timeline = Timeline::ask(self.operator, self.global).await?;
+        let first = match since {
+            Some(moment) => timeline.since(moment).await?,
+            None => from.unwrap_or(0),
+        };
+        let end = match until {
+            Some(moment) => timeline.until(moment).await?,
+            None => timeline.newest,
+        };
+        if since.is_some() && first == timeline.oldest && first > 1 {
+            self.output.note(&format!("revisions before {first} are not kept by who answered"));
         }
-        from_revision = answer.next_revision;
-        if from_revision == 0 || left == 0 {
-            return newest.into_iter().try_for_each(show);
+        let people = if audit { audited } else { EventRecord::text };
+        let show = |record| self.output.element(&EventRecord::from(record), people);
+        let limit = (limit > 0).then_some(limit);
+        match last.or(limit.filter(|_| audit && from.is_none() && since.is_none())) {
+            Some(count) => {
+                let newest = self.newest(first.max(timeline.oldest), end, count).await?;
+                newest.into_iter().try_for_each(show)?;
+            }
+            None => self.each(first, end, limit.unwrap_or(usize::MAX), show).await?,
+        }
+        Ok(end)
+    }
+
+    /// The last `count` wanted records, oldest first. Reads ever longer stretches backwards.
+    async fn newest(
+        &self,
+        first: u64,
+        mut end: u64,
+        count: usize,
+    ) -> Result<VecDeque<proto::EventRecord>, Failure> {
+        let mut found = VecDeque::new();
+        // For each page of an audit a coordinator reads all that came before.
+        let mut length =
+            u64::try_from(count).ok().filter(|_| !self.arguments.audit).unwrap_or(u64::MAX);
+        while found.len() < count && end >= first.max(1) {
+            let start = (end.saturating_sub(length) + 1).max(first);
+            let mut older = VecDeque::new();
+            let keep = |record| {
+                older.push_back(record);
+                if older.len() + found.len() > count {
+                    older.pop_front();
+                }
+                Ok(())
+            };
+            self.each(start, end, usize::MAX, keep).await?;
+            older.append(&mut found);
+            (found, end, length) = (older, start - 1, length.saturating_mul(8));
+        }
+        Ok(found)
+    }
+
+    /// Hands over the first `left` wanted records of these revisions.
+    async fn each(
+        &self,
+        mut from_revision: u64,
+        end: u64,
+        mut left: usize,
+        mut take: impl FnMut(proto::EventRecord) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let Self { arguments, operator, global, output } = self;
+        loop {
+            let rows = if arguments.by.is_some() { 1000 } else { left.min(1000) };
+            let request = ListEventsRequest {
+                read: global.read(),
+                from_revision,
+                page_size: u32::try_from(rows).unwrap_or(1000),
+                channel: arguments.channel.clone(),
+                descending: false,
+                audit: arguments.audit,
+            };
+            let answer = operator.list_events(request).await?;
+            for gap in answer.missing.iter().filter(|gap| gap.first <= end) {
+                let (first, last) = (gap.first, gap.last.min(end));
+                output.note(&format!("revisions {first} to {last} are not kept by who answered"));
+            }
+            let within = answer.records.into_iter().take_while(|record| record.revision <= end);
+            for record in within.filter(|record| arguments.wants(&record.actor)).take(left) {
+                left = left.saturating_sub(1);
+                take(record)?;
+            }
+            from_revision = answer.next_revision;
+            if from_revision == 0 || from_revision > end || left == 0 {
+                return Ok(());
+            }
         }
     }
 }
 
-async fn follow(arguments: &Events, global: &Global, output: &Output) -> Result<(), Failure> {
-    // The watch takes the last revision the caller has, the flag the first one wanted.
-    let from_revision = arguments.from.map(|first| first.saturating_sub(1));
+async fn follow(
+    arguments: &Events,
+    operator: &Operator,
+    from_revision: Option<u64>,
+    output: &Output,
+) -> Result<(), Failure> {
     let options =
         WatchOptions { from_revision, channel: arguments.channel.clone(), ..Default::default() };
-    let mut watch = connect(global)?.watch_events(options);
+    let mut watch = operator.watch_events(options);
     while let Some(item) = watch.next().await? {
         match item {
             WatchItem::Record(record) if !arguments.wants(&record.actor) => {}
@@ -148,6 +236,8 @@ fn audited(record: &EventRecord) -> String {
     if lines.is_empty() {
         lines.push(record.caused_by.clone());
     }
+    let cut = record.events.iter().filter(|event| event.kind == "NotShown");
+    lines.extend(cut.map(|event| event.text.clone()));
     let lines = lines.iter().map(|line| format!("{revision:>8}  {at}  {actor}  {line}{reason}"));
     lines.collect::<Vec<_>>().join("\n")
 }

@@ -132,7 +132,7 @@ fn text(explained: &Explained) -> String {
                 candidate.node_id.to_string(),
                 candidate.node_name.clone(),
                 candidate.count.to_string(),
-                candidate.refused_because.clone(),
+                render::moments(&candidate.refused_because),
             ]);
         }
         parts.push(table.to_string());
@@ -143,12 +143,16 @@ fn text(explained: &Explained) -> String {
             table.add_row([
                 step.revision.to_string(),
                 render::time(step.at_ms),
-                step.event.clone(),
-                step.caused_by.clone(),
+                render::moments(&step.event),
+                render::moments(&step.caused_by),
                 step.actor.clone(),
             ]);
         }
         parts.push(table.to_string());
+    }
+    let shape::Channel { name, added_revision, .. } = &explained.channel;
+    if explained.history.iter().all(|step| step.revision > *added_revision) {
+        parts.push(format!("and more before that: quorate events --channel {name}"));
     }
     parts.join("\n\n")
 }

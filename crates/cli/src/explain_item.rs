@@ -1,14 +1,15 @@
 //! `explain segment|shard|collection|replica|node`: why the query side is as it is, now or at an
-//! earlier revision.
+//! earlier moment.
 
 use clap::Args;
 use client::proto::explain_request::What;
 use client::proto::{ExplainItem, ExplainRequest, ExplainResponse};
-use console::{Failure, Global, Output, connect, pairs, render, table};
+use console::{Failure, Global, Moment, Output, connect, pairs, render, table};
 use serde_json::{Value, json};
 
 use crate::collection::collection_ref;
-use crate::operator::node_ref;
+use crate::names::Names;
+use crate::timeline::Timeline;
 
 /// Arguments of `explain segment`.
 #[derive(Debug, Args)]
@@ -61,16 +62,23 @@ pub(crate) struct Named {
 /// Which state is explained.
 #[derive(Debug, Args)]
 pub(crate) struct Past {
-    /// Explain it as it was at this revision, as far back as the member's older snapshot reaches.
-    #[arg(long, value_name = "REVISION", default_value_t = 0, hide_default_value = true)]
-    at: u64,
+    /// Explain it as it was at this revision or time, such as "10 minutes ago", as far back as the
+    /// member's older snapshot reaches.
+    #[arg(long, value_name = "WHEN")]
+    at: Option<Moment>,
 }
 
-fn request(past: &Past, what: What) -> ExplainRequest {
-    ExplainRequest { read: None, revision: past.at, what: Some(what) }
+/// What is to be explained, and as of when.
+pub(crate) struct Question {
+    what: What,
+    at: Option<Moment>,
 }
 
-impl From<Segment> for ExplainRequest {
+fn request(past: &Past, what: What) -> Question {
+    Question { what, at: past.at }
+}
+
+impl From<Segment> for Question {
     fn from(asked: Segment) -> Self {
         let item = ExplainItem {
             collection: Some(collection_ref(&asked.collection)),
@@ -82,7 +90,7 @@ impl From<Segment> for ExplainRequest {
     }
 }
 
-impl From<Shard> for ExplainRequest {
+impl From<Shard> for Question {
     fn from(asked: Shard) -> Self {
         let item = ExplainItem {
             collection: Some(collection_ref(&asked.collection)),
@@ -94,30 +102,39 @@ impl From<Shard> for ExplainRequest {
     }
 }
 
-impl From<Replica> for ExplainRequest {
+impl From<Replica> for Question {
     fn from(asked: Replica) -> Self {
         request(&asked.past, What::ReplicaId(asked.replica))
     }
 }
 
 impl Named {
-    pub(crate) fn collection(&self) -> ExplainRequest {
+    pub(crate) fn collection(&self) -> Question {
         request(&self.past, What::Collection(collection_ref(&self.name)))
     }
 
-    pub(crate) fn node(&self) -> ExplainRequest {
-        request(&self.past, What::Node(node_ref(&self.name)))
+    pub(crate) fn node(&self) -> Question {
+        request(&self.past, What::Node(client::node_named(&self.name)))
     }
 }
 
 /// Explains it.
 pub(crate) async fn run(
-    request: ExplainRequest,
+    Question { mut what, at }: Question,
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
-    let request = ExplainRequest { read: global.read(), ..request };
-    let answer = connect(global)?.explain(request).await?;
+    let operator = connect(global)?;
+    if let What::Node(node) = &mut what {
+        *node = Names::new(&operator, global).node(&node.name).await?;
+    }
+    let revision = match at {
+        None => 0,
+        Some(Moment::Revision(revision)) => revision,
+        Some(moment) => Timeline::ask(&operator, global).await?.in_force(moment).await?,
+    };
+    let request = ExplainRequest { read: global.read(), revision, what: Some(what) };
+    let answer = operator.explain(request).await?;
     output.show(&shown(&answer), |_| text(&answer))
 }
 
@@ -169,8 +186,8 @@ fn text(answer: &ExplainResponse) -> String {
             steps.add_row([
                 step.revision.to_string(),
                 render::time(step.at_ms),
-                step.event.clone(),
-                step.caused_by.clone(),
+                render::moments(&step.event),
+                render::moments(&step.caused_by),
                 step.actor.clone(),
             ]);
         }
@@ -187,11 +204,11 @@ fn text(answer: &ExplainResponse) -> String {
                 one.own_items.to_string(),
                 one.fullness.to_string(),
                 if one.has_gain { one.gain.to_string() } else { String::new() },
-                one.refused_because.clone(),
+                render::moments(&one.refused_because),
             ]);
         }
         parts.push(nodes.to_string());
     }
     parts.extend(answer.lines.iter().cloned());
-    render::moments(&parts.join("\n\n"))
+    parts.join("\n\n")
 }

@@ -2,6 +2,7 @@
 //! What each command does is in the file of its noun; no rule of the domain lives here.
 
 mod args;
+mod change;
 mod channel;
 mod cleaner;
 mod collection;
@@ -15,10 +16,12 @@ mod explain_item;
 mod generation;
 mod health;
 mod key_flags;
+mod last_line;
 mod level;
 mod log;
 mod member;
 mod moves;
+mod names;
 mod node;
 mod offline;
 mod one_group;
@@ -34,11 +37,11 @@ mod settings;
 mod shape;
 mod snapshot;
 mod status;
+mod timeline;
 mod variables;
 mod version;
 mod worker;
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use console::{Failure, Output};
@@ -115,8 +118,7 @@ fn finish(result: Result<(), Failure>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             if let Some(reason) = failure.reason() {
-                // A closed standard error leaves nobody to tell; the exit code still does.
-                let _unheard = writeln!(std::io::stderr(), "quorate: {reason}");
+                last_line::write(reason);
             }
             failure.code()
         }

@@ -111,6 +111,7 @@ pub(crate) async fn run(command: Member, global: &Global, output: &Output) -> Re
         Member::Change(change) => change::run(change, global, output).await,
         Member::Recover(recover) => recover::run(recover, output).await,
         Member::List => {
+            let operator = console::waiting::not_for("NOT_BOOTSTRAPPED", operator);
             let answer = operator.list_members(ListMembersRequest { read: global.read() }).await?;
             let rows: Vec<Row> = answer.members.into_iter().map(Row::from).collect();
             output.show(&rows, |rows| list(rows))

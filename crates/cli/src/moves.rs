@@ -1,18 +1,19 @@
 //! `move ...` and `pin ...`: items go where people want them. With a worker named they are pinned
 //! to it, and the planner carries them there; without one they move at once to whichever node fits.
 
+use std::collections::BTreeSet;
+
 use clap::{Args, Subcommand};
 use client::proto::{
-    CollectionRef, DescribeCollectionRequest, DescribeNodeRequest, GetDistributionRequest, Items,
-    ListPinsRequest, PinItemsRequest, TransferChannelsRequest, TransferSegmentsRequest,
-    UnpinItemsRequest,
+    CollectionRef, GetDistributionRequest, Items, ListPinsRequest, PinItemsRequest,
+    TransferChannelsRequest, TransferSegmentsRequest, UnpinItemsRequest,
 };
 use client::{Operator, proto};
 use console::{Code, Failure, Global, Output, connect, parse::span, render, table};
 use serde_json::{Value, json};
 
-use crate::collection::collection_ref;
-use crate::operator::{node_ref, show_receipt};
+use crate::names::Names;
+use crate::operator::show_receipt;
 
 /// Moves by hand.
 #[derive(Debug, Subcommand)]
@@ -120,27 +121,17 @@ fn named(
     Ok(Some(Items { collection: Some(collection), replica_id, segment_ids, channels }))
 }
 
-/// The id of a collection that is given by id or name.
-async fn id_of(operator: &Operator, given: &str, global: &Global) -> Result<u64, Failure> {
-    let meant = collection_ref(given);
-    if meant.collection_id != 0 {
-        return Ok(meant.collection_id);
-    }
-    let request = DescribeCollectionRequest { read: global.read(), collection: Some(meant) };
-    let spec = operator.describe_collection(request).await?.spec;
-    Ok(spec.map_or(0, |spec| spec.collection_id))
-}
-
 /// Runs one that moves.
 pub(crate) async fn run(command: Move, global: &Global, output: &Output) -> Result<(), Failure> {
     let operator = connect(global)?;
+    let names = Names::new(&operator, global);
     let (kind, moved) = match command {
         Move::Segment(moved) => (Kind::Segment, moved),
         Move::Channel(moved) => (Kind::Channel, moved),
     };
-    let collection = id_of(&operator, &moved.collection, global).await?;
+    let collection = names.collection_id(&moved.collection).await?;
     let from = match &moved.from {
-        Some(given) => Some(node_id(&operator, given, global).await?),
+        Some(given) => Some(names.node_id(given).await?),
         None => None,
     };
     let Some(to) = &moved.to else {
@@ -153,20 +144,25 @@ pub(crate) async fn run(command: Move, global: &Global, output: &Output) -> Resu
     if items.is_empty() {
         return Err(Failure::usage("name the items to move, or the node to move from with --from"));
     }
+    let mut before = all_pins(&operator, None).await?;
+    before.retain(|pin| pin.collection_id == collection && items.contains(&item(pin)));
     let request = PinItemsRequest {
         write: None,
         items: named(kind, items, collection, 0)?,
-        worker: Some(node_ref(to)),
+        worker: Some(names.node(to).await?),
         stay: moved.pin.stay,
         duration_ms: moved.pin.duration_ms.unwrap_or_default(),
         owner: moved.pin.owner.clone(),
         reason: moved.pin.reason.clone(),
     };
     match operator.pin_items(request).await {
-        Ok(done) => show_receipt(output, done.receipt),
+        Ok(done) => {
+            tell_replaced(&operator, &before, output).await;
+            show_receipt(output, done.receipt)
+        }
         // A group of an older level knows no pins, only moves at once.
         Err(error) if error.reason() == Some("LEVEL_TOO_LOW") && !moved.pin.is_given() => {
-            let target = node_id(&operator, to, global).await?;
+            let target = names.node_id(to).await?;
             transfer(&operator, kind, (&moved, collection), (from, target), output).await
         }
         Err(error) => Err(error.into()),
@@ -209,14 +205,22 @@ async fn served(
     }
 }
 
-/// The id of a node that is given by id or name.
-async fn node_id(operator: &Operator, given: &str, global: &Global) -> Result<u64, Failure> {
-    let meant = node_ref(given);
-    if meant.node_id != 0 {
-        return Ok(meant.node_id);
+/// Names those of the pins from `before` that are different now.
+async fn tell_replaced(operator: &Operator, before: &[proto::Pin], output: &Output) {
+    if before.is_empty() {
+        return;
     }
-    let request = DescribeNodeRequest { read: global.read(), node: Some(meant) };
-    Ok(operator.describe_node(request).await?.node.unwrap_or_default().node_id)
+    // The write is done, whatever becomes of this read.
+    let Ok(now) = all_pins(operator, None).await else { return };
+    let terms =
+        |pin: &proto::Pin| (pin.replica_id, item(pin), pin.worker.clone(), pin.stay, pin.until_ms);
+    let now: BTreeSet<_> = now.iter().map(terms).collect();
+    for old in before.iter().filter(|old| !now.contains(&terms(old))) {
+        let (item, until) = (item(old), render::time(old.until_ms));
+        let (worker, owner) = (&old.worker, &old.owner);
+        output
+            .note(&format!("this replaces the pin of {item} to {worker} by {owner} until {until}"));
+    }
 }
 
 /// Moves at once; `target` 0: to whichever node fits.
@@ -271,31 +275,38 @@ pub(crate) async fn pin(command: Pin, global: &Global, output: &Output) -> Resul
         Pin::Remove(Remove::Segment(named)) => (Kind::Segment, named),
         Pin::Remove(Remove::Channel(named)) => (Kind::Channel, named),
     };
-    let collection = id_of(&operator, &collection, global).await?;
+    let collection = Names::new(&operator, global).collection_id(&collection).await?;
     let items = named(kind, items, collection, replica)?;
     let request = UnpinItemsRequest { write: None, items };
     show_receipt(output, operator.unpin_items(request).await?.receipt)
 }
 
-async fn list(operator: &Operator, global: &Global, output: &Output) -> Result<(), Failure> {
+async fn all_pins(
+    operator: &Operator,
+    read: Option<proto::ReadOptions>,
+) -> Result<Vec<proto::Pin>, Failure> {
     let mut pins = Vec::new();
     let mut page_token = String::new();
     loop {
-        let request = ListPinsRequest { read: global.read(), page_size: 1000, page_token };
+        let request = ListPinsRequest { read, page_size: 1000, page_token };
         let answer = operator.list_pins(request).await?;
         pins.extend(answer.pins);
         page_token = answer.next_page_token;
         if page_token.is_empty() {
-            break;
+            return Ok(pins);
         }
     }
+}
+
+async fn list(operator: &Operator, global: &Global, output: &Output) -> Result<(), Failure> {
+    let pins = all_pins(operator, global.read()).await?;
     let shown: Vec<Value> = pins.iter().map(pin_json).collect();
     output.show(&shown, |_| {
         let mut table = table(["item", "replica", "worker", "now on", "until", "owner", "why"]);
         for pin in &pins {
             let waits = match pin.waiting_for.as_str() {
                 "" => String::new(),
-                why => format!("\nwaits: {why}"),
+                why => format!("\nwaits: {}", render::moments(why)),
             };
             table.add_row([
                 item(pin),

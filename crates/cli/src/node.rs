@@ -11,8 +11,10 @@ use client::proto::{
 use console::{Failure, Global, Output, Progress, connect, pairs, render, table};
 use serde::Serialize;
 
+use crate::change::ChangeFlags;
 use crate::drain;
-use crate::operator::{node_ref, show_receipt};
+use crate::names::Names;
+use crate::operator::show_receipt;
 use crate::shape;
 
 /// Commands about worker nodes.
@@ -38,15 +40,17 @@ pub(crate) enum Node {
     },
     /// Drain a worker and keep it empty, even after it restarts.
     Freeze {
-        /// Name of the worker.
+        /// Name of the worker, or node id.
         name: String,
         /// Freeze even the last node of its resource group that can serve what it has.
         #[arg(long)]
         force: bool,
+        #[command(flatten)]
+        flags: ChangeFlags,
     },
     /// Let a frozen worker take items again.
     Thaw {
-        /// Name of the worker.
+        /// Name of the worker, or node id.
         name: String,
     },
     /// End the session of a node at once.
@@ -59,23 +63,27 @@ pub(crate) enum Node {
 /// Runs one of them.
 pub(crate) async fn run(command: Node, global: &Global, output: &Output) -> Result<(), Failure> {
     let operator = connect(global)?;
+    let names = Names::new(&operator, global);
     let receipt = match command {
         Node::List { ended: true } => return ended::list(&operator, global, output).await,
         Node::List { ended: false } => return list(&operator, global, output).await,
         Node::Describe { node } => return describe(&operator, &node, global, output).await,
         Node::Drain(arguments) => return drain::run(&operator, arguments, global, output).await,
         Node::Undrain { node } => {
-            let request = UndrainNodeRequest { node: Some(node_ref(&node)), write: None };
+            let request = UndrainNodeRequest { node: Some(names.node(&node).await?), write: None };
             operator.undrain_node(request).await?.receipt
         }
-        Node::Freeze { name, force } => {
-            operator.freeze_node(FreezeNodeRequest { name, force, write: None }).await?.receipt
+        Node::Freeze { name, force, flags } => {
+            let request =
+                FreezeNodeRequest { name: names.worker(&name).await?, force, write: None };
+            Some(drain::freeze(&operator, request, &flags, output).await?)
         }
         Node::Thaw { name } => {
+            let name = names.worker(&name).await?;
             operator.thaw_node(ThawNodeRequest { name, write: None }).await?.receipt
         }
         Node::Revoke { node } => {
-            let request = RevokeNodeRequest { node: Some(node_ref(&node)), write: None };
+            let request = RevokeNodeRequest { node: Some(names.node(&node).await?), write: None };
             operator.revoke_node(request).await?.receipt
         }
     };
@@ -198,7 +206,8 @@ async fn describe(
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
-    let request = DescribeNodeRequest { read: global.read(), node: Some(node_ref(node)) };
+    let node = Some(Names::new(operator, global).node(node).await?);
+    let request = DescribeNodeRequest { read: global.read(), node };
     let answer = operator.describe_node(request).await?;
     let directive = |directive: client::proto::Directive| Directive {
         kind: match client::proto::DirectiveKind::try_from(directive.kind) {
@@ -247,6 +256,7 @@ async fn describe(
         }
         let drain = described.drain.as_ref().map(drain::Drain::text);
         let drain = drain.map_or_else(String::new, |drain| format!("{drain}\n\n"));
-        format!("{facts}\n\n{drain}{table}")
+        let total = [node.to_watch, node.watched, node.to_release].map(u64::from).iter().sum();
+        format!("{facts}\n\n{drain}{}", render::with_rest(&table, total))
     })
 }

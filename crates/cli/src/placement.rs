@@ -8,8 +8,10 @@ use client::proto::{
     SetCheckerRequest,
 };
 use console::{Failure, Global, Output, connect, pairs, parse, render, table};
+use futures::future::try_join_all;
 use serde_json::{Value, json};
 
+use crate::names::Names;
 use crate::operator::show_receipt;
 
 /// Commands about evening out load.
@@ -36,8 +38,8 @@ pub(crate) enum Balance {
 pub(crate) enum Checker {
     /// List the stages, with what the last plan left undone in each and why.
     List {
-        /// Only the stages with these numbers.
-        numbers: Vec<u32>,
+        /// Only the stages with these names or numbers.
+        checkers: Vec<String>,
     },
     /// Turn a stage on.
     Activate {
@@ -110,7 +112,10 @@ pub(crate) async fn balance(
         },
         Balance::Resume => SetBalanceRequest { active: true, ..SetBalanceRequest::default() },
     };
-    show_receipt(output, operator.set_balance(request).await?.receipt)
+    let before = pauses(&operator).await?;
+    let receipt = operator.set_balance(request).await?.receipt;
+    tell_replaced(&operator, before, output).await;
+    show_receipt(output, receipt)
 }
 
 /// Runs one about checkers.
@@ -121,7 +126,8 @@ pub(crate) async fn checker(
 ) -> Result<(), Failure> {
     let operator = connect(global)?;
     let request = match command {
-        Checker::List { numbers } => {
+        Checker::List { checkers } => {
+            let numbers = try_join_all(checkers.iter().map(|one| number(&operator, one))).await?;
             let request = ListCheckersRequest { read: global.read(), checker_ids: numbers };
             let found = operator.list_checkers(request).await?.checkers;
             let shown: Vec<Value> = found.iter().map(checker_json).collect();
@@ -158,7 +164,31 @@ pub(crate) async fn checker(
             duration_ms: terms.duration_ms.unwrap_or_default(),
         },
     };
-    show_receipt(output, operator.set_checker(request).await?.receipt)
+    let before = pauses(&operator).await?;
+    let receipt = operator.set_checker(request).await?.receipt;
+    tell_replaced(&operator, before, output).await;
+    show_receipt(output, receipt)
+}
+
+async fn pauses(operator: &Operator) -> Result<Vec<client::proto::Checker>, Failure> {
+    let all = operator.list_checkers(ListCheckersRequest::default()).await?.checkers;
+    Ok(all.into_iter().filter(|one| !one.active).collect())
+}
+
+/// Names the pauses that another one has taken the place of.
+async fn tell_replaced(operator: &Operator, before: Vec<client::proto::Checker>, output: &Output) {
+    // The write is done, whatever becomes of this read.
+    for new in pauses(operator).await.unwrap_or_default() {
+        let old = before.iter().find(|old| old.checker_id == new.checker_id);
+        let Some(old) =
+            old.filter(|old| (old.until_ms, &old.reason) != (new.until_ms, &new.reason))
+        else {
+            continue;
+        };
+        let until = if old.until_ms == 0 { "resumed".into() } else { render::time(old.until_ms) };
+        let (owner, reason) = (&old.owner, &old.reason);
+        output.note(&format!("this replaces the pause by {owner} until {until}: {reason:?}"));
+    }
 }
 
 /// The number of a checker that is given by name or number.
@@ -192,12 +222,12 @@ fn checker_json(one: &client::proto::Checker) -> Value {
 /// `report NAME`: one of the reports, as JSON.
 pub(crate) async fn report(
     name: String,
-    collection: u64,
+    collection: String,
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
     let operator = connect(global)?;
-    let request =
-        GetMetricsRequest { read: global.read(), metric_type: name, collection_id: collection };
+    let collection_id = Names::new(&operator, global).collection_id(&collection).await?;
+    let request = GetMetricsRequest { read: global.read(), metric_type: name, collection_id };
     output.json_line(&operator.get_metrics(request).await?.response)
 }

@@ -11,7 +11,8 @@ use console::{
 };
 use serde_json::{Value, json};
 
-use crate::operator::{node_ref, show_receipt};
+use crate::names::Names;
+use crate::operator::show_receipt;
 use crate::settings::each_once;
 
 /// Moves that are shown as text; json has all.
@@ -83,10 +84,11 @@ fn assumed(text: &str) -> Result<AssumedNodes, String> {
 /// Forecasts. The plan is kept where it could be followed; without a leader any member forecasts.
 pub(crate) async fn run(ask: Ask, global: &Global, output: &Output) -> Result<(), Failure> {
     let operator = connect(global)?;
+    let names = Names::stale(&operator, global);
     let request = PlanBalanceRequest {
         read: global.read(),
-        drain: ask.drain.iter().map(|node| node_ref(node)).collect(),
-        lose: ask.lose.iter().map(|node| node_ref(node)).collect(),
+        drain: names.nodes(&ask.drain).await?,
+        lose: names.nodes(&ask.lose).await?,
         add: ask.add,
         settings: each_once(ask.set)?,
         load_bytes_per_second: ask.load_speed,
@@ -188,7 +190,7 @@ fn text(plan: &PlanBalanceResponse) -> String {
                 render::bytes(one.bytes),
             ]);
         }
-        parts.push(moves.to_string());
+        parts.push(render::with_rest(&moves, plan.moves_total));
     }
     parts.extend(plan.left.iter().map(|line| format!("left: {line}")));
     parts.join("\n\n")
@@ -196,7 +198,17 @@ fn text(plan: &PlanBalanceResponse) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::assumed;
+    use super::{PlanBalanceResponse, assumed, text};
+
+    #[test]
+    fn moves_that_are_not_shown_are_counted() {
+        let plan = |count: u8| {
+            let moves = vec![Default::default(); count.into()];
+            text(&PlanBalanceResponse { moves, moves_total: count.into(), ..Default::default() })
+        };
+        assert!(plan(74).ends_with("and 24 more"), "{}", plan(74));
+        assert!(!plan(50).contains("more"));
+    }
 
     #[test]
     fn assumed_nodes_are_read() {

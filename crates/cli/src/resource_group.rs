@@ -5,6 +5,7 @@ mod stranded;
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
+use client::Operator;
 use client::proto::{
     CreateResourceGroupRequest, DescribeResourceGroupRequest, DropResourceGroupRequest,
     ListResourceGroupsRequest, ResourceGroup as Wire, ResourceGroupConfig, TransferNodeRequest,
@@ -13,7 +14,7 @@ use client::proto::{
 use console::{Failure, Global, Output, columns, connect, table};
 use serde_json::{Value, json};
 
-use crate::collection::collection_ref;
+use crate::names::Names;
 use crate::operator::show_receipt;
 
 /// Commands about resource groups.
@@ -63,7 +64,7 @@ pub(crate) enum ResourceGroup {
     },
     /// Move replicas of a collection to another group.
     TransferReplica {
-        /// Id of the collection.
+        /// Id or name of the collection.
         collection: String,
         /// Resource group to move from.
         from: String,
@@ -158,7 +159,8 @@ pub(crate) async fn run(
             }
             let configs = [(name, config)].into();
             let request = UpdateResourceGroupsRequest { write: None, configs };
-            operator.update_resource_groups(request).await?.receipt
+            let update = operator.update_resource_groups(request);
+            telling_numbers(&operator, update, output).await?.receipt
         }
         ResourceGroup::Drop { name } => {
             let request = DropResourceGroupRequest { write: None, name };
@@ -170,18 +172,38 @@ pub(crate) async fn run(
                 stranded::by_transfer(&source, count)?;
             }
             let request = TransferNodeRequest { write: None, from, to, count };
-            operator.transfer_node(request).await?.receipt
+            telling_numbers(&operator, operator.transfer_node(request), output).await?.receipt
         }
         ResourceGroup::TransferReplica { collection, from, to, count } => {
-            let collection_id = collection_ref(&collection).collection_id;
-            if collection_id == 0 {
-                return Err(Failure::usage(format!("collection = {collection}: its id is needed")));
-            }
+            let collection_id = Names::new(&operator, global).collection_id(&collection).await?;
             let request = TransferReplicaRequest { write: None, collection_id, from, to, count };
             operator.transfer_replica(request).await?.receipt
         }
     };
     show_receipt(output, receipt)
+}
+
+/// Makes a write, and says which requests and limits it changed: not all of them were named.
+async fn telling_numbers<T>(
+    operator: &Operator,
+    write: impl Future<Output = Result<T, client::Error>>,
+    output: &Output,
+) -> Result<T, Failure> {
+    let list = || operator.list_resource_groups(ListResourceGroupsRequest::default());
+    let before = list().await?.groups;
+    let done = write.await?;
+    // The write is done, whatever becomes of this read.
+    for Wire { name, config, .. } in list().await.unwrap_or_default().groups {
+        let old = before.iter().find(|old| old.name == name).and_then(|old| old.config.as_ref());
+        let Some((old, new)) = old.zip(config) else { continue };
+        let numbers =
+            [("requests", old.requests, new.requests), ("limits", old.limits, new.limits)];
+        for (what, was, now) in numbers.into_iter().filter(|(_, was, now)| was != now) {
+            let how = if now < was { "lowered" } else { "raised" };
+            output.note(&format!("{what} of {name} {how} from {was} to {now}"));
+        }
+    }
+    Ok(done)
 }
 
 fn group_json(group: &Wire) -> Value {

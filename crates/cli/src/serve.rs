@@ -48,6 +48,7 @@ pub(crate) async fn run(arguments: Serve) -> Result<(), Failure> {
 
 /// Lines go to standard error, each written at once.
 fn log_to_stderr(config: &LogConfig) -> Result<(), Failure> {
+    crate::last_line::follow(&config.format);
     let filter = EnvFilter::try_new(&config.filter)
         .map_err(|error| Failure::usage(format!("log.filter = {}: {error}", config.filter)))?;
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);

@@ -219,7 +219,7 @@ fn text(shown: &Shown) -> String {
             table.add_row([
                 decision.revision.to_string(),
                 render::time(decision.at_ms),
-                decision.text.clone(),
+                render::moments(&decision.text),
             ]);
         }
         parts.push(table.to_string());

@@ -4,6 +4,7 @@
 mod query;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -11,6 +12,7 @@ use client::agent::{AgentEvent, AgentOptions, Observer};
 use client::cleaner::{CleanerObserver, CleanerOptions};
 use client::demo::{DemoCleaner, DemoEvent, DemoFault, DemoOptions, DemoWorker};
 use client::{CancellationToken, Endpoints, proto};
+use console::waiting::ADDRESS_HINT;
 use console::{Failure, Global, Output, parse::duration, stop};
 use serde::Serialize;
 
@@ -20,7 +22,7 @@ pub(crate) struct Worker {
     /// Role of the worker.
     #[arg(long, value_enum, default_value_t = Role::Data)]
     role: Role,
-    /// Stable, unique name; default: made from the process id.
+    /// Stable, unique name; default: worker-HOST-PID.
     #[arg(long)]
     name: Option<String>,
     /// Address that others would reach it at; default: its name.
@@ -157,7 +159,7 @@ fn build(
         Role::Data => proto::Role::Data,
         Role::Query => proto::Role::Query,
     };
-    let name = arguments.name.clone().unwrap_or_else(|| format!("worker-{}", std::process::id()));
+    let name = arguments.name.clone().unwrap_or_else(default_name);
     let mut options = AgentOptions::new(endpoints, name, role);
     if let Some(address) = &arguments.address {
         options.address.clone_from(address);
@@ -165,8 +167,7 @@ fn build(
     options.labels = arguments.label.iter().cloned().collect::<BTreeMap<_, _>>();
     options.drain_timeout = arguments.drain_timeout;
     options.calls.deadline = global.timeout;
-    let shown = output.clone();
-    options.observer = Observer::new(move |event: &AgentEvent| say(&shown, event.to_string()));
+    options.observer = narrator(output.clone());
     let demo = DemoOptions {
         watch: arguments.watch_time,
         release: arguments.release_time,
@@ -185,6 +186,28 @@ fn build(
     let shown = output.clone();
     let worker = DemoWorker::new(demo, move |event: &DemoEvent| say(&shown, event.to_string()));
     Ok((options, worker))
+}
+
+/// The process id alone is 1 in every container.
+fn default_name() -> String {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let host: String = host.chars().filter(char::is_ascii_graphic).collect();
+    format!("worker-{host}-{}", std::process::id())
+}
+
+fn narrator(output: Output) -> Observer {
+    let was_registered = AtomicBool::new(false);
+    Observer::new(move |event: &AgentEvent| {
+        let registers = matches!(event, AgentEvent::Registered { .. });
+        let is_new = !was_registered.fetch_or(registers, Ordering::Relaxed);
+        let line = match event {
+            AgentEvent::Disconnected { error, .. } if is_new => format!("{error}; {ADDRESS_HINT}"),
+            AgentEvent::Draining if is_new => return,
+            AgentEvent::Left { .. } if is_new => String::from("left, never registered"),
+            event => event.to_string(),
+        };
+        say(&output, line);
+    })
 }
 
 /// A worker goes on when nobody reads what it says.

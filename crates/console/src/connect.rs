@@ -6,7 +6,7 @@ use crate::{Code, Failure, Global, render};
 
 /// Connects lazily: nothing is sent before the first call.
 pub fn connect(global: &Global) -> Result<Operator, Failure> {
-    connect_to(&global.coordinators, global)
+    connect_to(&global.coordinators, global).map(crate::waiting::aloud)
 }
 
 /// Connects to these coordinators; the other global flags hold.

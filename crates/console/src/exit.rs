@@ -15,7 +15,7 @@ Exit codes:
   6  unhealthy
   7  integrity: something acknowledged is lost, or members differ
  10  `balance plan --detailed-exitcode`: there is something to do
-The reason is on standard error, in one line.";
+The reason is the last line on standard error.";
 
 /// The class of an unsuccessful end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub enum Failure {
 
 impl Failure {
     pub fn new(code: Code, reason: impl Into<String>) -> Self {
-        let reason = reason.into();
+        let reason = crate::render::moments(&reason.into());
         let one_line: Vec<&str> = reason.split_whitespace().collect();
         Self::Because(code, one_line.join(" "))
     }

@@ -1,6 +1,9 @@
 //! Small texts that several commands show alike: times, hex, names of enum values.
 
+use std::ops::Range;
+
 use client::proto::{ChannelPhase, MemberState, NodeStatus, Role};
+use comfy_table::Table;
 use jiff::Timestamp;
 
 /// Milliseconds since 1970 as RFC 3339; empty for 0.
@@ -12,24 +15,29 @@ pub fn time(ms: u64) -> String {
     timestamp.map_or_else(|| format!("{ms} ms"), |timestamp| format!("{timestamp:.3}"))
 }
 
-/// Shorter numbers of milliseconds last for so long, and are no time of the day.
-const MOMENT_MIN_MS: u64 = 1_000_000_000_000;
+/// The years 2001 to 2286; other numbers of milliseconds are durations.
+const MOMENTS_MS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
 
 /// A line of the history with the moments it names as times: `until 1700000000000 ms`.
 pub fn moments(line: &str) -> String {
-    let mut words = line.split(' ').peekable();
-    let mut out = Vec::new();
-    while let Some(word) = words.next() {
-        let ms = word.parse().ok().filter(|ms| *ms >= MOMENT_MIN_MS);
-        let rest = words.peek().and_then(|next| next.strip_prefix("ms"));
-        if let (Some(ms), Some(rest)) = (ms, rest) {
-            words.next();
-            out.push(format!("{}{rest}", time(ms)));
-        } else {
-            out.push(word.to_owned());
-        }
+    let mut out = String::with_capacity(line.len());
+    for piece in line.split_inclusive(" ms") {
+        let moment = piece.strip_suffix(" ms").and_then(|piece| {
+            let before = piece.trim_end_matches(|char: char| char.is_ascii_digit());
+            let ms = piece.strip_prefix(before)?.parse().ok()?;
+            MOMENTS_MS.contains(&ms).then(|| format!("{before}{}", time(ms)))
+        });
+        out.push_str(moment.as_deref().unwrap_or(piece));
     }
-    out.join(" ")
+    out
+}
+
+/// A table, and below it how many of `total` rows it leaves out.
+pub fn with_rest(table: &Table, total: u64) -> String {
+    match total.saturating_sub(u64::try_from(table.row_count()).unwrap_or(u64::MAX)) {
+        0 => table.to_string(),
+        more => format!("{table}\n and {more} more"),
+    }
 }
 
 /// Bytes as lower-case hex.
@@ -98,7 +106,8 @@ mod tests {
     fn ends_are_told_as_times() {
         let told = moments("to stay on q until 1700000000000 ms -> on");
         assert_eq!(told, "to stay on q until 2023-11-14T22:13:20.000Z -> on");
-        for same in ["on", "paused by \"x until y\"", ""] {
+        assert_eq!(moments("a\n(1700000000000 ms)"), "a\n(2023-11-14T22:13:20.000Z)");
+        for same in ["on", "for 5000 ms", "paused by \"x until y\"", ""] {
             assert_eq!(moments(same), same);
         }
     }

@@ -237,7 +237,7 @@ async fn on_running(arguments: &Bench, global: &Global, output: &Output) -> Resu
 
 /// Starts a group, and waits until it serves both protocols.
 async fn spawn(directory: &Path, global: &Global) -> Result<Group, Failure> {
-    let group = Group::found_with(directory, false, &LOG_FILTER, &[ETCD], global).await?;
+    let group = Group::found_with(directory, false, &LOG_FILTER, &[ETCD], 0, global).await?;
     let until = tokio::time::Instant::now() + PATIENCE;
     while group.operator.get_status(GetStatusRequest::default()).await?.level < KEYS_LEVEL {
         wait(until, "the new group to raise its level").await?;

@@ -6,6 +6,7 @@ mod drill;
 mod evidence;
 mod failover;
 mod item_log;
+mod keyboard;
 mod live;
 mod load;
 mod milvus;
@@ -30,6 +31,8 @@ use console::{Failure, Global, Output, Progress, catalog::CatalogFile, parse::du
 use self::query::Loads;
 use crate::group::Group;
 
+/// Where commands look for a coordinator unless they are told otherwise.
+const DEFAULT_PORT: u16 = 7420;
 /// Channels in one request.
 const BATCH: usize = 1000;
 /// Shorter than the defaults, so that a lost worker is noticed while one watches. The margin is a
@@ -43,12 +46,15 @@ const CLEANER: [&str; 4] = ["--cleaner", "dev", "--clean-time", "5ms"];
 /// Arguments of `dev`.
 #[derive(Debug, Args)]
 pub struct Dev {
-    /// Directory for the data and logs of all processes; emptied first.
+    /// Directory for the data and logs of all processes; emptied first, and kept after a failure.
     #[arg(long, default_value = "quorate-dev", value_name = "DIR")]
     data_dir: PathBuf,
     /// Keep what is in the directory, and do not remove it at the end.
     #[arg(long)]
     keep: bool,
+    /// Client port of the first coordinator, if it is free; 0: any. Default: 7420, in drills any.
+    #[arg(long)]
+    port: Option<u16>,
     /// Catalogue file (JSON); default: a built-in catalogue.
     #[arg(long, value_name = "FILE")]
     catalog: Option<PathBuf>,
@@ -104,15 +110,17 @@ impl Dev {
 
 /// Runs it.
 pub async fn run(arguments: Dev, global: &Global, output: &Output) -> Result<(), Failure> {
+    let port = arguments.port.unwrap_or(if arguments.drill.is_some() { 0 } else { DEFAULT_PORT });
     if arguments.milvus {
-        return milvus::run(&arguments.data_dir, arguments.keep, global, output).await;
+        return milvus::run(&arguments.data_dir, arguments.keep, port, global, output).await;
     }
     let catalog = catalog::read(arguments.catalog.as_deref())?;
     let needed = arguments.query_workers_min();
     let loads = arguments.query.loads(&catalog, arguments.has_query_side(), needed)?;
     let progress = Progress::spinner(output, "starting three coordinators");
+    let found = Group::found_with(&arguments.data_dir, arguments.keep, &[], &[], port, global);
     let mut group = tokio::select! {
-        group = Group::found(&arguments.data_dir, arguments.keep, &[], global) => group?,
+        group = found => group?,
         stopped = stop::requested(false) => return stopped,
     };
     drop(progress);
@@ -120,8 +128,7 @@ pub async fn run(arguments: Dev, global: &Global, output: &Output) -> Result<(),
         ended = work(&arguments, &catalog, &loads, &mut group, output) => ended,
         stopped = stop::requested(false) => stopped,
     };
-    group.stop().await;
-    ended
+    group.end(ended).await
 }
 
 async fn work(

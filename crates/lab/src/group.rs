@@ -68,19 +68,20 @@ impl Group {
         extra: &[(&str, &str)],
         global: &Global,
     ) -> Result<Self, Failure> {
-        Self::found_with(directory, keep, extra, &[], global).await
+        Self::found_with(directory, keep, extra, &[], 0, global).await
     }
 
-    /// Starts a group whose coordinators have these listeners, too.
+    /// Starts a group whose coordinators have these listeners, too. `first_port` 0: any ports.
     pub(crate) async fn found_with(
         directory: &Path,
         keep: bool,
         extra: &[(&str, &str)],
         services: &[Service],
+        first_port: u16,
         global: &Global,
     ) -> Result<Self, Failure> {
         let each = PORTS_EACH + services.len();
-        let mut wishes = vec![None; usize::from(MEMBERS) * each];
+        let mut wishes = ports::wishes(first_port, each);
         for (wish, service) in wishes.iter_mut().skip(PORTS_EACH).zip(services) {
             *wish = service.port;
         }
@@ -110,10 +111,7 @@ impl Group {
         let mut group = Self { coordinators, workers: Vec::new(), operator, home };
         match group.begin().await {
             Ok(()) => Ok(group),
-            Err(failure) => {
-                group.stop().await;
-                Err(failure)
-            }
+            Err(failure) => group.end(Err(failure)).await,
         }
     }
 
@@ -217,7 +215,19 @@ impl Group {
     /// An error that tells why, if any process ended by itself.
     pub(crate) fn check(&mut self) -> Result<(), Failure> {
         let coordinators = self.coordinators.iter_mut().map(|one| &mut one.process);
-        coordinators.chain(&mut self.workers).try_for_each(Process::check)
+        let checked = coordinators.chain(&mut self.workers).try_for_each(Process::check);
+        // The error names a log.
+        checked.inspect_err(|_| self.home.keep())
+    }
+
+    /// Stops the group; after a failure its directory stays, and the failure says so.
+    pub(crate) async fn end<T>(mut self, mut ended: Result<T, Failure>) -> Result<T, Failure> {
+        if let Err(Failure::Because(_, reason)) = &mut ended {
+            self.home.keep();
+            *reason = format!("{reason}; logs are kept in {}", self.home.directory().display());
+        }
+        self.stop().await;
+        ended
     }
 
     /// Ends every process, workers first, and leaves the directory.

@@ -8,6 +8,12 @@
     reason = "the generators write these; nobody edits what they wrote"
 )]
 
+/// The gRPC metadata in which a drain, freeze, load, update or release has its reason, in UTF-8.
+pub const REASON_KEY: &str = "quorate-reason-bin";
+
+/// Stands in the reason of a `Fence` when another process has the worker's name or address.
+pub const TAKEN_OVER: &str = "was taken over by another process";
+
 /// What clients and workers say to a coordinator, and what it answers.
 #[path = "gen/quorate.v1.rs"]
 pub mod v1;

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
+use crate::delay::NOTICED_AFTER;
 use crate::error::Error;
 use crate::operator::Operator;
 use crate::pace::Pace;
@@ -44,6 +45,9 @@ impl Operator {
         let ask = |channel, limit| {
             let mut attempt = Request::new(request.clone());
             attempt.set_timeout(limit);
+            if let Some(reason) = &self.extras.reason {
+                attempt.metadata_mut().insert_bin(proto::REASON_KEY, reason.clone());
+            }
             send(channel, attempt)
         };
         self.ask(search, repeat, ask).await.map(|(_, answer)| answer)
@@ -83,6 +87,8 @@ impl Operator {
     {
         let mut preferred = self.watch_preferred();
         let mut asked = FuturesUnordered::new();
+        let listener = self.extras.on_delay.as_ref();
+        let mut tell_at = listener.map(|_| Instant::now() + NOTICED_AFTER);
         loop {
             if let Some(address) = search.next()? {
                 asked.push(self.attempt(address, search.limit(), repeat, &send));
@@ -99,6 +105,10 @@ impl Operator {
                 },
                 Ok(()) = preferred.changed() => search.found(),
                 () = until(next_at) => {}
+                () = until(tell_at) => {
+                    tell_at = None;
+                    listener.inspect(|listener| listener.tell(&search.delay()));
+                }
             }
         }
     }

@@ -6,10 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, watch};
+use tonic::metadata::BinaryMetadataValue;
 
 use crate::channel::{ChannelPool, TransportOptions};
+use crate::delay::Delay;
 use crate::endpoints::Endpoints;
 use crate::error::Error;
+use crate::listener::Listener;
 use crate::pace::Pace;
 use crate::proto;
 use crate::request_id::RequestId;
@@ -65,6 +68,15 @@ pub struct Operator {
     pub(crate) scouts: Arc<Semaphore>,
     /// One coordinator only, one attempt only.
     pub(crate) pinned: bool,
+    pub(crate) extras: Extras,
+}
+
+/// What single callers add to the options.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Extras {
+    pub(crate) reason: Option<BinaryMetadataValue>,
+    pub(crate) on_delay: Option<Listener<Delay>>,
+    pub(crate) final_refusal: Option<&'static str>,
 }
 
 impl Operator {
@@ -73,7 +85,8 @@ impl Operator {
         let pool = Arc::new(ChannelPool::new(options.transport.clone()));
         let route = Arc::new(watch::Sender::new(Route::new(endpoints.addresses())));
         let (paces, scouts) = (Arc::default(), Arc::new(Semaphore::new(1)));
-        Self { options: Arc::new(options), pool, route, paces, scouts, pinned: false }
+        let extras = Extras::default();
+        Self { options: Arc::new(options), pool, route, paces, scouts, pinned: false, extras }
     }
 
     /// A client of one coordinator: asks it once, follows nobody. For calls about that member.
@@ -93,6 +106,26 @@ impl Operator {
     pub fn with_deadline(&self, deadline: Duration) -> Self {
         let options = Options { deadline, ..(*self.options).clone() };
         Self { options: Arc::new(options), ..self.clone() }
+    }
+
+    /// Its drains, freezes, loads, updates of loads and releases are recorded with this reason, of
+    /// at most 256 bytes. Needs behaviour level 6.
+    pub fn with_reason(mut self, reason: &str) -> Self {
+        self.extras.reason = Some(BinaryMetadataValue::from_bytes(reason.as_bytes()));
+        self
+    }
+
+    /// It tells the listener, once for each call, what the call still waits for after a second.
+    pub fn on_delay(mut self, listener: Listener<Delay>) -> Self {
+        self.extras.on_delay = Some(listener);
+        self
+    }
+
+    /// It does not wait for this refusal, such as `NOT_BOOTSTRAPPED`, to pass: a call fails once
+    /// all coordinators were asked and those that answered gave no other.
+    pub fn giving_up_on(mut self, refusal: &'static str) -> Self {
+        self.extras.final_refusal = Some(refusal);
+        self
     }
 
     /// The options in force.

@@ -2,6 +2,7 @@
 //! Order of addresses is route.rs's; the meaning of errors error.rs's. No request is sent here.
 //! Called by call.rs.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
@@ -9,6 +10,7 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
 use crate::call::Repeat;
+use crate::delay::Delay;
 use crate::error::{Error, NextStep};
 use crate::operator::Operator;
 use crate::route::{Step, Tour};
@@ -34,8 +36,13 @@ pub(crate) struct Search<'a> {
     pauses: ExponentialBackoff,
     until: Instant,
     last: Option<Error>,
+    /// What a coordinator said last: it tells more than that another one is down.
+    refusal: Option<Error>,
+    /// Nothing was said but the refusal that the caller takes for final.
+    is_final: bool,
     /// Who was asked and has not answered.
     silent: Vec<String>,
+    failed: BTreeSet<String>,
     next_at: Instant,
     /// While this call looks for the leader, other writes wait for what it finds.
     scout: Option<SemaphorePermit<'a>>,
@@ -55,7 +62,10 @@ impl<'a> Search<'a> {
             pauses: pauses(options.pause_min, options.pause_max),
             until: now + options.deadline,
             last: None,
+            refusal: None,
+            is_final: true,
             silent: Vec::new(),
+            failed: BTreeSet::new(),
             next_at: now,
             scout: None,
             is_waiting: false,
@@ -112,6 +122,10 @@ impl<'a> Search<'a> {
                 Ok(Some(address))
             }
             Step::Wait => {
+                let is_over = self.is_final && self.silent.is_empty();
+                if let Some(refusal) = self.refusal.take_if(|_| is_over) {
+                    return Err(refusal);
+                }
                 self.pause();
                 Ok(None)
             }
@@ -146,6 +160,23 @@ impl<'a> Search<'a> {
         self.next_at = Instant::now() + pause.min(self.left().unwrap_or_default());
     }
 
+    /// What the call is waiting for.
+    pub(crate) fn delay(&self) -> Delay {
+        match (&self.refusal, &self.last) {
+            (Some(refusal), _) => Delay::Refused(refusal.clone()),
+            (None, Some(last)) if last.reason().is_none() && !self.is_being_served() => {
+                Delay::Unreachable(last.clone())
+            }
+            (None, Some(last)) if self.silent.is_empty() => Delay::Refused(last.clone()),
+            (None, _) => Delay::Silent(self.silent.clone()),
+        }
+    }
+
+    /// Whether one of those who have a question has never failed in this call.
+    fn is_being_served(&self) -> bool {
+        self.silent.iter().any(|address| !self.failed.contains(address))
+    }
+
     /// Another call was answered, by somebody else than the one before.
     pub(crate) fn found(&mut self) {
         if self.is_waiting {
@@ -177,6 +208,14 @@ impl<'a> Search<'a> {
             }
         }
         tracing::debug!(address, %error, "asking again");
+        if error.reason().is_some() {
+            self.is_final &= error.reason() == self.operator.extras.final_refusal;
+            // To be sent on to the leader is no reason to wait.
+            if !matches!(error.next_step(), NextStep::Leader(_)) {
+                self.refusal = Some(error.clone());
+            }
+        }
+        self.failed.insert(address.to_owned());
         self.last = Some(error);
         Ok(())
     }

@@ -5,18 +5,22 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
 
+use proto::TAKEN_OVER;
 use state::State;
 use state::epoch::{Revision, Timestamp};
 use state::event::{Event, EventRecord};
 use state::ids::NodeId;
-use state::node::{DownCause, NodeStatus, Registration};
+use state::node::{DownCause, NodeRef, NodeStatus, Registration};
 
 /// Sessions remembered.
 const ENDED_MAX: usize = 100;
 /// A worker that loses its session to another process this often within [`CONTEST_MS`] was not
 /// merely restarted.
 const CONTEST_LOSSES: usize = 3;
-const CONTEST_MS: u64 = 60_000;
+/// Two agents that back off as far as they do each lose the session once a minute.
+const CONTEST_MS: u64 = 200_000;
+/// Without another loss for so long, the contest is over.
+const CONTEST_OVER_MS: u64 = 70_000;
 
 /// The reason given for a worker that died. Clients know the dead by these words: they must stay.
 pub const DIED: &str = "it was silent for longer than its session lives";
@@ -113,12 +117,32 @@ impl EndedSessions {
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let mut losses = BTreeMap::new();
         for Ended { registration, at, cause, .. } in last.iter().rev() {
-            if *cause == DownCause::Replaced && now.since(*at) < CONTEST_MS {
+            let is_newest = !losses.contains_key(&registration.name);
+            let within_ms = if is_newest { CONTEST_OVER_MS } else { CONTEST_MS };
+            if *cause == DownCause::Replaced && now.since(*at) < within_ms {
                 losses.entry(&registration.name).or_insert((0, registration)).0 += 1;
             }
         }
         let often = losses.into_values().filter(|(count, _)| *count >= CONTEST_LOSSES);
         often.map(|(_, registration)| registration.clone()).collect()
+    }
+
+    /// What a worker is told when its session is over: why, and who has its place now.
+    pub(crate) fn why_over(&self, state: &State, session: NodeRef) -> String {
+        let over = format!("session {session} is over");
+        let Some(ended) = self.find(|ended| ended.node == session.node) else { return over };
+        let Registration { name, address, .. } = &ended.registration;
+        let mut live = state.nodes().filter(|node| node.status != NodeStatus::Down);
+        let successor = (ended.cause == DownCause::Replaced).then(|| {
+            state.node_by_name(name).or_else(|| live.find(|it| it.registration.address == *address))
+        });
+        let Some(node) = successor.flatten() else { return format!("{over}: {}", ended.reason()) };
+        let other = &node.registration;
+        let what = if other.name == *name { "name" } else { "address" };
+        format!(
+            "{over}: its {what} {TAKEN_OVER}, worker {} at {} (node {}); give each worker its own",
+            other.name, other.address, node.node.0
+        )
     }
 
     /// The newest end that `wanted` accepts.

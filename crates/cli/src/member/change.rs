@@ -71,7 +71,7 @@ pub(super) async fn run(change: Change, global: &Global, output: &Output) -> Res
         addresses.retain(|address| *address != member.client_address);
         addresses.push(member.client_address.clone());
     }
-    let operator = connect_to(&addresses, global)?;
+    let operator = console::waiting::aloud(connect_to(&addresses, global)?);
     let (number, done, change, catch_up) = match change {
         Change::Add { member, learner, catch_up } => {
             let add = if learner { Wire::AddLearner } else { Wire::Add };

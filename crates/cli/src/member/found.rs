@@ -20,7 +20,7 @@ pub(super) async fn bootstrap(
     output: &Output,
 ) -> Result<(), Failure> {
     let addresses = addresses(&members, global);
-    let operator = connect_to(&addresses, global)?;
+    let operator = console::waiting::aloud(connect_to(&addresses, global)?);
     let progress = Progress::spinner(output, "forming the group");
     let shown = match operator.bootstrap(BootstrapRequest { members: members.clone() }).await {
         Ok(answer) => Bootstrapped { cluster_id: answer.cluster_id, created: true },

@@ -73,7 +73,8 @@ pub(super) async fn run(
         return output.show(&shown, text);
     }
     let (members, voters) = (arguments.members.clone(), arguments.members.len());
-    let operator = connect_to(&found::addresses(&members, global), global)?;
+    let operator =
+        console::waiting::aloud(connect_to(&found::addresses(&members, global), global)?);
     let sections = backup.sections();
     let sections = sections.map_err(|error| Failure::new(Code::Integrity, error.to_string()))?;
     // Noted first: the group may come to be although this command never hears of it.

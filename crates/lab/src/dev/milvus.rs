@@ -20,12 +20,13 @@ const FILE: &str = "milvus.yaml";
 pub(super) async fn run(
     directory: &Path,
     keep: bool,
+    port: u16,
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
     let progress = Progress::spinner(output, "starting three coordinators");
     let mut group = tokio::select! {
-        group = Group::found_with(directory, keep, &[], &SERVICES, global) => group?,
+        group = Group::found_with(directory, keep, &[], &SERVICES, port, global) => group?,
         stopped = stop::requested(false) => return stopped,
     };
     drop(progress);
@@ -33,8 +34,7 @@ pub(super) async fn run(
         ended = serve(directory, &mut group, output) => ended,
         stopped = stop::requested(false) => stopped,
     };
-    group.stop().await;
-    ended
+    group.end(ended).await
 }
 
 async fn serve(directory: &Path, group: &mut Group, output: &Output) -> Result<(), Failure> {

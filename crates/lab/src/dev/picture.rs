@@ -1,15 +1,10 @@
 //! What `dev` shows: the group at one moment, gathered from every member and one list of nodes.
 //! Asks for what members have applied, so that it works without a quorum too.
 
-use client::proto::{
-    Consistency, ListCollectionsRequest, ListNodesRequest, LoadStatus, ReadOptions, Role,
-};
+use client::proto::{Consistency, ListCollectionsRequest, LoadStatus, ReadOptions, Role};
 use console::render;
 
 use crate::group::Group;
-
-/// Collections that are asked for: more would not be looked at.
-const COLLECTIONS_MAX: u32 = 200;
 
 /// The group at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -137,8 +132,7 @@ impl Picture {
 
 async fn nodes(group: &Group) -> Vec<Node> {
     let read = ReadOptions { consistency: Consistency::Stale.into(), min_revision: 0 };
-    let request = ListNodesRequest { read: Some(read), page_size: 1000, page_token: String::new() };
-    let Ok(answer) = group.operator.list_nodes(request).await else { return Vec::new() };
+    let nodes = group.operator.all_nodes(Some(read)).await.unwrap_or_default();
     let node = |node: client::proto::Node| Node {
         items: (node.role() == Role::Query).then_some(Items {
             channels: node.query_channels,
@@ -154,18 +148,14 @@ async fn nodes(group: &Group) -> Vec<Node> {
         watched: node.watched,
         to_release: node.to_release,
     };
-    answer.nodes.into_iter().map(node).collect()
+    nodes.into_iter().map(node).collect()
 }
 
 async fn collections(group: &Group) -> Vec<Collection> {
     let read = ReadOptions { consistency: Consistency::Stale.into(), min_revision: 0 };
-    let request = ListCollectionsRequest {
-        read: Some(read),
-        page_size: COLLECTIONS_MAX,
-        page_token: String::new(),
-    };
-    let Ok(answer) = group.operator.list_collections(request).await else { return Vec::new() };
-    let listed = answer.collections.into_iter();
+    let request =
+        ListCollectionsRequest { read: Some(read), page_size: 1000, page_token: String::new() };
+    let listed = group.operator.all_collections(request).await.unwrap_or_default().into_iter();
     let asked = listed.filter(|one| one.replica_number > 0);
     let mut collections: Vec<Collection> = asked
         .map(|one| Collection {

@@ -9,7 +9,7 @@ use console::{Code, Failure};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
-use super::ports;
+use super::ports::{self, Port};
 
 const MARKER: &str = "quorate-group.json";
 
@@ -20,6 +20,7 @@ pub(crate) struct Home {
     marker: File,
     keep: bool,
     ports: Vec<u16>,
+    _claims: Vec<Port>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -62,17 +63,18 @@ impl Home {
         let mut text = String::new();
         marker.read_to_string(&mut text).map_err(broken)?;
         let known = serde_json::from_str::<Marker>(&text).ok().filter(|_| keep);
-        let ports = match known {
-            Some(marker) if marker.ports.len() == wishes.len() => marker.ports,
+        let claims = match known {
+            Some(marker) if marker.ports.len() == wishes.len() => claim_again(&marker.ports)?,
             _ => {
                 empty_out(&directory).map_err(broken)?;
                 ports::free(wishes)?
             }
         };
+        let ports: Vec<u16> = claims.iter().map(|port| port.number).collect();
         let text = serde_json::to_string(&Marker { ports: ports.clone() }).unwrap_or_default();
         marker.set_len(0).and_then(|()| marker.rewind()).map_err(broken)?;
         marker.write_all(text.as_bytes()).map_err(broken)?;
-        Ok(Self { directory, marker, keep, ports })
+        Ok(Self { directory, marker, keep, ports, _claims: claims })
     }
 
     pub(crate) fn directory(&self) -> &Path {
@@ -81,6 +83,11 @@ impl Home {
 
     pub(crate) fn ports(&self) -> &[u16] {
         &self.ports
+    }
+
+    /// Something failed: logs and data are needed to find out why.
+    pub(crate) fn keep(&mut self) {
+        self.keep = true;
     }
 
     /// Removes everything unless it is kept. Call it when nothing runs any more.
@@ -92,6 +99,15 @@ impl Home {
         }
         drop(self.marker);
     }
+}
+
+/// Whoever has one of these ports now would be mistaken for a member.
+fn claim_again(ports: &[u16]) -> Result<Vec<Port>, Failure> {
+    let taken = |port| {
+        let reason = format!("the kept group needs port {port}, which is in use");
+        Failure::new(Code::Conflict, reason)
+    };
+    ports.iter().map(|port| Port::claim(*port).ok_or_else(|| taken(port))).collect()
 }
 
 fn empty_out(directory: &Path) -> std::io::Result<()> {

@@ -3,14 +3,19 @@
 
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use crate::agent::AgentOptions;
 use crate::agent::event::AgentEvent;
+use crate::delay::NOTICED_AFTER;
 use crate::error::Error;
 use crate::operator::Operator;
 use crate::proto::Register;
 use crate::survey::generation_of;
 
 const SURVEY_AGAIN: Duration = Duration::from_secs(1);
+/// Between two reminders that no coordinator takes the worker.
+const REMIND_EVERY: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(crate) struct Belonging {
@@ -20,6 +25,10 @@ pub(crate) struct Belonging {
     pub(crate) is_settled: bool,
     /// Why the worker is kept out, as it was told last.
     told: String,
+    /// When to say that no coordinator takes the worker; none while one does.
+    remind_at: Option<Instant>,
+    /// What to say then, and of whom.
+    obstacle: Option<(String, Error)>,
 }
 
 impl Belonging {
@@ -48,12 +57,25 @@ impl Belonging {
         cluster_id.clone_into(&mut self.cluster_id);
         self.generation = self.generation.max(generation_of(revision));
         self.told.clear();
+        (self.remind_at, self.obstacle) = (None, None);
     }
 
     /// A coordinator has not.
     pub(crate) fn refused(&mut self, options: &AgentOptions, address: &str, error: &Error) {
         if matches!(error.reason(), Some("GENERATION_TOO_LOW" | "OTHER_GROUP")) {
-            self.tell(options, address, error.to_string());
+            return self.tell(options, address, error.to_string());
+        }
+        // What one coordinator says tells more than that another is down.
+        if error.reason().is_some() || self.obstacle.as_ref().is_none_or(|(at, _)| at == address) {
+            self.obstacle = Some((address.to_owned(), error.clone()));
+        }
+        let now = Instant::now();
+        if now >= *self.remind_at.get_or_insert(now + NOTICED_AFTER)
+            && let Some((coordinator, error)) = self.obstacle.take()
+        {
+            self.remind_at = Some(now + REMIND_EVERY);
+            let error = format!("still trying to register: {error}");
+            options.observer.tell(&AgentEvent::Disconnected { coordinator, error });
         }
     }
 

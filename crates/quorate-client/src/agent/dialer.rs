@@ -15,6 +15,10 @@ use crate::search::pauses;
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// Longest pause before a new session, when sessions end again and again soon after they began.
 const NEW_SESSION_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The pause grows by this each time another process takes the session over, up to three times it:
+/// to come back is to take everything from that process in turn.
+const DISPLACED_PAUSE: Duration = Duration::from_secs(10);
+const DISPLACED_STEPS: u32 = 3;
 
 /// The way through the coordinators until one serves the session.
 #[derive(Debug)]
@@ -25,6 +29,7 @@ pub(crate) struct Dialer {
     pause_min: Duration,
     pause: Duration,
     short_sessions: u32,
+    displaced: u32,
 }
 
 impl Dialer {
@@ -32,7 +37,15 @@ impl Dialer {
         let route = Route::new(endpoints.addresses());
         let tour = route.tour();
         let pauses = pauses(pause_min, PAUSE_MAX);
-        Self { route, tour, pauses, pause_min, pause: Duration::ZERO, short_sessions: 0 }
+        Self {
+            route,
+            tour,
+            pauses,
+            pause_min,
+            pause: Duration::ZERO,
+            short_sessions: 0,
+            displaced: 0,
+        }
     }
 
     /// The next address, and how long to wait before.
@@ -77,6 +90,14 @@ impl Dialer {
         }
     }
 
+    /// Another process has the worker's name or address. Gives the pause that follows from it.
+    pub(crate) fn displaced(&mut self) -> Duration {
+        self.displaced = (self.displaced + 1).min(DISPLACED_STEPS);
+        self.short_sessions = 0;
+        self.pause = DISPLACED_PAUSE * self.displaced;
+        self.pause
+    }
+
     fn follow(&mut self, address: &str, error: &Error) {
         match error.next_step() {
             NextStep::Leader(leader) => self.tour.hint(leader),
@@ -108,6 +129,17 @@ mod tests {
         let (pause, address) = dialer.next();
         assert!(pause >= Duration::from_millis(5), "{pause:?}");
         assert_eq!(address, "a:1");
+    }
+
+    #[test]
+    fn a_displaced_worker_stays_away_longer_each_time() {
+        let mut dialer = dialer();
+        for seconds in [10, 20, 30, 30] {
+            dialer.succeeded("a:1");
+            dialer.displaced();
+            dialer.session_ended(true);
+            assert_eq!(dialer.next().0, Duration::from_secs(seconds));
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ use crate::agent::event::{AgentEvent, FenceCause};
 use crate::agent::fence::Lease;
 use crate::error::Error;
 use crate::proto::session_response::Body;
-use crate::proto::{Directives, Registered, Renewed, SessionResponse};
+use crate::proto::{Directives, Fence, Registered, Renewed, SessionResponse};
 
 /// A coordinator that asks for more renewals than this per second does not mean it.
 const RENEW_EVERY_MIN: Duration = Duration::from_millis(10);
@@ -31,7 +31,13 @@ impl<D: Duties> Engine<D> {
                 self.belonging.registered(&message.cluster_id, message.revision);
                 self.registered(&registered).await
             }
-            Some(Body::Fence(fence)) => self.fence(FenceCause::Told(fence.reason)).await,
+            Some(Body::Fence(Fence { mut reason })) => {
+                if reason.contains(proto::TAKEN_OVER) {
+                    let seconds = self.dialer.displaced().as_secs();
+                    reason = format!("{reason}; registering again in {seconds} s");
+                }
+                self.fence(FenceCause::Told(reason)).await
+            }
             Some(Body::Heard(heard)) if self.is_registered => {
                 self.confirmed(heard.seq);
                 Ok(())

@@ -30,6 +30,7 @@ pub mod nodes;
 pub mod pages;
 pub mod placement;
 pub mod read;
+mod reason;
 pub mod status;
 pub(crate) mod unserved;
 pub mod why;

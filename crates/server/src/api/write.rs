@@ -7,6 +7,7 @@ use state::command::{Command, Request, Retry};
 use state::epoch::Term;
 use state::ids::{RequestId, Text};
 use state::outcome::{Facts, Outcome, Rejection};
+use state::overrides::command::BalanceCommand;
 use state::{Context, State, level};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -197,6 +198,9 @@ pub(crate) fn decodable(state: &State, command: &Command) -> Result<(), Rejectio
             level::need(state, "a cleaner", level::CLEANERS)
         }
         Command::Query(_) => level::need(state, "the query side", level::QUERY),
+        Command::Balance(BalanceCommand::GiveReason { .. }) => {
+            level::need(state, "a reason", level::REASONS)
+        }
         Command::Balance(_) => level::need(state, "pins, pauses and plans", level::BALANCE),
         Command::Keys(_) => level::need(state, "the key space", level::KEYS),
         _ => Ok(()),

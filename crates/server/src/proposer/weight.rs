@@ -4,6 +4,7 @@ use state::catalog::CatalogChange;
 use state::command::{Command, Request};
 use state::keys::command::{KeysCommand, Operand, Operation, Part};
 use state::overrides::command::BalanceCommand;
+use state::overrides::reason::Deed;
 use state::serving::command::QueryCommand;
 
 /// Roughly the encoded size of a command, in bytes.
@@ -41,6 +42,7 @@ fn weigh_balance(command: &BalanceCommand) -> usize {
         BalanceCommand::Unpin { items } => items.len() * 24,
         BalanceCommand::LoadsObserved { loads } => loads.len() * 32,
         BalanceCommand::KeepPlan { plan, .. } => 1_024 + plan.moves.len() * 64,
+        BalanceCommand::GiveReason { deed: Deed::Query(command), .. } => 256 + weigh_query(command),
         _ => 512,
     }
 }

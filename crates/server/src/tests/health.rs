@@ -131,6 +131,7 @@ fn a_fight_for_a_name_hides_no_dead_worker_and_both_findings_end() {
     end(&ended, "dead", DownCause::Expired);
     (0..500).for_each(|_| end(&ended, "twin", DownCause::Replaced));
     assert_eq!(at(0), [Reason::WorkerContested, Reason::WorkerDead]);
-    assert_eq!(at(60_000), [Reason::WorkerDead]);
+    assert_eq!(at(60_000), at(0), "workers that back off take a minute for a turn");
+    assert_eq!(at(70_000), [Reason::WorkerDead]);
     assert_eq!(at(3_600_000), []);
 }

@@ -22,6 +22,8 @@ pub const QUERY: u32 = 3;
 pub const BALANCE: u32 = 4;
 /// From here on loads and capacities are judged more strictly; each rule names this level.
 pub const STRICT: u32 = 5;
+/// From here on drains, freezes, loads and releases can have a reason.
+pub const REASONS: u32 = 6;
 /// From here on there is a key space.
 pub const KEYS: u32 = 6;
 /// From here on the state remembers when load was last evened out.

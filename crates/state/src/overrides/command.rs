@@ -11,6 +11,7 @@ use crate::node::NodeRef;
 use crate::overrides::pause::PauseRequest;
 use crate::overrides::pin::PinRequest;
 use crate::overrides::plan::{Plan, PlanId};
+use crate::overrides::reason::Deed;
 use crate::overrides::switch::Checker;
 
 /// What a command about balance asks for.
@@ -47,11 +48,16 @@ pub enum BalanceCommand {
     },
     /// Pins, pauses and plans whose time has passed end.
     Expire,
+    /// Something is done, and the history says why; level 6.
+    GiveReason { reason: Text, deed: Deed },
 }
 
 impl BalanceCommand {
     /// Whether a retry of it would be applied a second time.
     pub(crate) const fn must_be_once(&self) -> bool {
-        matches!(self, Self::FollowPlan { .. })
+        match self {
+            Self::GiveReason { deed: Deed::Query(command), .. } => command.must_be_once(),
+            other => matches!(other, Self::FollowPlan { .. }),
+        }
     }
 }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::NodeId;
+use crate::ids::{NodeId, Text};
 use crate::items::ItemKey;
 use crate::overrides::pause::Pause;
 use crate::overrides::pin::Pin;
@@ -62,6 +62,8 @@ pub enum BalanceEvent {
     PlanFollowed { plan: PlanId },
     /// A plan is not kept any more.
     PlanForgotten { plan: PlanId },
+    /// Why the other events of the record were asked for.
+    ReasonGiven { reason: Text },
 }
 
 impl BalanceEvent {
@@ -77,6 +79,7 @@ impl BalanceEvent {
             Self::PlanKept { .. } => "PlanKept",
             Self::PlanFollowed { .. } => "PlanFollowed",
             Self::PlanForgotten { .. } => "PlanForgotten",
+            Self::ReasonGiven { .. } => "ReasonGiven",
         }
     }
 

@@ -37,6 +37,7 @@ impl Writer<'_> {
             BalanceEvent::PlanFollowed { plan } | BalanceEvent::PlanForgotten { plan } => {
                 self.query.take_plan(self.sum, plan);
             }
+            BalanceEvent::ReasonGiven { .. } => {}
         }
     }
 

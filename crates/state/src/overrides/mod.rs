@@ -9,6 +9,7 @@ pub mod pause;
 pub mod pin;
 pub mod plan;
 mod read;
+pub mod reason;
 pub mod switch;
 pub mod usage;
 
@@ -28,5 +29,6 @@ pub(crate) fn handle(tx: &mut Tx<'_>, command: &BalanceCommand) -> Handled {
         BalanceCommand::KeepPlan { plan, owner } => plan::keep(tx, plan, owner),
         BalanceCommand::FollowPlan { plan, owner } => plan::follow(tx, *plan, owner),
         BalanceCommand::Expire => expire::expire(tx),
+        BalanceCommand::GiveReason { reason, deed } => reason::give(tx, reason, deed),
     }
 }

@@ -13,10 +13,10 @@ use prost::Message;
 use proto::v1;
 use proto::v1::collection_service_server::CollectionService;
 use state::State;
-use state::command::Command;
 use state::ids::{CollectionId, PartitionId, ReplicaId};
 use state::limits;
 use state::loads::{Load, LoadRequest, LoadUpdate};
+use state::overrides::reason::Deed;
 use state::serving::command::QueryCommand;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
@@ -24,6 +24,7 @@ use tonic::{Request, Response, Status};
 use super::convert::spelling::{self, Spelling};
 use super::convert::{self, catalog, replicas};
 use super::read::page_rows;
+use super::reason::Reason;
 use super::status::query::{self, COLLECTION_NOT_FOUND};
 use crate::api::{ApiContext, pages, status};
 use crate::view::View;
@@ -84,8 +85,17 @@ impl Collections {
         write: Option<v1::WriteOptions>,
         command: QueryCommand,
     ) -> Result<Option<v1::WriteReceipt>, Status> {
+        self.write_for(Reason::default(), write, command).await
+    }
+
+    async fn write_for(
+        &self,
+        reason: Reason,
+        write: Option<v1::WriteOptions>,
+        command: QueryCommand,
+    ) -> Result<Option<v1::WriteReceipt>, Status> {
         let command = spelling::meant(&self.0, command).await?;
-        self.0.writes.write(write, Command::Query(command)).await.map(Some)
+        self.0.writes.write(write, reason.command(Deed::Query(Box::new(command)))).await.map(Some)
     }
 }
 
@@ -231,6 +241,7 @@ impl CollectionService for Collections {
         &self,
         request: Request<v1::LoadCollectionRequest>,
     ) -> Result<Response<v1::LoadCollectionResponse>, Status> {
+        let reason = Reason::of(&request)?;
         let request = request.into_inner();
         let collection = self.meant(request.collection.as_ref()).await?;
         let mut load = load_request(collection, &request)?;
@@ -244,7 +255,7 @@ impl CollectionService for Collections {
                 load.priority = old.priority;
             }
         }
-        let receipt = self.write(request.write, QueryCommand::Load(load)).await?;
+        let receipt = self.write_for(reason, request.write, QueryCommand::Load(load)).await?;
         Ok(Response::new(v1::LoadCollectionResponse { receipt }))
     }
 
@@ -252,11 +263,12 @@ impl CollectionService for Collections {
         &self,
         request: Request<v1::ReleaseCollectionRequest>,
     ) -> Result<Response<v1::ReleaseCollectionResponse>, Status> {
+        let reason = Reason::of(&request)?;
         let request = request.into_inner();
         let collection = self.meant(request.collection.as_ref()).await?;
         let partitions = catalog::partitions("partition_ids", &request.partition_ids)?;
         let release = QueryCommand::Release { collection, partitions };
-        let receipt = self.write(request.write, release).await?;
+        let receipt = self.write_for(reason, request.write, release).await?;
         Ok(Response::new(v1::ReleaseCollectionResponse { receipt }))
     }
 
@@ -264,6 +276,7 @@ impl CollectionService for Collections {
         &self,
         request: Request<v1::UpdateLoadRequest>,
     ) -> Result<Response<v1::UpdateLoadResponse>, Status> {
+        let reason = Reason::of(&request)?;
         let request = request.into_inner();
         let ids = &request.collection_ids;
         catalog::at_most("collection_ids", ids.len(), limits::UPDATE_LOADS_MAX)?;
@@ -272,7 +285,8 @@ impl CollectionService for Collections {
             replica_number: catalog::replica_number("replica_number", request.replica_number)?,
             groups: catalog::groups("resource_groups", &request.resource_groups)?,
         };
-        let receipt = self.write(request.write, QueryCommand::UpdateLoad(update)).await?;
+        let receipt =
+            self.write_for(reason, request.write, QueryCommand::UpdateLoad(update)).await?;
         Ok(Response::new(v1::UpdateLoadResponse { receipt }))
     }
 

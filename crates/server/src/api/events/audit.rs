@@ -88,7 +88,6 @@ impl Audit {
     fn take(&mut self, recorded: &Recorded) -> Option<v1::EventRecord> {
         let record = &recorded.record;
         let mut changes = self.catalog.take(record, self.complete);
-        changes.truncate(CHANGES_MAX);
         let asked = is_asked(record) || !changes.is_empty();
         let facts: Vec<Fact> = record.events.iter().flat_map(|event| self.facts(event)).collect();
         for (what, now) in facts {
@@ -99,7 +98,7 @@ impl Audit {
                 // Settings come all together: the command names those that were meant.
                 None => !self.defaults.contains_key(what.as_str()) || names(record, &what),
             };
-            if asked && told && changes.len() < CHANGES_MAX {
+            if asked && told {
                 let was_forgotten = known.is_none();
                 changes.push(v1::Change {
                     what,
@@ -110,7 +109,14 @@ impl Audit {
             }
         }
         let reason = record.events.iter().find_map(reason).unwrap_or_default();
-        asked.then(|| v1::EventRecord { changes, reason, ..convert::record(recorded) })
+        let mut told =
+            asked.then(|| v1::EventRecord { changes, reason, ..convert::record(recorded) })?;
+        if let Some(more @ 1..) = told.changes.len().checked_sub(CHANGES_MAX) {
+            told.changes.truncate(CHANGES_MAX);
+            let (kind, text) = (String::from("NotShown"), format!("and {more} more changes"));
+            told.events.push(v1::Event { kind, text, ..v1::Event::default() });
+        }
+        Some(told)
     }
 
     fn facts(&mut self, event: &Event) -> Vec<Fact> {
@@ -202,6 +208,7 @@ fn reason(event: &Event) -> Option<String> {
         Event::Query(QueryEvent::SwitchSet { reason, .. }) => reason,
         Event::Balance(BalanceEvent::CheckerPaused { pause, .. }) => &pause.reason,
         Event::Balance(BalanceEvent::ItemsPinned { pin, .. }) => &pin.reason,
+        Event::Balance(BalanceEvent::ReasonGiven { reason }) => reason,
         _ => return None,
     };
     (!given.as_str().is_empty()).then(|| given.to_string())

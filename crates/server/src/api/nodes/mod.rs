@@ -16,12 +16,14 @@ use state::command::Command;
 use state::directives_for;
 use state::ids::NodeId;
 use state::node::{Node, Role};
+use state::overrides::reason::Deed;
 use tokio::sync::mpsc;
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::read::page_rows;
+use super::reason::Reason;
 use crate::api::{ApiContext, convert, pages, status};
 use crate::ended::Ended;
 use crate::leader::lock;
@@ -158,14 +160,15 @@ impl NodeService for Nodes {
         &self,
         request: Request<v1::DrainNodeRequest>,
     ) -> Result<Response<v1::DrainNodeResponse>, Status> {
+        let reason = Reason::of(&request)?;
         let request = request.into_inner();
         self.0.writes.leader_term().await?;
         if !request.force {
             let state = self.0.views.now().state;
             drains::not_the_last(&state, find(&state, request.node.as_ref())?, &[])?;
         }
-        let receipt =
-            self.about(request.write, request.node, |node| Command::SetStopping { node }).await?;
+        let command = |node| reason.command(Deed::SetStopping { node });
+        let receipt = self.about(request.write, request.node, command).await?;
         Ok(Response::new(v1::DrainNodeResponse { receipt: Some(receipt) }))
     }
 
@@ -199,6 +202,7 @@ impl NodeService for Nodes {
         &self,
         request: Request<v1::FreezeNodeRequest>,
     ) -> Result<Response<v1::FreezeNodeResponse>, Status> {
+        let reason = Reason::of(&request)?;
         let request = request.into_inner();
         let name = convert::node_name("name", &request.name)?;
         self.0.writes.leader_term().await?;
@@ -206,7 +210,8 @@ impl NodeService for Nodes {
         if let Some(node) = state.node_by_name(&name).filter(|_| !request.force) {
             drains::not_the_last(&state, node, &[])?;
         }
-        let receipt = self.0.writes.write(request.write, Command::Freeze { name }).await?;
+        let receipt =
+            self.0.writes.write(request.write, reason.command(Deed::Freeze { name })).await?;
         Ok(Response::new(v1::FreezeNodeResponse { receipt: Some(receipt) }))
     }
 

@@ -208,7 +208,7 @@ impl<'a> Session<'a> {
     async fn push(&mut self) -> Result<bool, Status> {
         let state = self.api.views.now().state;
         if state.live(self.node).is_none() {
-            let reason = format!("session {} is over", self.node);
+            let reason = self.api.history.ended.why_over(&state, self.node);
             self.send(0, &state, Down::Fence(v1::Fence { reason })).await?;
             return Ok(false);
         }

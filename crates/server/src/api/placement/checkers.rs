@@ -66,8 +66,13 @@ fn wire(state: &State, checker: Checker, report: Option<&QueryReport>) -> v1::Ch
 pub fn left(checker: Checker, report: Option<&QueryReport>) -> Vec<String> {
     let waiting = || report.into_iter().flat_map(|report| &report.waiting);
     let stages = stages(checker).iter();
-    let mine = stages.flat_map(|stage| waiting().filter(move |waiting| waiting.stage == *stage));
-    mine.take(LINES_MAX).map(ToString::to_string).collect()
+    let mut mine =
+        stages.flat_map(|stage| waiting().filter(move |waiting| waiting.stage == *stage));
+    let mut lines: Vec<String> = mine.by_ref().take(LINES_MAX).map(ToString::to_string).collect();
+    if let more @ 1.. = mine.count() {
+        lines.push(format!("and {more} more"));
+    }
+    lines
 }
 
 /// The stages that belong to a checker. Each belongs to one.

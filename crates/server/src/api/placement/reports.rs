@@ -195,8 +195,9 @@ fn node_items(state: &State, node: &Node, only: Option<CollectionId>) -> Value {
 
 fn target(state: &State, load: &Load, target: &Target) -> Value {
     let segments = state.segments_of(load.collection);
-    let segments = segments.filter(|(_, segment)| target.has(segment)).map(|(id, _)| id.0);
-    let segments: Vec<u64> = segments.take(ROWS_MAX).collect();
+    let mut all = segments.filter(|(_, segment)| target.has(segment)).map(|(id, _)| id.0);
+    let segments: Vec<u64> = all.by_ref().take(ROWS_MAX).collect();
+    let total = segments.len() + all.count();
     let collection = state.collection(load.collection);
     let channels = collection.into_iter().flat_map(|found| &found.channels);
     let channels: Vec<String> = channels
@@ -206,7 +207,7 @@ fn target(state: &State, load: &Load, target: &Target) -> Value {
     let partitions: Vec<u64> = target.partitions.iter().map(|partition| partition.0).collect();
     json!({
         "version": target.version.0, "made_ms": target.made_at.0, "partitions": partitions,
-        "channels": channels, "segments": segments,
+        "channels": channels, "segments": segments, "segments_total": total,
     })
 }
 

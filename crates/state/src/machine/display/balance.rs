@@ -4,6 +4,7 @@ use core::fmt;
 
 use super::Tail;
 use super::query::Some3;
+use crate::command::Command;
 use crate::overrides::command::BalanceCommand;
 use crate::overrides::event::{BalanceEvent, Ended};
 use crate::overrides::pause::Pause;
@@ -73,6 +74,7 @@ impl fmt::Display for BalanceEvent {
                 write!(f, "{plan} by {:?} {}", kept.owner.as_str(), kept.plan)
             }
             Self::PlanFollowed { plan } | Self::PlanForgotten { plan } => write!(f, "{plan}"),
+            Self::ReasonGiven { reason } => write!(f, "{:?}", reason.as_str()),
         }
     }
 }
@@ -97,6 +99,7 @@ impl fmt::Display for BalanceCommand {
             Self::KeepPlan { plan, .. } => write!(f, "KeepPlan {plan}"),
             Self::FollowPlan { plan, .. } => write!(f, "FollowPlan {plan}"),
             Self::Expire => f.write_str("Expire"),
+            Self::GiveReason { deed, .. } => Command::from(deed.clone()).fmt(f),
         }
     }
 }

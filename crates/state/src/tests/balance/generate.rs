@@ -15,6 +15,7 @@ use crate::overrides::command::BalanceCommand;
 use crate::overrides::pause::PauseRequest;
 use crate::overrides::pin::PinRequest;
 use crate::overrides::plan::{Plan, PlanId, PlannedMove};
+use crate::overrides::reason::Deed;
 use crate::overrides::switch::{CHECKERS, Checker};
 use crate::state::State;
 use crate::tests::build::{text, worker};
@@ -132,6 +133,9 @@ pub(crate) fn hostile(dice: &mut Dice) -> BalanceCommand {
             BalanceCommand::KeepPlan { plan, owner }
         }
         6 => BalanceCommand::FollowPlan { plan: PlanId([7; 16]), owner },
+        _ if many == 1 => {
+            BalanceCommand::GiveReason { reason: owner, deed: Deed::Freeze { name: worker("w1") } }
+        }
         _ => BalanceCommand::Expire,
     }
 }

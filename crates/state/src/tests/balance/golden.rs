@@ -1,5 +1,6 @@
 //! Golden bytes of level 4: commands, events and tables about balance. See `tests/golden`.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::ToString;
 use alloc::sync::Arc;
@@ -9,7 +10,7 @@ use crate::codec;
 use crate::command::{Command, Request};
 use crate::epoch::{AssignmentEpoch, NodeEpoch, Revision, Timestamp};
 use crate::event::Event;
-use crate::ids::{NodeId, ReplicaId, SegmentId, Shard};
+use crate::ids::{CollectionId, NodeId, ReplicaId, SegmentId, Shard};
 use crate::items::ItemKey;
 use crate::node::NodeRef;
 use crate::overrides::command::BalanceCommand;
@@ -17,7 +18,9 @@ use crate::overrides::event::{BalanceEvent, Ended};
 use crate::overrides::pause::{Pause, PauseRequest};
 use crate::overrides::pin::{Pin, PinRequest};
 use crate::overrides::plan::{KeptPlan, Plan, PlanId, PlannedMove};
+use crate::overrides::reason::Deed;
 use crate::overrides::switch::Checker;
+use crate::serving::command::QueryCommand;
 use crate::state::State;
 use crate::tests::build::{text, worker};
 use crate::tests::dice::Dice;
@@ -120,6 +123,26 @@ fn every_balance_command_keeps_its_bytes() {
 #[test]
 fn every_balance_event_keeps_its_bytes() {
     keeps_its_bytes("record-level-4", events().into_iter().map(Event::Balance).collect());
+}
+
+#[test]
+fn reasons_keep_their_bytes() {
+    let release = QueryCommand::Release { collection: CollectionId(7), partitions: Vec::new() };
+    let deeds = [
+        Deed::SetStopping { node: NODE },
+        Deed::Freeze { name: worker("q1") },
+        Deed::Query(Box::new(release)),
+    ];
+    let requests = deeds.map(|deed| Request {
+        actor: text("operator"),
+        retry: None,
+        command: Command::Balance(BalanceCommand::GiveReason { reason: text("hot"), deed }),
+    });
+    let fresh = [codec::encode_batch(&requests)];
+    assert_eq!(golden("command-GiveReason", &fresh), fresh);
+    assert_eq!(codec::decode_batch(&fresh[0]).unwrap(), requests);
+    let given = BalanceEvent::ReasonGiven { reason: text("hot") };
+    keeps_its_bytes("record-reason", Vec::from([Event::Balance(given)]));
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! Reads a command about balance in a script (see `scripts/README.md`).
 
+use alloc::boxed::Box;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
+use crate::command::Command;
 use crate::epoch::{AssignmentEpoch, Timestamp};
 use crate::ids::{NodeId, Text};
 use crate::items::ItemKey;
@@ -10,6 +12,7 @@ use crate::overrides::command::BalanceCommand;
 use crate::overrides::pause::PauseRequest;
 use crate::overrides::pin::PinRequest;
 use crate::overrides::plan::{Plan, PlannedMove};
+use crate::overrides::reason::Deed;
 use crate::overrides::switch::{CHECKERS, Checker};
 use crate::tests::build::{text, worker};
 use crate::tests::parse::{Defaults, Words};
@@ -24,6 +27,7 @@ use crate::tests::query::parse::{each, key};
 /// - `KeepPlan [basis R] [drains W W] [set KEY=VALUE] [moves ITEM aE n1 n2; ...]`: from `n1` to
 ///   `n2`; `FollowPlan` with the same words follows it
 /// - `Expire`
+/// - `GiveReason WORD COMMAND`
 pub(crate) fn command(
     kind: &str,
     words: &mut Words<'_>,
@@ -47,6 +51,15 @@ pub(crate) fn command(
             BalanceCommand::FollowPlan { plan: plan(words, defaults).id(), owner: owner() }
         }
         "Expire" => BalanceCommand::Expire,
+        "GiveReason" => BalanceCommand::GiveReason {
+            reason: text(words.next()),
+            deed: match crate::tests::parse::command(&words.remaining(), defaults) {
+                Command::SetStopping { node } => Deed::SetStopping { node },
+                Command::Freeze { name } => Deed::Freeze { name },
+                Command::Query(command) => Deed::Query(Box::new(command)),
+                other => panic!("{other} takes no reason"),
+            },
+        },
         _ => return None,
     })
 }

@@ -91,6 +91,7 @@ fn balance(event: &BalanceEvent) -> bool {
     match event {
         BalanceEvent::ItemsPinned { .. }
         | BalanceEvent::CheckerPaused { .. }
+        | BalanceEvent::ReasonGiven { .. }
         | BalanceEvent::PlanFollowed { .. } => true,
         BalanceEvent::ItemsUnpinned { why, .. } | BalanceEvent::CheckerResumed { why, .. } => {
             *why == Ended::Asked

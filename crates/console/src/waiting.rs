@@ -1,0 +1,38 @@
+//! No command waits in silence: what is final is told at once, anything else after a second.
+
+use std::io::{IsTerminal, Write};
+use std::sync::Once;
+
+use client::{Delay, Listener, Operator, Options};
+
+/// For whoever reaches no coordinator.
+pub const ADDRESS_HINT: &str =
+    "if the coordinators are elsewhere, set QUORATE_COORDINATORS or --coordinators";
+
+/// Says on standard error, once in a process, why a call is not answered.
+pub fn aloud(operator: Operator) -> Operator {
+    static SAID: Once = Once::new();
+    operator.on_delay(Listener::new(|delay| SAID.call_once(|| say(&advised(delay)))))
+}
+
+/// Takes this refusal for the answer, unless a longer `--timeout` says that the user wants to wait.
+pub fn not_for(refusal: &'static str, operator: Operator) -> Operator {
+    let wants_to_wait = operator.options().deadline > Options::default().deadline;
+    if wants_to_wait { operator } else { operator.giving_up_on(refusal) }
+}
+
+/// Says what a command is waiting for.
+pub fn say(what: &str) {
+    let mut errors = std::io::stderr();
+    // A spinner may be on this line.
+    let clear = if errors.is_terminal() { "\r\x1b[K" } else { "" };
+    let _unheard =
+        writeln!(errors, "{clear}quorate: still waiting: {}", crate::render::moments(what));
+}
+
+fn advised(delay: &Delay) -> String {
+    match delay {
+        Delay::Unreachable(_) => format!("{delay}; {ADDRESS_HINT}"),
+        _ => delay.to_string(),
+    }
+}

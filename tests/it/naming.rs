@@ -1,0 +1,115 @@
+//! Goal: a word means the same thing in every command, and nothing is replaced in silence.
+//! Method: the binary against one coordinator.
+
+use tests::harness::Group;
+
+use crate::cluster::{all_watched, worker};
+use crate::query_codes::{empty, end, loaded};
+use crate::query_node::QueryNode;
+use crate::verdicts::{ask, command};
+use crate::waiting::Talker;
+
+/// Expects this exit code, and these words on either output. Gives all that was written.
+#[track_caller]
+pub(crate) fn says(group: &Group, line: &str, code: i32, words: &str) -> String {
+    let answer = ask(group, line);
+    let text = String::from_utf8([answer.stdout, answer.stderr].concat()).unwrap();
+    assert!(answer.status.code() == Some(code) && text.contains(words), "{line}: {text}");
+    text
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_number_that_is_one_nodes_id_and_anothers_name_is_refused_everywhere() {
+    let (group, _query) = empty().await;
+    let mut nodes = Vec::new();
+    for name in ["2", "1", "77"] {
+        nodes.push(QueryNode::start(&group, name).await);
+    }
+    let verbs = ["describe", "drain", "undrain", "freeze", "thaw", "revoke"];
+    let others = [
+        "explain node",
+        "channel list --node",
+        "balance plan --drain",
+        "balance plan --lose",
+        "move segment 1 --collection 1 --from",
+        "move segment 1 --collection 1 --to",
+    ];
+    let both = r#"id of worker "1" and the name of node 1: write id:2 or name:2"#;
+    for line in verbs.map(|verb| format!("node {verb}")).into_iter().chain(others.map(Into::into)) {
+        says(&group, &format!("{line} 2"), 4, both);
+    }
+    for (given, name) in [("id:2", "1"), ("name:2", "2"), ("3", "77"), ("77", "77")] {
+        says(&group, &format!("node describe {given} -o json"), 0, &format!(r#""name": "{name}""#));
+        says(&group, &format!("node freeze {given}"), 0, &format!("NodeFroze {name}"));
+        says(&group, &format!("node thaw {given}"), 0, &format!("NodeThawed {name}"));
+    }
+    says(&group, "node freeze name:2", 0, "");
+    says(&group, "node revoke name:2", 0, "");
+    says(&group, "node thaw 2", 4, "the name of a frozen worker");
+    end(group).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn names_are_taken_wherever_ids_are() {
+    let (group, _query, _node) = loaded().await;
+    says(&group, "settings set settle_ms=0", 0, "");
+    let data = worker(&group, "d2");
+    says(&group, "channel watch orders_0 --collection c1", 0, "");
+    let channel = all_watched(&group, 1).await.remove(0);
+    let claim = format!("--epoch {} --term {}", channel.owner.unwrap().node_epoch, channel.term);
+    for (line, code, words) in [
+        ("channel list --node d2 --collection c1", 0, "orders_0"),
+        ("channel list --node d3", 3, "d3"),
+        (&format!("channel check orders_0 --node d2 {claim}"), 0, "owns"),
+        (&format!("cleaner complete orders_0 --node d2 {claim}"), 4, "NOT_FORMER_OWNER"),
+        ("report targets --collection c1", 0, r#""segments_total":2"#),
+        ("checker list balance", 0, "evens out"),
+        ("rg transfer-replica c1 __default_resource_group gold", 3, "gold"),
+        ("collection release c1 --partition _default", 0, "CollectionReleased"),
+        ("collection load c1 --partition other", 3, r#"no partition "other""#),
+        ("collection load c1 --partition _default", 0, "accepted"),
+    ] {
+        says(&group, line, code, words);
+    }
+    data.die();
+    end(group).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replaced_pin_or_pause_and_a_lowered_limit_are_told() {
+    let (group, _query, _a) = loaded().await;
+    let _b = QueryNode::start(&group, "b").await;
+    let pin = "move segment 11 --collection c1 --stay --actor ann --to";
+    assert!(!says(&group, &format!("{pin} a"), 0, "").contains("replaces"));
+    says(&group, &format!("{pin} b"), 0, "replaces the pin of 11 to a by ann until 20");
+    assert!(!says(&group, "balance pause --reason night", 0, "").contains("replaces"));
+    says(&group, "balance pause --reason lunch --for 1h", 0, r#"until resumed: "night""#);
+    says(&group, "rg create gold --requests 1 --limits 5", 0, "");
+    tests::processes::wait_for("gold has a node", || {
+        says(&group, "rg describe gold", 0, "").contains(":1")
+    });
+    let transfer = "rg transfer-node gold __default_resource_group";
+    says(&group, transfer, 0, "limits of gold lowered from 5 to 0");
+    end(group).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_worker_has_its_host_in_its_name_and_says_who_took_its_session() {
+    let group = Group::start(1).await;
+    let start = |line: &str| {
+        let mut worker = Talker::start(command(&group, line));
+        worker.line_with("registered");
+        worker
+    };
+    let mut first = start("worker");
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
+    let name = format!("worker-{}-{}", host.trim(), first.process.id());
+    let mut second = start(&format!("worker --name {name} --address box:1"));
+    let told = first.line_with("fenced");
+    assert!(told.contains("its name was taken") && told.contains("at box:1 (node 2)"), "{told}");
+    assert!(told.ends_with("registering again in 10 s"), "{told}");
+    let _third = start("worker --name third --address box:1");
+    let told = second.line_with("fenced");
+    assert!(told.contains("its address was taken") && told.contains("worker third"), "{told}");
+    end(group).await;
+}
