@@ -23,7 +23,7 @@ fn bench(arguments: &str) -> Output {
 fn both_protocols_are_measured() {
     let kinds = ["writes", "reads", "puts", "gets"];
     let size = "--clients 4 --keys 10 --duration 300ms --warm-up 0s";
-    let report = json(&bench(&format!("--spawn {size} --kind {}", kinds.join(","))));
+    let report = json(&bench(&format!("--spawn --tls {size} --kind {}", kinds.join(","))));
     for (at, kind) in kinds.into_iter().enumerate() {
         let load = &report["loads"][at];
         assert!(load["kind"] == kind && load["errors"] == 0, "{load}");
@@ -108,4 +108,13 @@ fn no_etcd_outlives_a_comparison() {
         let pids = pids();
         wait_for("them to end", || !pids.lines().map(str::to_owned).any(runs));
     }
+}
+
+#[test]
+fn real_workers_do_not_get_the_channels_of_acknowledgements() {
+    let group = Group::secured(&[1], |_| {});
+    let workers = tests::members::Workers::start(&group, &["data"]);
+    wait_for("the worker", || workers.count("registered") == 1);
+    group.says("bench --kind acks --clients 1", 4, "worker data-0 would get");
+    assert_eq!(group.must("status")["channels"]["total"], 0);
 }

@@ -44,7 +44,7 @@ fn the_drills_prove_what_they_show() {
     let directory = tempfile::tempdir().expect("a directory");
     let group = directory.path().join("group");
     let group = group.to_str().expect("text");
-    let output = run(&["dev", "--drill", "all", "-o", "json", "--data-dir", group]);
+    let output = run(&["dev", "--tls", "--drill", "all", "-o", "json", "--data-dir", group]);
     let summary = json(&output);
     assert_eq!(output.status.code(), Some(0), "{summary:#}");
     assert_eq!(summary["ok"], true);
@@ -132,7 +132,7 @@ fn nothing_acknowledged_is_lost_in_a_storm_of_kills() {
 
 #[test]
 fn a_running_group_answers_every_question() {
-    let dev = Dev::start(&[]);
+    let dev = Dev::start(&["--tls"]);
     dev.settled();
     let channels = json(&dev.ask(&["channel", "list", "-o", "json"]));
     let channel = &channels[0];

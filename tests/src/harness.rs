@@ -47,6 +47,9 @@ pub fn config(member: u64, dir: &Path) -> Config {
         advertise_peer: None,
         advertise_etcd: None,
         insecure: false,
+        tls: None,
+        access: server::config::AccessConfig::from_layers(&Default::default())
+            .expect("the defaults"),
         port_file: None,
         milvus: MilvusConfig { listen: None, advertise: None, root: String::from("by-dev/meta") },
         log: LogConfig { format: LogFormat::Text, filter: String::from("warn") },

@@ -121,7 +121,16 @@ impl Dev {
     pub fn ask(&self, arguments: &[&str]) -> Output {
         let mut command = Command::new(&self.binary);
         command.env("QUORATE_COORDINATORS", &self.coordinators).args(arguments);
-        command.output().expect("the binary starts")
+        command.envs(self.environment()).output().expect("the binary starts")
+    }
+
+    /// The variables that a group with `--tls` needs.
+    #[must_use]
+    pub fn environment(&self) -> Vec<(&'static str, PathBuf)> {
+        let files = [("QUORATE_CA_FILE", "ca.pem"), ("QUORATE_TOKEN_FILE", "admin.token")];
+        let folder = self.directory.path().join("group/tls");
+        let files = files.into_iter().map(|(name, file)| (name, folder.join(file)));
+        files.filter(|(_, path)| path.exists()).collect()
     }
 
     /// Waits until every channel is watched.

@@ -88,6 +88,11 @@ pub(crate) enum Command {
     /// Manage the members of the coordinator group.
     #[command(subcommand)]
     Member(member::Member),
+    /// Manage who may call the group: users, roles and tokens.
+    #[command(subcommand)]
+    User(crate::user::User),
+    /// Make a small certificate authority, and certificates for members and users.
+    Cert(crate::cert::Cert),
     /// Take, save and verify snapshots.
     #[command(subcommand)]
     Snapshot(snapshot::Snapshot),

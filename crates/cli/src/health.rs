@@ -43,6 +43,7 @@ enum Grade {
     Unwell,
     Warning,
     Healthy,
+    Note,
 }
 
 #[derive(Serialize)]
@@ -80,23 +81,24 @@ impl Verdict {
 
     fn of(mut findings: Vec<Finding>) -> Self {
         findings.sort_by_key(|finding| finding.severity);
-        Self { verdict: findings.first().map_or(Grade::Healthy, |first| first.severity), findings }
+        let verdict = findings.iter().map(|one| one.severity).fold(Grade::Healthy, Grade::min);
+        Self { verdict, findings }
     }
 
     /// Why it is not healthy; empty if there are only warnings.
     pub(crate) fn reasons(&self) -> Vec<String> {
         let told = self.findings.iter().filter(|_| self.verdict < Grade::Warning);
-        told.map(|finding| finding.text.clone()).collect()
+        told.filter(|finding| finding.severity != Grade::Note)
+            .map(|finding| finding.text.clone())
+            .collect()
     }
 
     pub(crate) fn text(&self) -> String {
-        if self.findings.is_empty() {
-            return String::from("healthy");
-        }
+        let head = (self.verdict == Grade::Healthy).then(|| String::from("healthy"));
         let lines = self.findings.iter().map(|Finding { severity, text, remedy, .. }| {
             format!("{}: {text}\n  remedy: {remedy}", <&str>::from(*severity))
         });
-        render::moments(&lines.collect::<Vec<_>>().join("\n"))
+        render::moments(&head.into_iter().chain(lines).collect::<Vec<_>>().join("\n"))
     }
 
     /// Fails with the gravest finding; with a warning only if `counts` accepts its reason.
@@ -106,7 +108,7 @@ impl Verdict {
                 Grade::Damaged => Code::Integrity,
                 Grade::Unwell => Code::Unhealthy,
                 Grade::Warning if counts(&finding.reason) => Code::Unhealthy,
-                Grade::Warning | Grade::Healthy => return Ok(()),
+                Grade::Warning | Grade::Healthy | Grade::Note => return Ok(()),
             };
             Err(Failure::new(code, format!("{}: {}", finding.text, finding.remedy)))
         })
@@ -148,6 +150,7 @@ async fn pieced_together(operator: &Operator, global: &Global) -> Result<Vec<Fin
 impl From<proto::Finding> for Finding {
     fn from(finding: proto::Finding) -> Self {
         let severity = match finding.severity() {
+            proto::Severity::Note => Grade::Note,
             proto::Severity::Warning => Grade::Warning,
             // What a newer coordinator grades otherwise must not pass for healthy.
             proto::Severity::Unwell | proto::Severity::Unspecified => Grade::Unwell,
@@ -164,6 +167,7 @@ impl From<Grade> for &str {
             Grade::Unwell => "unwell",
             Grade::Warning => "warning",
             Grade::Healthy => "healthy",
+            Grade::Note => "note",
         }
     }
 }
@@ -181,7 +185,7 @@ mod tests {
                 Ok(()) | Err(Failure::Unread) => None,
             }
         };
-        assert_eq!((code(&[], true), code(&[1], false)), (None, None));
+        assert_eq!((code(&[4], true), code(&[1], false)), (None, None));
         assert_eq!(code(&[1], true), Some(Code::Unhealthy));
         assert_eq!(code(&[1, 2, 3], true), Some(Code::Integrity));
         assert_eq!(code(&[99], false), Some(Code::Unhealthy));

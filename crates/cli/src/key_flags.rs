@@ -49,7 +49,40 @@ pub(crate) struct KeyFlags {
     /// Where the Milvus cluster has its keys.
     #[arg(long, value_name = "PREFIX")]
     milvus_root: Option<String>,
-    /// Accept listening outside loopback, unencrypted.
+    /// Networks that may call milvus.listen.
+    #[arg(long, value_name = "NETWORK,...")]
+    milvus_allow: Option<String>,
+    /// File of the authorities that are trusted (PEM).
+    #[arg(long, value_name = "FILE")]
+    tls_ca: Option<String>,
+    /// File of this member's certificate (PEM).
+    #[arg(long, value_name = "FILE")]
+    tls_cert: Option<String>,
+    /// File of this member's private key (PEM).
+    #[arg(long, value_name = "FILE")]
+    tls_key: Option<String>,
+    /// Names that make a certificate a member's.
+    #[arg(long, value_name = "NAME,...")]
+    tls_member_names: Option<String>,
+    /// Callers need a certificate, even with a token.
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    tls_require_client_cert: Option<String>,
+    /// Days of warning before a certificate ends.
+    #[arg(long, value_name = "DAYS")]
+    tls_warn_days: Option<String>,
+    /// What may be read without a token.
+    #[arg(long, value_name = "PATH,...")]
+    auth_public_paths: Option<String>,
+    /// Calls of one caller in a second.
+    #[arg(long, value_name = "N")]
+    limits_requests_per_second: Option<String>,
+    /// Open calls of one caller.
+    #[arg(long, value_name = "N")]
+    limits_streams: Option<String>,
+    /// Bytes from and to one caller in a second.
+    #[arg(long, value_name = "BYTES")]
+    limits_bytes_per_second: Option<String>,
+    /// Also serve callers without TLS or a token, outside loopback too.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     insecure: Option<String>,
     /// File that gets the bound addresses as JSON.
@@ -119,6 +152,17 @@ impl KeyFlags {
             ("milvus.listen", &self.milvus_listen),
             ("milvus.advertise", &self.milvus_advertise),
             ("milvus.root", &self.milvus_root),
+            ("milvus.allow", &self.milvus_allow),
+            ("tls.ca", &self.tls_ca),
+            ("tls.cert", &self.tls_cert),
+            ("tls.key", &self.tls_key),
+            ("tls.member_names", &self.tls_member_names),
+            ("tls.require_client_cert", &self.tls_require_client_cert),
+            ("tls.warn_days", &self.tls_warn_days),
+            ("auth.public_paths", &self.auth_public_paths),
+            ("limits.requests_per_second", &self.limits_requests_per_second),
+            ("limits.streams", &self.limits_streams),
+            ("limits.bytes_per_second", &self.limits_bytes_per_second),
             ("insecure", &self.insecure),
             ("port_file", &self.port_file),
             ("log.format", &self.log_format),

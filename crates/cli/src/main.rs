@@ -2,6 +2,7 @@
 //! What each command does is in the file of its noun; no rule of the domain lives here.
 
 mod args;
+mod cert;
 mod change;
 mod channel;
 mod cleaner;
@@ -29,6 +30,7 @@ mod operator;
 mod placement;
 mod plan;
 mod put;
+mod reload;
 mod replica;
 mod resource_group;
 mod segments;
@@ -38,6 +40,7 @@ mod shape;
 mod snapshot;
 mod status;
 mod timeline;
+mod user;
 mod variables;
 mod version;
 mod worker;
@@ -76,6 +79,7 @@ fn main() -> ExitCode {
 
 async fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut global = arguments.global;
+    global.coordinators = global.bare(&global.coordinators)?;
     let output = Output::new(&global);
     one_group::check(&arguments.command, &mut global, &output).await?;
     match arguments.command {
@@ -90,6 +94,8 @@ async fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Events(events) => events::run(events, &global, &output).await,
         Command::Member(member) => member::run(member, &global, &output).await,
         Command::Snapshot(snapshot) => snapshot::run(snapshot, &global, &output).await,
+        Command::User(user) => user::run(user, &global, &output).await,
+        Command::Cert(cert) => cert::run(cert, &output),
         Command::Log(log) => log::run(&log, &output),
         Command::Settings(settings) => settings::run(settings, &global, &output).await,
         Command::Bench(bench) => bench::run(bench, &global, &output).await,

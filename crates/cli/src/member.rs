@@ -109,7 +109,7 @@ pub(crate) async fn run(command: Member, global: &Global, output: &Output) -> Re
     match command {
         Member::Bootstrap { members } => found::bootstrap(members, global, output).await,
         Member::Change(change) => change::run(change, global, output).await,
-        Member::Recover(recover) => recover::run(recover, output).await,
+        Member::Recover(recover) => recover::run(recover, global, output).await,
         Member::List => {
             let operator = console::waiting::not_for("NOT_BOOTSTRAPPED", operator);
             let answer = operator.list_members(ListMembersRequest { read: global.read() }).await?;

@@ -19,6 +19,7 @@ pub(crate) async fn check(
         Command::Serve(_)
             | Command::Dev(_)
             | Command::Worker(_)
+            | Command::Cert(_)
             | Command::Log(_)
             | Command::Config(_)
             | Command::Completions(_)

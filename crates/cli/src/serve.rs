@@ -2,10 +2,13 @@
 
 use clap::Args;
 use console::{Code, Failure, stop};
+use futures::StreamExt;
 use server::config::{Config, LogConfig, LogFormat};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::prelude::*;
+use tracing_subscriber::{EnvFilter, reload};
 
 use crate::key_flags::KeyFlags;
+use crate::reload::{FilterHandle, Reload};
 
 /// Arguments of `serve`.
 #[derive(Debug, Args)]
@@ -25,7 +28,11 @@ pub(crate) async fn run(arguments: Serve) -> Result<(), Failure> {
         let reasons: Vec<_> = std::iter::once(error.to_string()).chain(layers.warnings()).collect();
         Failure::usage(reasons.join("; "))
     })?;
-    log_to_stderr(&config.log)?;
+    let filter = log_to_stderr(&config.log)?;
+    let reload = Reload { keys: &arguments.keys, layers: &layers, filter };
+    let hangups = futures::stream::iter(stop::outlive_hangups()?)
+        .flat_map(|mut signal| futures::stream::poll_fn(move |cx| signal.poll_recv(cx)));
+    let reloads = hangups.filter_map(|()| std::future::ready(reload.run()));
     for warning in layers.warnings() {
         tracing::warn!("{warning}");
     }
@@ -34,7 +41,7 @@ pub(crate) async fn run(arguments: Serve) -> Result<(), Failure> {
         // The other end lives until the second time.
         let _told = wait.await;
     };
-    let mut serving = std::pin::pin!(server::run(&config, shutdown));
+    let mut serving = std::pin::pin!(server::run(&config, reloads, shutdown));
     tokio::select! {
         result = &mut serving => return result.map_err(ended),
         stopped = stop::requested(arguments.stop_with_stdin) => stopped?,
@@ -47,22 +54,25 @@ pub(crate) async fn run(arguments: Serve) -> Result<(), Failure> {
 }
 
 /// Lines go to standard error, each written at once.
-fn log_to_stderr(config: &LogConfig) -> Result<(), Failure> {
+fn log_to_stderr(config: &LogConfig) -> Result<FilterHandle, Failure> {
     crate::last_line::follow(&config.format);
     let filter = EnvFilter::try_new(&config.filter)
         .map_err(|error| Failure::usage(format!("log.filter = {}: {error}", config.filter)))?;
-    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
+    let (filter, handle) = reload::Layer::new(filter);
+    let filtered = tracing_subscriber::registry().with(filter);
+    let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     let begun = match config.format {
-        LogFormat::Text => lines.with_ansi(false).try_init(),
-        LogFormat::Json => lines.json().try_init(),
+        LogFormat::Text => filtered.with(lines.with_ansi(false)).try_init(),
+        LogFormat::Json => filtered.with(lines.json()).try_init(),
     };
-    begun.map_err(|error| Failure::failed(format!("cannot begin to log: {error}")))
+    begun.map(|()| handle).map_err(|error| Failure::failed(format!("cannot begin to log: {error}")))
 }
 
 fn ended(error: server::Error) -> Failure {
     let code = match &error {
         error if error.is_integrity() => Code::Integrity,
         server::Error::Listen { .. } | server::Error::Start(_) => Code::Conflict,
+        server::Error::Tls(_) => Code::Usage,
         server::Error::Io { .. } | server::Error::Fault(_) => Code::Failed,
     };
     Failure::new(code, error.to_string())

@@ -101,6 +101,8 @@ pub(crate) async fn run(
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
+    // Its files are read again whenever they change.
+    stop::outlive_hangups()?;
     let stop = CancellationToken::new();
     let (options, worker) = build(&arguments, global, output)?;
     let endpoints = options.endpoints.clone();
@@ -153,8 +155,7 @@ fn build(
     global: &Global,
     output: &Output,
 ) -> Result<(AgentOptions, DemoWorker), Failure> {
-    let endpoints = Endpoints::from_addresses(&global.coordinators)
-        .map_err(|error| Failure::usage(format!("--coordinators: {error}")))?;
+    let endpoints = console::endpoints(&global.coordinators, global)?;
     let role = match arguments.role {
         Role::Data => proto::Role::Data,
         Role::Query => proto::Role::Query,

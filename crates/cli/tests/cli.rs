@@ -80,7 +80,7 @@ fn usage_errors_are_one_line_and_name_what_is_wrong() {
     assert!(reason.contains("command"), "{reason}");
     let reason = refused(&mut command(&["node"]), 2);
     assert!(reason.contains("command"), "{reason}");
-    for wrong in ["", "nowhere", "host:0", "host:port", "a:1,,b:2", "http://a:1"] {
+    for wrong in ["", "nowhere", "host:0", "host:port", "a:1,,b:2", "ftp://a:1"] {
         let reason = refused(&mut command(&["status", "--coordinators", wrong]), 2);
         assert!(reason.contains("host:port"), "{wrong}: {reason}");
     }

@@ -11,8 +11,7 @@ pub fn connect(global: &Global) -> Result<Operator, Failure> {
 
 /// Connects to these coordinators; the other global flags hold.
 pub fn connect_to(coordinators: &[String], global: &Global) -> Result<Operator, Failure> {
-    let endpoints = Endpoints::from_addresses(coordinators)
-        .map_err(|error| Failure::usage(format!("--coordinators: {error}")))?;
+    let endpoints = endpoints(coordinators, global)?;
     let options = Options {
         deadline: global.timeout,
         actor: global.actor(),
@@ -20,6 +19,13 @@ pub fn connect_to(coordinators: &[String], global: &Global) -> Result<Operator, 
         ..Options::default()
     };
     Ok(Operator::connect(&endpoints, options))
+}
+
+/// These addresses, with the credentials that the global flags name.
+pub fn endpoints(addresses: &[String], global: &Global) -> Result<Endpoints, Failure> {
+    let endpoints = Endpoints::from_addresses(addresses)
+        .map_err(|error| Failure::usage(format!("--coordinators: {error}")))?;
+    Ok(endpoints.with_credentials(global.files.credentials()?))
 }
 
 impl From<client::Error> for Failure {
@@ -31,6 +37,7 @@ impl From<client::Error> for Failure {
             ErrorKind::Invalid => Code::Usage,
             ErrorKind::Unavailable | ErrorKind::Timeout => Code::Unavailable,
             ErrorKind::Integrity => Code::Integrity,
+            ErrorKind::Other if error.is_denied() => Code::Denied,
             ErrorKind::Other => Code::Failed,
         };
         Self::new(code, render::moments(&error.to_string()))

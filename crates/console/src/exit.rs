@@ -14,6 +14,7 @@ Exit codes:
   5  unavailable, or timeout
   6  unhealthy
   7  integrity: something acknowledged is lost, or members differ
+  8  not allowed: the caller is unknown, or lacks the role
  10  `balance plan --detailed-exitcode`: there is something to do
 The reason is the last line on standard error.";
 
@@ -27,6 +28,7 @@ pub enum Code {
     Unavailable,
     Unhealthy,
     Integrity,
+    Denied,
     Changes,
 }
 
@@ -71,6 +73,7 @@ impl Failure {
             Code::Unavailable => 5,
             Code::Unhealthy => 6,
             Code::Integrity => 7,
+            Code::Denied => 8,
             Code::Changes => 10,
         })
     }

@@ -6,6 +6,9 @@ use clap::{Args, ValueEnum};
 use client::proto::{self, ReadOptions};
 
 use crate::parse::{address, timeout};
+use crate::{CredentialFiles, Failure};
+
+const HTTPS: &str = "https://";
 
 /// Flags of every command.
 #[derive(Debug, Clone, Args)]
@@ -13,7 +16,7 @@ use crate::parse::{address, timeout};
 pub struct Global {
     /// Addresses of coordinators, separated by commas; any one of the group is enough.
     #[arg(long, global = true, env = "QUORATE_COORDINATORS", value_delimiter = ',')]
-    #[arg(default_value = "127.0.0.1:7420", value_parser = address, value_name = "HOST:PORT,...")]
+    #[arg(default_value = "127.0.0.1:7420", value_parser = url, value_name = "HOST:PORT,...")]
     pub coordinators: Vec<String>,
     /// Output format.
     #[arg(short, long, global = true, value_enum, default_value_t = Format::Table)]
@@ -24,8 +27,13 @@ pub struct Global {
     /// Time limit for one request, including retries.
     #[arg(long, global = true, default_value = "10s", value_parser = timeout)]
     pub timeout: Duration,
-    /// Name to record in the history; default: the name of the user. Given to `events`, it shows
-    /// only what that actor did.
+    #[command(flatten)]
+    pub files: CredentialFiles,
+    /// Set by the commands that start a group of their own.
+    #[arg(skip)]
+    pub spawns_with_tls: bool,
+    /// Name to record in the history unless a token or certificate says who you are; default: your
+    /// login. Given to `events`, it shows only what that actor did.
     #[arg(long, global = true, env = "QUORATE_ACTOR", value_name = "NAME")]
     pub actor: Option<String>,
     /// How fresh reads must be; default: linearizable, but stale for `status`.
@@ -56,7 +64,28 @@ pub enum Consistency {
     Stale,
 }
 
+/// An address as people type it: with blanks, or as a URL. [`Global::bare`] finishes it.
+pub fn url(text: &str) -> Result<String, String> {
+    let text = text.trim().trim_end_matches('/');
+    match text.split_once("://").map(|(scheme, rest)| (scheme.to_lowercase(), rest)) {
+        Some((scheme, rest)) if scheme == "https" => Ok(format!("{HTTPS}{}", address(rest)?)),
+        Some((scheme, rest)) if scheme == "http" => address(rest),
+        _ => address(text),
+    }
+}
+
 impl Global {
+    /// These addresses as `host:port`. Whoever writes `https://` must not get a plain connection.
+    pub fn bare(&self, urls: &[String]) -> Result<Vec<String>, Failure> {
+        let bare = |url: &String| match url.strip_prefix(HTTPS) {
+            Some(_) if self.files.ca_file.is_none() => {
+                Err(Failure::usage(format!("{url} needs --ca-file, or QUORATE_CA_FILE")))
+            }
+            address => Ok(address.unwrap_or(url).to_owned()),
+        };
+        urls.iter().map(bare).collect()
+    }
+
     /// Who asks, as the history will have it.
     pub(crate) fn actor(&self) -> String {
         let user = || std::env::var("USER").ok().filter(|user| !user.is_empty());

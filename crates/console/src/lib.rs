@@ -4,6 +4,7 @@
 pub mod catalog;
 mod conflict;
 mod connect;
+mod credentials;
 mod exit;
 mod flags;
 mod moment;
@@ -16,9 +17,10 @@ pub mod stop;
 mod text_ids;
 pub mod waiting;
 
-pub use connect::{connect, connect_to};
+pub use connect::{connect, connect_to, endpoints};
+pub use credentials::CredentialFiles;
 pub use exit::{Code, EXIT_CODES, Failure};
-pub use flags::{Consistency, Format, Global};
+pub use flags::{Consistency, Format, Global, url};
 pub use moment::Moment;
 pub use output::{Output, columns, pairs, plain, table};
 pub use progress::Progress;

@@ -1,28 +1,47 @@
-//! When a long-running command must end: SIGINT, SIGTERM, or a closed standard input where the
-//! parent asked for that. Used by serve, worker, dev and bench.
+//! When a long-running command must end: SIGINT, SIGTERM, SIGHUP unless it is a service, or a
+//! closed standard input where the parent asked for that. Used by serve, worker, dev and bench.
 
 use std::io::Read;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 
 use crate::Failure;
 
+static OUTLIVES_HANGUPS: AtomicBool = AtomicBool::new(false);
+
 /// Resolves when the command must end.
 pub async fn requested(with_stdin: bool) -> Result<(), Failure> {
-    let listen = |kind| {
-        signal(kind).map_err(|error| Failure::failed(format!("cannot listen for signals: {error}")))
-    };
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
-    let mut hangup = listen(SignalKind::hangup())?;
+    let mut hangup = if OUTLIVES_HANGUPS.load(Ordering::Relaxed) { None } else { hangups()? };
     tokio::select! {
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
-        _ = hangup.recv() => {}
+        Some(()) = async { hangup.as_mut()?.recv().await } => {}
         () = stdin_closed(), if with_stdin => {}
     }
     Ok(())
+}
+
+/// For a service: from now on SIGHUP ends nothing, and comes here unless it is ignored.
+pub fn outlive_hangups() -> Result<Option<Signal>, Failure> {
+    OUTLIVES_HANGUPS.store(true, Ordering::Relaxed);
+    hangups()
+}
+
+/// None under `nohup`: to listen for a signal would end that it is ignored.
+fn hangups() -> Result<Option<Signal>, Failure> {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap_or_default();
+    // SIGHUP is signal 1, the lowest bit.
+    let is_ignored = u64::from_str_radix(mask.trim(), 16).is_ok_and(|mask| mask & 1 == 1);
+    (!is_ignored).then(|| listen(SignalKind::hangup())).transpose()
+}
+
+fn listen(kind: SignalKind) -> Result<Signal, Failure> {
+    signal(kind).map_err(|error| Failure::failed(format!("cannot listen for signals: {error}")))
 }
 
 /// The parent holds the other end of standard input: it closes when the parent dies, however it

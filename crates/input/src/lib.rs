@@ -29,7 +29,7 @@ pub fn in_unit_of(key: &str, value: &str) -> Option<u64> {
     if value.ends_with(|char: char| char.is_ascii_digit()) {
         return None;
     }
-    match key.rsplit(['_', '.']).next()? {
+    match key.trim_end_matches("_per_second").rsplit(['_', '.']).next()? {
         "ms" => {
             let span = humantime::parse_duration(&value.to_lowercase()).ok()?;
             let is_whole = span.subsec_nanos().is_multiple_of(1_000_000);

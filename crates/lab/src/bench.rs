@@ -14,15 +14,16 @@ mod owner;
 mod quiet;
 mod report;
 mod session;
+mod tls_cost;
 mod usage;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use client::Operator;
 use client::proto::GetStatusRequest;
-use console::{Failure, Global, Output, Progress, connect_to, parse, parse::duration, stop};
+use client::{Endpoints, Operator};
+use console::{Failure, Global, Output, Progress, connect, parse::duration, stop};
 
 use crate::group::{Group, Service, wait};
 use closed_loop::Shape;
@@ -30,8 +31,13 @@ use etcd::{Access, KeySpace};
 use load::Work;
 use report::{Measured, Report};
 
-/// The log of a benchmark's coordinators: a line for every event would be measured too.
-const LOG_FILTER: [(&str, &str); 1] = [("--log-filter", "warn")];
+/// A log line for every event would be measured too, and one caller here stands for thousands.
+pub(crate) const SERVE_FLAGS: [(&str, &str); 4] = [
+    ("--log-filter", "warn"),
+    ("--limits-requests-per-second", "1000000000"),
+    ("--limits-streams", "1000000"),
+    ("--limits-bytes-per-second", "1000000000000"),
+];
 const ETCD: Service = Service { flag: "--etcd-listen", port: None };
 /// The behaviour level from which a group has keys.
 const KEYS_LEVEL: u32 = 6;
@@ -73,20 +79,29 @@ pub struct Bench {
     /// Where a running etcd or Quorate serves etcd's protocol, for puts and gets. Name all members:
     /// the load goes to the leader. Its keys begin with `bench-`, and are deleted at the end.
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT,...", conflicts_with = "spawn")]
-    #[arg(value_parser = endpoint)]
+    #[arg(value_parser = console::url)]
     etcd_endpoints: Vec<String>,
     /// Start three processes of etcd as well, measure both in turns, and print ratios. Takes about
     /// 35 minutes.
     #[arg(long, value_name = "PROGRAM", num_args = 0..=1, default_missing_value = "etcd")]
     #[arg(requires = "spawn", conflicts_with_all = ["kind", "clients", "duration", "batch"])]
     #[arg(conflicts_with_all = ["growth", "failover_trials", "no_load"])]
+    #[arg(group = "against")]
     against_etcd: Option<PathBuf>,
-    /// Number of rounds of that comparison.
-    #[arg(long, default_value_t = 5, value_name = "N", requires = "against_etcd")]
+    /// Measure a group with TLS and tokens and one without in turns, and print ratios.
+    #[arg(long, group = "against", requires = "spawn")]
+    #[arg(conflicts_with_all = ["kind", "clients", "duration", "batch", "growth", "no_load"])]
+    #[arg(conflicts_with_all = ["failover_trials", "quiet_sessions"])]
+    against_plain: bool,
+    /// Start the group with TLS and tokens.
+    #[arg(long, requires = "spawn", conflicts_with = "against")]
+    tls: bool,
+    /// Number of rounds of a comparison.
+    #[arg(long, default_value_t = 5, value_name = "N", requires = "against")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
     /// Duration of each measurement in a round.
-    #[arg(long, default_value = "5s", value_parser = length, requires = "against_etcd")]
+    #[arg(long, default_value = "5s", value_parser = length, requires = "against")]
     round_duration: Duration,
     /// Duration of the search for the longest write, for each server.
     #[arg(long, default_value = "10m", value_parser = length, requires = "against_etcd")]
@@ -150,8 +165,15 @@ impl Bench {
         KeySpace { prefix: &self.key_prefix, keys: self.keys, value_bytes: self.value_bytes }
     }
 
-    fn connect(&self, addresses: &[String], global: &Global) -> Result<Vec<Operator>, Failure> {
-        (0..self.connections).map(|_| connect_to(addresses, global)).collect()
+    fn connect(&self, addresses: &Endpoints, like: &Operator) -> Vec<Operator> {
+        (0..self.connections)
+            .map(|_| Operator::connect(addresses, like.options().clone()))
+            .collect()
+    }
+
+    fn etcd(&self, global: &Global) -> Result<Option<Endpoints>, Failure> {
+        let given = Some(&self.etcd_endpoints).filter(|given| !given.is_empty());
+        given.map(|given| console::endpoints(given, global)).transpose()
     }
 
     /// Refuses loads that would go elsewhere than was meant.
@@ -171,11 +193,6 @@ impl Bench {
     }
 }
 
-/// An address, also as the URL that etcd's tools take.
-fn endpoint(text: &str) -> Result<String, String> {
-    parse::address(text.trim().trim_start_matches("http://").trim_end_matches('/'))
-}
-
 /// A duration in which something can be measured.
 fn length(text: &str) -> Result<Duration, String> {
     let length = duration(text)?;
@@ -189,6 +206,11 @@ fn length(text: &str) -> Result<Duration, String> {
 pub async fn run(mut arguments: Bench, global: &Global, output: &Output) -> Result<(), Failure> {
     arguments.check()?;
     arguments.key_prefix = format!("bench-{}", owner::run_name()?);
+    let global = &Global { spawns_with_tls: arguments.tls, ..global.clone() };
+    arguments.etcd_endpoints = global.bare(&arguments.etcd_endpoints)?;
+    if arguments.against_plain {
+        return tls_cost::run(&arguments, global, output).await;
+    }
     if let Some(program) = &arguments.against_etcd {
         return compare::run(program, &arguments, global, output).await;
     }
@@ -207,7 +229,7 @@ pub async fn run(mut arguments: Bench, global: &Global, output: &Output) -> Resu
         stopped = stop::requested(false) => return stopped,
     };
     drop(progress);
-    let addresses = group.addresses();
+    let addresses = group.endpoints()?;
     let ended = tokio::select! {
         ended = measure(&arguments, Some(&mut group), &addresses, global, output) => ended,
         stopped = stop::requested(false) => stopped,
@@ -218,16 +240,17 @@ pub async fn run(mut arguments: Bench, global: &Global, output: &Output) -> Resu
 
 /// Measures servers that somebody else started. However that ends, its keys are deleted.
 async fn on_running(arguments: &Bench, global: &Global, output: &Output) -> Result<(), Failure> {
-    let endpoints = &arguments.etcd_endpoints;
-    if !endpoints.is_empty() {
+    let (addresses, etcd) =
+        (console::endpoints(&global.coordinators, global)?, arguments.etcd(global)?);
+    if let Some(endpoints) = &etcd {
         // Where nothing can be written, nothing has to be deleted.
         etcd::leader(endpoints).await?;
     }
     let ended = tokio::select! {
-        ended = measure(arguments, None, &global.coordinators, global, output) => ended,
+        ended = measure(arguments, None, &addresses, global, output) => ended,
         stopped = stop::requested(false) => stopped,
     };
-    if !endpoints.is_empty()
+    if let Some(endpoints) = &etcd
         && let Err(failure) = etcd::delete_keys(arguments.key_space(), endpoints).await
     {
         output.note(failure.reason().unwrap_or_default());
@@ -237,7 +260,7 @@ async fn on_running(arguments: &Bench, global: &Global, output: &Output) -> Resu
 
 /// Starts a group, and waits until it serves both protocols.
 async fn spawn(directory: &Path, global: &Global) -> Result<Group, Failure> {
-    let group = Group::found_with(directory, false, &LOG_FILTER, &[ETCD], 0, global).await?;
+    let group = Group::found_with(directory, false, &SERVE_FLAGS, &[ETCD], 0, global).await?;
     let until = tokio::time::Instant::now() + PATIENCE;
     while group.operator.get_status(GetStatusRequest::default()).await?.level < KEYS_LEVEL {
         wait(until, "the new group to raise its level").await?;
@@ -250,10 +273,10 @@ async fn grow(arguments: &Bench, global: &Global, output: &Output) -> Result<(),
     let mut report = Report::new(true);
     for channels in &arguments.growth {
         let directory = arguments.data_dir.join(channels.to_string());
-        let group = Group::found(&directory, false, &LOG_FILTER, global).await?;
+        let group = Group::found(&directory, false, &SERVE_FLAGS, global).await?;
         let what = format!("{channels} channels on {} workers", arguments.growth_nodes);
         let progress = Progress::bar(output, &what, u64::from(*channels));
-        let addresses = group.addresses();
+        let addresses = group.endpoints()?;
         let operator = group.operator.clone();
         let nodes = arguments.growth_nodes;
         let measured = growth::run(*channels, nodes, &addresses, &operator, &progress).await;
@@ -267,15 +290,21 @@ async fn grow(arguments: &Bench, global: &Global, output: &Output) -> Result<(),
 async fn measure(
     arguments: &Bench,
     mut group: Option<&mut Group>,
-    addresses: &[String],
+    addresses: &Endpoints,
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
-    let operators = arguments.connect(addresses, global)?;
+    let like =
+        group.as_ref().map_or_else(|| connect(global), |group| Ok(group.operator.clone()))?;
+    let operators = arguments.connect(addresses, &like);
     let mut report = Report::new(arguments.spawn);
     if !arguments.no_load {
         let group = group.as_deref();
-        let etcd = group.map_or_else(|| arguments.etcd_endpoints.clone(), Group::service_addresses);
+        let etcd = match group {
+            Some(group) => group.service_endpoints()?,
+            // Without any, no load needs them.
+            None => arguments.etcd(global)?.unwrap_or_else(|| addresses.clone()),
+        };
         let loads = loads(arguments, (addresses, &etcd), &operators, output);
         let (loads, footprints) = usage::footprints(group, loads).await;
         (report.loads, report.footprints) = (loads?, footprints);
@@ -298,7 +327,7 @@ async fn measure(
 
 async fn loads(
     arguments: &Bench,
-    (addresses, etcd): (&[String], &[String]),
+    (addresses, etcd): (&Endpoints, &Endpoints),
     operators: &[Operator],
     output: &Output,
 ) -> Result<Vec<Measured>, Failure> {

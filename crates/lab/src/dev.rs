@@ -65,6 +65,9 @@ pub struct Dev {
     /// milvus.yaml. No demo workers are started.
     #[arg(long, conflicts_with_all = ["drill", "catalog", "workers", "load_all", "query_workers"])]
     milvus: bool,
+    /// Use TLS and tokens; their files are made in the folder tls of the directory.
+    #[arg(long)]
+    tls: bool,
     /// Run a drill: break something, and check that nothing was lost.
     #[arg(long, value_enum)]
     drill: Option<Drill>,
@@ -110,6 +113,7 @@ impl Dev {
 
 /// Runs it.
 pub async fn run(arguments: Dev, global: &Global, output: &Output) -> Result<(), Failure> {
+    let global = &Global { spawns_with_tls: arguments.tls, ..global.clone() };
     let port = arguments.port.unwrap_or(if arguments.drill.is_some() { 0 } else { DEFAULT_PORT });
     if arguments.milvus {
         return milvus::run(&arguments.data_dir, arguments.keep, port, global, output).await;

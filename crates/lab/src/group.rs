@@ -4,20 +4,22 @@
 mod home;
 mod ports;
 mod process;
+mod secrets;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use client::Operator;
 use client::proto::{
     BootstrapRequest, Consistency, GetStatusRequest, GetStatusResponse, MemberAddress, ReadOptions,
 };
+use client::{Endpoints, Operator};
 use console::{Code, Failure, Global, connect_to};
 use tokio::time::{Instant, sleep};
 
 pub(crate) use home::Home;
 pub(crate) use process::Process;
+pub(crate) use secrets::Secrets;
 
 /// Members of a group on one machine.
 pub(crate) const MEMBERS: u16 = 3;
@@ -57,6 +59,8 @@ pub(crate) struct Group {
     pub(crate) workers: Vec<Process>,
     /// Follows the leader.
     pub(crate) operator: Operator,
+    /// None: it runs without TLS.
+    pub(crate) secrets: Option<Secrets>,
     home: Home,
 }
 
@@ -94,7 +98,14 @@ impl Group {
             .collect();
         let clients: Vec<String> =
             members.iter().filter_map(|addresses| addresses.first().cloned()).collect();
-        let operator = connect_to(&clients, global)?;
+        let secrets =
+            global.spawns_with_tls.then(|| Secrets::make(home.directory())).transpose()?;
+        // The files that the flags name are those of some other group.
+        let connect = |pick: fn(&Secrets) -> Result<client::Credentials, Failure>| {
+            let files = secrets.as_ref().map(pick).transpose()?.unwrap_or_default().into();
+            connect_to(&clients, &Global { files, ..global.clone() })
+        };
+        let (founder, operator) = (connect(Secrets::of_member)?, connect(Secrets::of_admin)?);
         let mut coordinators = Vec::new();
         for (member, addresses) in (1..).zip(members) {
             let flags = services.iter().map(|service| service.flag);
@@ -105,11 +116,12 @@ impl Group {
                 &addresses,
                 home.directory(),
                 &extra,
-                &operator,
+                secrets.as_ref(),
+                &founder,
             )?);
         }
-        let mut group = Self { coordinators, workers: Vec::new(), operator, home };
-        match group.begin().await {
+        let mut group = Self { coordinators, workers: Vec::new(), operator, secrets, home };
+        match group.begin(&founder).await {
             Ok(()) => Ok(group),
             Err(failure) => group.end(Err(failure)).await,
         }
@@ -121,8 +133,18 @@ impl Group {
     }
 
     /// Where the members have the first of the listeners that they were started with.
-    pub(crate) fn service_addresses(&self) -> Vec<String> {
-        self.coordinators.iter().filter_map(|one| one.services.first().cloned()).collect()
+    pub(crate) fn service_endpoints(&self) -> Result<Endpoints, Failure> {
+        self.reach(self.coordinators.iter().filter_map(|one| one.services.first()))
+    }
+
+    /// The client addresses, with the credentials of the administrator.
+    pub(crate) fn endpoints(&self) -> Result<Endpoints, Failure> {
+        self.reach(self.addresses().iter())
+    }
+
+    fn reach<'a>(&self, addresses: impl Iterator<Item = &'a String>) -> Result<Endpoints, Failure> {
+        let endpoints = Endpoints::from_addresses(addresses).map_err(client::Error::from)?;
+        Ok(endpoints.with_credentials(self.operator.credentials().clone()))
     }
 
     /// Starts one more worker.
@@ -135,6 +157,7 @@ impl Group {
         arguments.push("--coordinators".into());
         arguments.push(self.addresses().join(",").into());
         arguments.extend(extra.iter().map(OsString::from));
+        arguments.extend(self.secrets.iter().flat_map(Secrets::worker_flags));
         let mut worker = Process::new(name, self.home.directory(), arguments);
         worker.start()?;
         self.workers.push(worker);
@@ -260,7 +283,7 @@ impl Group {
         None
     }
 
-    async fn begin(&mut self) -> Result<(), Failure> {
+    async fn begin(&mut self, founder: &Operator) -> Result<(), Failure> {
         for coordinator in &mut self.coordinators {
             coordinator.process.start()?;
         }
@@ -283,9 +306,12 @@ impl Group {
                 client_address: one.client_address.clone(),
             });
             let request = BootstrapRequest { members: members.collect() };
-            self.operator.bootstrap(request).await?;
+            founder.bootstrap(request).await?;
         }
         self.leader().await?;
+        if let Some(secrets) = &self.secrets {
+            secrets.add_users(founder).await?;
+        }
         Ok(())
     }
 }
@@ -304,6 +330,7 @@ fn coordinator(
     addresses: &[String],
     directory: &Path,
     extra: &[(&str, &str)],
+    secrets: Option<&Secrets>,
     operator: &Operator,
 ) -> Result<Coordinator, Failure> {
     let [client, peer, http, services @ ..] = addresses else {
@@ -320,6 +347,7 @@ fn coordinator(
     for (name, value) in extra {
         flag(name, value.into());
     }
+    arguments.extend(secrets.into_iter().flat_map(Secrets::serve_flags));
     Ok(Coordinator {
         member,
         client_address: client.clone(),

@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until, timeout};
-use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
+use crate::credentials::AuthorizedChannel as Channel;
 use crate::delay::NOTICED_AFTER;
 use crate::error::Error;
 use crate::operator::Operator;

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Endpoint;
 
+use crate::credentials::{AuthorizedChannel as Channel, Credentials};
 use crate::endpoints;
 use crate::error::{Error, Refused};
 
@@ -43,12 +44,13 @@ impl Default for TransportOptions {
 #[derive(Debug)]
 pub(crate) struct ChannelPool {
     options: TransportOptions,
+    pub(crate) credentials: Credentials,
     channels: Mutex<BTreeMap<String, Channel>>,
 }
 
 impl ChannelPool {
-    pub(crate) fn new(options: TransportOptions) -> Self {
-        Self { options, channels: Mutex::default() }
+    pub(crate) fn new(options: TransportOptions, credentials: &Credentials) -> Self {
+        Self { options, credentials: credentials.clone(), channels: Mutex::default() }
     }
 
     /// The channel to this address; it connects with its first call, and again after a break.
@@ -57,7 +59,7 @@ impl ChannelPool {
         if let Some(channel) = channels.get(address) {
             return Ok(channel.clone());
         }
-        let channel = endpoint(address, &self.options)?.connect_lazy();
+        let channel = self.credentials.channel(&endpoint(address, &self.options)?)?;
         if channels.len() >= POOLED_MAX {
             channels.clear();
         }

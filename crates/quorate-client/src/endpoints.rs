@@ -5,9 +5,20 @@
 use std::fmt;
 use std::str::FromStr;
 
+use crate::credentials::Credentials;
+
 /// Addresses of coordinators, each `host:port`, at least one, without repetition.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Endpoints(Vec<String>);
+/// Lists of the same addresses are equal, whatever their credentials.
+#[derive(Debug, Clone)]
+pub struct Endpoints(Vec<String>, Credentials);
+
+impl PartialEq for Endpoints {
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0
+    }
+}
+
+impl Eq for Endpoints {}
 
 /// Why a list of coordinators cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -31,6 +42,16 @@ impl Endpoints {
         &self.0
     }
 
+    /// The same addresses for a group with TLS or users. Operators and all agents use these.
+    pub fn with_credentials(self, credentials: Credentials) -> Self {
+        Self(self.0, credentials)
+    }
+
+    /// How they are reached.
+    pub fn credentials(&self) -> &Credentials {
+        &self.1
+    }
+
     /// Checks every address; repeated ones count once.
     pub fn from_addresses<I, S>(addresses: I) -> Result<Self, EndpointError>
     where
@@ -45,7 +66,11 @@ impl Endpoints {
                 kept.push(address.to_owned());
             }
         }
-        if kept.is_empty() { Err(EndpointError::Empty) } else { Ok(Self(kept)) }
+        if kept.is_empty() {
+            Err(EndpointError::Empty)
+        } else {
+            Ok(Self(kept, Credentials::default()))
+        }
     }
 }
 

@@ -146,12 +146,24 @@ impl Error {
         matches!(self.kind(), ErrorKind::Unavailable | ErrorKind::Timeout)
     }
 
+    /// Whether the caller is not known, or its role does not allow the call.
+    pub fn is_denied(&self) -> bool {
+        let code = self.refused().map(|refused| refused.code);
+        matches!(code, Some(Code::Unauthenticated | Code::PermissionDenied))
+    }
+
     /// What a coordinator said, if one answered.
     pub fn refused(&self) -> Option<&Refused> {
         match self {
             Self::Refused(refused) => Some(refused),
             _ => None,
         }
+    }
+
+    /// Whether one side did not accept the certificate of the other.
+    pub(crate) fn is_distrust(&self) -> bool {
+        let Self::Unreachable { detail, .. } = self else { return false };
+        detail.contains("TLS: ") || detail.contains("fatal alert")
     }
 
     /// Whether the coordinator is of a version that does not have the call.

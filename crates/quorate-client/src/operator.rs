@@ -9,6 +9,7 @@ use tokio::sync::{Semaphore, watch};
 use tonic::metadata::BinaryMetadataValue;
 
 use crate::channel::{ChannelPool, TransportOptions};
+use crate::credentials::Credentials;
 use crate::delay::Delay;
 use crate::endpoints::Endpoints;
 use crate::error::Error;
@@ -82,7 +83,7 @@ pub(crate) struct Extras {
 impl Operator {
     /// Connects lazily: the first call opens the first connection.
     pub fn connect(endpoints: &Endpoints, options: Options) -> Self {
-        let pool = Arc::new(ChannelPool::new(options.transport.clone()));
+        let pool = Arc::new(ChannelPool::new(options.transport.clone(), endpoints.credentials()));
         let route = Arc::new(watch::Sender::new(Route::new(endpoints.addresses())));
         let (paces, scouts) = (Arc::default(), Arc::new(Semaphore::new(1)));
         let extras = Extras::default();
@@ -98,7 +99,7 @@ impl Operator {
 
     /// The same with connections of its own.
     pub(crate) fn apart(&self) -> Self {
-        let pool = Arc::new(ChannelPool::new(self.options.transport.clone()));
+        let pool = Arc::new(ChannelPool::new(self.options.transport.clone(), self.credentials()));
         Self { pool, ..self.clone() }
     }
 
@@ -126,6 +127,11 @@ impl Operator {
     pub fn giving_up_on(mut self, refusal: &'static str) -> Self {
         self.extras.final_refusal = Some(refusal);
         self
+    }
+
+    /// How it reaches the group.
+    pub fn credentials(&self) -> &Credentials {
+        &self.pool.credentials
     }
 
     /// The options in force.

@@ -214,6 +214,8 @@ impl<'a> Search<'a> {
             if !matches!(error.next_step(), NextStep::Leader(_)) {
                 self.refusal = Some(error.clone());
             }
+        } else if self.operator.extras.final_refusal.is_some() && error.is_distrust() {
+            self.refusal.get_or_insert_with(|| error.clone());
         }
         self.failed.insert(address.to_owned());
         self.last = Some(error);

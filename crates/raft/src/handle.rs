@@ -426,6 +426,11 @@ impl Handle {
         crate::room::low_disks(&self.replica).await
     }
 
+    /// What the members that have TLS say of it, by their numbers.
+    pub async fn tls_reports(&self) -> BTreeMap<u64, proto::raft::v1::TlsReport> {
+        crate::tls_report::all(&self.replica).await
+    }
+
     /// Set once when this member must stop.
     pub fn fault(&self) -> watch::Receiver<Option<Fault>> {
         self.replica.status.fault.subscribe()

@@ -7,14 +7,17 @@ use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
+use tls::{MemberTls, Protocol, Remote, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
-use tonic::transport::server::{Connected, TcpConnectInfo, TcpIncoming};
+use tokio_util::task::AbortOnDropHandle;
+use tonic::transport::server::{Connected, TcpIncoming};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::arrivals;
@@ -97,7 +100,7 @@ pub(crate) fn starts(options: Options, machine: Box<dyn Machine>) -> (Options, B
 pub(crate) async fn connect(address: &str) -> io::Result<Connection> {
     match simulated(|host| host.connect(address)) {
         Some(connected) => connected.await,
-        None => TcpStream::connect(address).await.map(Coalescing::new).map(Connection::Tcp),
+        None => TcpStream::connect(address).await.map(Stream::Left).map(Connection::from),
     }
 }
 
@@ -173,14 +176,23 @@ impl fmt::Debug for Listener {
 impl Listener {
     /// The connections, which send small messages at once.
     #[must_use]
-    pub fn incoming(self) -> Incoming {
-        match self {
-            Self::Tcp(listener) => {
-                let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-                arrivals::patient(incoming).map_ok(Coalescing::new).map_ok(Connection::Tcp).boxed()
-            }
-            Self::Simulated(incoming) => incoming,
-        }
+    pub fn incoming(self, tls: Option<Arc<MemberTls>>, protocol: Protocol) -> Incoming {
+        let listener = match self {
+            Self::Tcp(listener) => listener,
+            Self::Simulated(incoming) => return incoming,
+        };
+        let sockets = arrivals::patient(TcpIncoming::from(listener).with_nodelay(Some(true)));
+        let Some(tls) = tls else {
+            return sockets.map_ok(Stream::Left).map_ok(Connection::from).boxed();
+        };
+        let handshakes = sockets.map(move |socket| {
+            let tls = Arc::clone(&tls);
+            let accepted = async move { tls.accept(socket.ok()?, protocol).await };
+            AbortOnDropHandle::new(tokio::spawn(accepted))
+        });
+        // With any bound, so many silent connections would keep all others out.
+        let accepted = handshakes.buffer_unordered(usize::MAX);
+        accepted.filter_map(|stream| async { Some(Ok(stream.ok()??.into())) }).boxed()
     }
 }
 
@@ -191,10 +203,16 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 /// One end of a connection.
 pub enum Connection {
-    /// Over TCP.
-    Tcp(Coalescing<TcpStream>),
+    /// Over TCP, with or without TLS.
+    Tcp(Coalescing<Stream>),
     /// In a simulation.
     Simulated(Box<dyn Duplex>),
+}
+
+impl From<Stream> for Connection {
+    fn from(stream: Stream) -> Self {
+        Self::Tcp(Coalescing::new(stream))
+    }
 }
 
 impl fmt::Debug for Connection {
@@ -207,12 +225,12 @@ impl fmt::Debug for Connection {
 }
 
 impl Connected for Connection {
-    type ConnectInfo = TcpConnectInfo;
+    type ConnectInfo = Remote;
 
-    fn connect_info(&self) -> TcpConnectInfo {
+    fn connect_info(&self) -> Remote {
         match self {
-            Self::Tcp(tcp) => tcp.stream.connect_info(),
-            Self::Simulated(_) => TcpConnectInfo { local_addr: None, remote_addr: None },
+            Self::Tcp(tcp) => Remote::of(&tcp.stream),
+            Self::Simulated(_) => Remote::UNKNOWN,
         }
     }
 }

@@ -53,6 +53,7 @@ mod state_machine;
 mod status;
 #[cfg(test)]
 mod tests;
+mod tls_report;
 mod trouble;
 mod types;
 mod verdict;

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
+
+use tls::MemberTls;
 
 use crate::faults::Faults;
 use crate::log::memory::MemoryDisk;
@@ -58,6 +61,8 @@ pub struct Options {
     pub service_addresses: BTreeMap<String, String>,
     /// The newest behaviour level that this program knows, for the other members to ask.
     pub known_level: u32,
+    /// None: members speak plain TCP.
+    pub tls: Option<Arc<MemberTls>>,
     /// Where the log lives.
     pub backend: BackendKind,
     /// Timers of the election.
@@ -102,6 +107,7 @@ impl Options {
             client_address: String::new(),
             service_addresses: BTreeMap::new(),
             known_level: 0,
+            tls: None,
             backend: BackendKind::default(),
             timers: Timers::default(),
             snapshot_every_entries: 50_000,

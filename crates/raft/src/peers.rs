@@ -38,10 +38,14 @@ pub(crate) enum Purpose {
 /// A client of one member.
 pub(crate) type Client = RaftServiceClient<Channel>;
 
+/// Makes a channel that connects when it is used.
+type Dial = Box<dyn Fn(&Endpoint) -> Channel + Send + Sync>;
+
 /// All connections of this member.
 pub(crate) struct Peers {
     me: u64,
     dir: Arc<DataDir>,
+    dial: Dial,
     pub(crate) faults: Faults,
     pub(crate) askers: Askers,
     channels: Mutex<BTreeMap<(String, Purpose), Channel>>,
@@ -54,11 +58,22 @@ impl Peers {
         Self {
             me: dir.member(),
             dir,
+            dial: Box::new(host::channel),
             faults,
             askers: Askers::default(),
             channels: Mutex::default(),
             strangers: Mutex::default(),
         }
+    }
+
+    /// The same with channels that `tls` makes, if there is any.
+    pub(crate) fn secured<T: Send + Sync + 'static>(
+        self,
+        tls: Option<T>,
+        channel: fn(&T, &Endpoint) -> Channel,
+    ) -> Self {
+        let Some(tls) = tls else { return self };
+        Self { dial: Box::new(move |endpoint| channel(&tls, endpoint)), ..self }
     }
 
     pub(crate) fn me(&self) -> u64 {
@@ -85,7 +100,7 @@ impl Peers {
         let channel = match channels.get(&key) {
             Some(channel) => channel.clone(),
             None => {
-                let channel = host::channel(&endpoint(&to.peer_address)?);
+                let channel = (self.dial)(&endpoint(&to.peer_address)?);
                 channels.insert(key, channel.clone());
                 channel
             }

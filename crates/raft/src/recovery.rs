@@ -91,9 +91,22 @@ impl Survivor {
     ///
     /// # Errors
     /// When the quorum is not lost, or another member has more than this one.
-    pub async fn compare(&self) -> Result<Vec<u64>, OfflineError> {
+    pub async fn compare(&self, tls: Option<tls::Connector>) -> Result<Vec<u64>, OfflineError> {
         let refused = |why: String| Err(OfflineError::Refused(why));
         let peers = Peers::new(Arc::clone(&self.dir), Faults::default());
+        let peers = peers.secured(tls, tls::Connector::channel);
+        // A member that refuses us is not lost.
+        for other in &self.others {
+            if tls::speaks_tls(&other.peer_address).await
+                && peers.probe(other, None, ASK_DEADLINE).await.is_err()
+            {
+                return refused(format!(
+                    "member {} runs with TLS: give this member's files as --ca-file, --cert-file \
+                     and --key-file, so that it can be asked",
+                    other.member
+                ));
+            }
+        }
         let answers = peers.survey(&self.others, ASK_DEADLINE).await;
         let running: Vec<u64> = answers.iter().map(|told| told.member).collect();
         let left = [running.as_slice(), &[self.me.member]].concat();

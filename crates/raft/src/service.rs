@@ -378,6 +378,7 @@ impl pb::raft_service_server::RaftService for Service {
             services: self.services(),
             known_level: self.replica.options.known_level,
             disk_low: self.replica.disk.is_low(),
+            tls: crate::tls_report::own(&self.replica),
             sighting,
             wanted_by: self.replica.wanted_by().map(|id| id.to_string()).unwrap_or_default(),
             leader: self.replica.place().leader.unwrap_or_default(),

@@ -180,7 +180,8 @@ impl Parts {
         let restored_at =
             restored.as_ref().map(|file| Position { index: file.info.index, term: file.info.term });
         let log = open_store(options, dir, restored_at, &meters, &status).await?;
-        let peers = Arc::new(Peers::new(Arc::clone(dir), options.faults.clone()));
+        let peers = Peers::new(Arc::clone(dir), options.faults.clone());
+        let peers = Arc::new(peers.secured(options.tls.clone(), tls::MemberTls::channel));
         let divergence = Arc::new(DivergenceCheck {
             status: Arc::clone(&status),
             peers: Arc::clone(&peers),
@@ -396,6 +397,7 @@ fn serve(replica: &Arc<Replica>, listener: Listener) {
     let service = RaftServiceServer::new(Service { replica: Arc::clone(replica) })
         .max_decoding_message_size(MESSAGE_MAX)
         .max_encoding_message_size(MESSAGE_MAX);
+    let incoming = listener.incoming(replica.options.tls.clone(), tls::Protocol::Raft);
     let ended = Arc::clone(replica);
     tokio::spawn(async move {
         let served = Server::builder()
@@ -405,7 +407,7 @@ fn serve(replica: &Arc<Replica>, listener: Listener) {
             .initial_connection_window_size(CONNECTION_WINDOW)
             .max_concurrent_streams(STREAMS_MAX)
             .add_service(service)
-            .serve_with_incoming_shutdown(listener.incoming(), ended.service_end.cancelled())
+            .serve_with_incoming_shutdown(incoming, ended.service_end.cancelled())
             .await;
         if let Err(error) = served {
             tracing::error!(%error, "the listener for members has failed");

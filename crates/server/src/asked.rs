@@ -12,6 +12,7 @@ use proto::members::answered::Answer;
 use proto::members::asked::Call;
 use proto::members::{Answered, Asked, Refused, Renewed};
 use raft::{AnswerError, AskError, Patience, ProposeError};
+use state::access::{AccessCommand, Attempts};
 use state::command::{Command, Request};
 use state::ids::Text;
 use state::keys::KeysAnswer;
@@ -23,6 +24,7 @@ use tonic::{Code, Status};
 use crate::api::ApiContext;
 use crate::etcd::{errors, request, response};
 use crate::leader::LeaderTerm;
+use crate::proposer::Done;
 
 /// How long a client waits for a leader, and then for its answer: about as long as with etcd.
 const PATIENCE: Patience =
@@ -35,7 +37,12 @@ const APPLY_WAIT: Duration = Duration::from_secs(2);
 /// # Errors
 /// The status that the client gets.
 pub(crate) async fn ask(api: &ApiContext, call: Call) -> Result<Answer, Status> {
-    let asked = Asked { call: Some(call) }.encode_to_vec();
+    ask_as(api, crate::access::caller::name().unwrap_or_default(), call).await
+}
+
+/// The same for another actor than the current caller.
+pub(crate) async fn ask_as(api: &ApiContext, actor: String, call: Call) -> Result<Answer, Status> {
+    let asked = Asked { call: Some(call), actor }.encode_to_vec();
     let answer = api.raft.ask(asked.into(), PATIENCE).await;
     let answer = answer.map_err(|error| errors::asked(&error))?;
     let unreadable =
@@ -62,10 +69,11 @@ pub(crate) fn answerer(api: Arc<ApiContext>) -> raft::Answerer {
 
 async fn answer(api: &ApiContext, asked: Bytes) -> Result<Answered, AnswerError> {
     let unknown = || AnswerError::Refused(String::from("this version does not support the call"));
-    let call = Asked::decode(asked).ok().and_then(|asked| asked.call).ok_or_else(unknown)?;
+    let Ok(Asked { call: Some(call), actor }) = Asked::decode(asked) else { return Err(unknown()) };
+    let actor = Text::cut(if actor.is_empty() { "etcd" } else { &actor });
     let leader = api.writes.leader_term().await;
     let leader = leader.map_err(|status| AnswerError::NotReady(status.message().to_owned()))?;
-    let leader = Leader { api, leader };
+    let leader = Leader { api, leader, actor };
     let (index, answer) = match leader.carry_out(call).await {
         Ok(answered) => answered,
         Err(Failed::Refused(status)) => {
@@ -111,6 +119,7 @@ impl From<ProposeError> for Failed {
 struct Leader<'a> {
     api: &'a ApiContext,
     leader: Arc<LeaderTerm>,
+    actor: Text,
 }
 
 impl Leader<'_> {
@@ -164,17 +173,31 @@ impl Leader<'_> {
                 self.api.milvus.left(asked.leases);
                 Ok((0, Answer::Renewals(Renewed::default())))
             }
+            Call::Attempts(asked) => {
+                Ok((self.record(asked).await?, Answer::Renewals(Renewed::default())))
+            }
             Call::TimeToLive(asked) => Ok((0, Answer::TimeToLive(self.time_to_live(&asked)))),
         }
     }
 
-    async fn write(&self, command: KeysCommand) -> Result<(u64, Arc<KeysAnswer>), Failed> {
-        let command = Command::Keys(command);
+    async fn record(&self, asked: proto::members::Attempts) -> Result<u64, Failed> {
+        let [call, from, refusal] =
+            [asked.call, asked.from, asked.refusal].map(|it| Text::cut(&it));
+        let refusal = Some(refusal).filter(|refusal| !refusal.as_str().is_empty());
+        let attempts = Attempts { call, from, refusal, count: asked.count };
+        Ok(self.propose(Command::Access(AccessCommand::RecordAttempts(attempts))).await?.index)
+    }
+
+    async fn propose(&self, command: Command) -> Result<Done, Failed> {
         // Members of an older version cannot even decode it.
         let state = self.api.views.now().state;
         crate::api::write::decodable(&state, &command).map_err(|error| errors::rejected(&error))?;
-        let request = Request { actor: Text::cut("etcd"), retry: None, command };
-        let done = self.api.writes.propose(vec![request]).await?;
+        let request = Request { actor: self.actor.clone(), retry: None, command };
+        Ok(self.api.writes.propose(vec![request]).await?)
+    }
+
+    async fn write(&self, command: KeysCommand) -> Result<(u64, Arc<KeysAnswer>), Failed> {
+        let done = self.propose(Command::Keys(command)).await?;
         match done.outcomes.into_iter().next() {
             Some(Outcome::Accepted(receipt)) => {
                 Ok((done.index, receipt.keys.ok_or_else(no_answer)?))

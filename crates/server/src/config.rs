@@ -2,6 +2,7 @@
 //! reads is replicated policy and not here; bounds are in `limits`. Built by `cli` from file,
 //! environment and flags through `Layers`.
 
+mod access;
 mod error;
 mod keys;
 mod layers;
@@ -11,6 +12,7 @@ mod written;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+pub use access::{AccessConfig, CallerLimits, TlsConfig};
 pub use error::ConfigError;
 pub use keys::{KEYS, Key};
 pub use layers::{Layers, Origin, Setting, is_quoted};
@@ -94,8 +96,12 @@ pub struct Config {
     pub advertise_peer: Option<String>,
     /// `host:port` told to clients of etcd; unset: the bound address.
     pub advertise_etcd: Option<String>,
-    /// Whether listening outside loopback without encryption is accepted.
+    /// Whether callers without TLS or a name are served, outside loopback too.
     pub insecure: bool,
+    /// Unset: no port has TLS.
+    pub tls: Option<TlsConfig>,
+    /// Who is let in, and how much each may ask.
+    pub access: AccessConfig,
     /// The bound addresses are written here as JSON once all listeners are up; unset: nowhere.
     pub port_file: Option<PathBuf>,
     /// The place of a Milvus query coordinator.
@@ -123,6 +129,8 @@ impl Config {
             advertise_peer: layers.optional("advertise_peer")?,
             advertise_etcd: layers.optional("advertise_etcd")?,
             insecure: layers.switch("insecure")?,
+            tls: TlsConfig::from_layers(layers)?,
+            access: AccessConfig::from_layers(layers)?,
             port_file: layers.optional("port_file")?.map(PathBuf::from),
             milvus: MilvusConfig {
                 listen: layers.optional_socket("milvus.listen")?,
@@ -192,9 +200,9 @@ impl Config {
         });
         let mut seen: Vec<(&str, SocketAddr)> = Vec::new();
         for (key, address, advertised) in listeners.into_iter().chain(etcd).chain(milvus) {
-            if !self.insecure && !address.ip().is_loopback() {
-                let allowed = "a loopback address, or any with insecure = true (--insecure): \
-                               there is no encryption yet";
+            if !self.insecure && self.tls.is_none() && !address.ip().is_loopback() {
+                let allowed = "a loopback address, or any with tls.ca, tls.cert and tls.key \
+                               (`quorate cert` makes them), or with insecure = true (--insecure)";
                 return Err(layers.bad(key, allowed.to_owned()));
             }
             if let Some((name, None)) = advertised

@@ -18,6 +18,9 @@ pub enum Error {
         /// Why.
         source: std::io::Error,
     },
+    /// A file of TLS cannot be used.
+    #[error("TLS: {0}")]
+    Tls(#[from] tls::FileError),
     /// The Raft group of this member cannot be started.
     #[error(transparent)]
     Start(StartError),
@@ -42,7 +45,7 @@ impl Error {
             Self::Fault(fault) => fault.is_integrity(),
             Self::Start(StartError::Damaged { .. }) => true,
             Self::Start(StartError::Fault(fault)) => fault.is_integrity(),
-            Self::Listen { .. } | Self::Start(_) | Self::Io { .. } => false,
+            Self::Listen { .. } | Self::Tls(_) | Self::Start(_) | Self::Io { .. } => false,
         }
     }
 }

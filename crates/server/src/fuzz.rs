@@ -33,11 +33,13 @@ pub struct Receiver {
 impl Receiver {
     /// A call to the leader.
     pub fn asked(&mut self, bytes: Bytes) -> bool {
-        let Ok(Asked { call: Some(call) }) = Asked::decode(bytes) else { return false };
+        let Ok(Asked { call: Some(call), .. }) = Asked::decode(bytes) else { return false };
         let command = match call {
             Call::Transaction(asked) => return self.transaction(&asked),
             Call::Milvus(asked) => return milvus::fuzz::call(asked),
-            Call::Renewals(_) | Call::Unattended(_) | Call::TimeToLive(_) => return true,
+            Call::Renewals(_) | Call::Unattended(_) | Call::TimeToLive(_) | Call::Attempts(_) => {
+                return true;
+            }
             Call::Compaction(to) => KeysCommand::Compact { revision: KeyRevision(to.revision) },
             Call::Grant(asked) => KeysCommand::Grant { lease: LeaseId(asked.id), ttl_s: asked.ttl },
             Call::Revoke(asked) => KeysCommand::Revoke { lease: LeaseId(asked.id) },

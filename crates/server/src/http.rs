@@ -4,14 +4,23 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{RawQuery, State};
+use axum::body::HttpBody;
+use axum::extract::{ConnectInfo, RawQuery, Request, State};
 use axum::http::{StatusCode, header};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use raft::host::Listener;
+use axum::serve::ListenerExt;
+use futures::StreamExt;
+use raft::host::{Connection, Incoming, Listener};
+use tls::{Protocol, Remote};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use tonic::transport::server::Connected;
 
+use crate::access::Gate;
+use crate::access::refusal::Refusal;
+use crate::access::rules::{Needs, Rule};
 use crate::api::{ApiContext, read};
 use crate::leader::Phase;
 use crate::leader::planning::Totals;
@@ -41,17 +50,76 @@ pub(crate) async fn serve(
     pages: Pages,
     stop: CancellationToken,
 ) -> std::io::Result<()> {
-    let Listener::Tcp(listener) = listener else {
+    if matches!(listener, Listener::Simulated(_)) {
         // Nobody asks for these pages in a simulation.
         stop.cancelled().await;
         return Ok(());
-    };
+    }
+    let gate = Arc::clone(&pages.api.gate);
+    // Tapping a listener is what makes its addresses known to the handlers.
+    let listener = Connections(listener.incoming(gate.tls.clone(), Protocol::Http)).tap_io(|_| {});
     let router = Router::new()
         .route("/metrics", get(metrics))
         .route("/livez", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))
-        .with_state(pages);
+        .route_layer(from_fn_with_state(gate, guard))
+        .with_state(pages)
+        .into_make_service_with_connect_info::<Remote>();
     axum::serve(listener, router).with_graceful_shutdown(stop.cancelled_owned()).await
+}
+
+struct Connections(Incoming);
+
+impl axum::serve::Listener for Connections {
+    type Io = Connection;
+    type Addr = Remote;
+
+    async fn accept(&mut self) -> (Connection, Remote) {
+        // The stream has no errors and no end.
+        let Some(Ok(connection)) = self.0.next().await else { return std::future::pending().await };
+        let remote = connection.connect_info();
+        (connection, remote)
+    }
+
+    fn local_addr(&self) -> std::io::Result<Remote> {
+        Ok(Remote::UNKNOWN)
+    }
+}
+
+async fn guard(
+    State(gate): State<Arc<Gate>>,
+    ConnectInfo(remote): ConnectInfo<Remote>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let (head, body) = request.into_parts();
+    let (call, listed_as) = match head.uri.path() {
+        "/livez" => ("/livez", "/livez"),
+        // The verdict tells of workers and collections, which is more than a probe needs.
+        "/readyz" if is_verbose(head.uri.query()) => ("/readyz?verbose", "/metrics"),
+        "/readyz" => ("/readyz", "/readyz"),
+        _ => ("/metrics", "/metrics"),
+    };
+    match gate.admit(Rule::new(call, Needs::Listed(listed_as)), &remote, &head.headers).await {
+        Ok(pass) => {
+            let response = next.run(Request::from_parts(head, body)).await;
+            pass.ticket.charge(0, response.size_hint().lower().try_into().unwrap_or(usize::MAX));
+            response
+        }
+        Err(refusal) => {
+            let challenge = [(header::WWW_AUTHENTICATE, "Bearer")];
+            let text = match refusal {
+                Refusal::Unencrypted => String::from("this port needs TLS: use https"),
+                Refusal::Anonymous => String::from("this page needs `Authorization: Bearer TOKEN`"),
+                _ => refusal.to_string(),
+            };
+            (refusal.http_code(), challenge, text + "\n").into_response()
+        }
+    }
+}
+
+fn is_verbose(query: Option<&str>) -> bool {
+    query.unwrap_or_default().split('&').any(|pair| pair.split('=').next() == Some("verbose"))
 }
 
 async fn metrics(State(pages): State<Pages>) -> Response {
@@ -64,8 +132,7 @@ async fn metrics(State(pages): State<Pages>) -> Response {
 /// Ready: caught up, part of a group, a leader known. The body says what is missing. `?verbose`
 /// adds the verdict, which never changes the code: a restart of this member would not mend it.
 async fn ready(State(pages): State<Pages>, RawQuery(query): RawQuery) -> Response {
-    let is_verbose = |pair: &str| pair.split('=').next() == Some("verbose");
-    let verdict = if query.is_some_and(|query| query.split('&').any(is_verbose)) {
+    let verdict = if is_verbose(query.as_deref()) {
         verdict_text(verdict::probed(&pages.api).await)
     } else {
         String::new()

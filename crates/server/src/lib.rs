@@ -3,9 +3,11 @@
 
 use std::fs;
 
+use futures::{Stream, StreamExt};
 use sd_notify::NotifyState;
 use tracing::{error, warn};
 
+mod access;
 pub mod api;
 mod asked;
 pub mod clock;
@@ -44,13 +46,18 @@ pub use state::ids::DEFAULT_GROUP;
 /// The table of replicated settings, for those who show it.
 pub use state::settings;
 
-use config::Config;
+use config::{AccessConfig, Config};
 
-/// Runs one coordinator until `shutdown` resolves, then stops it in order.
+/// Runs one coordinator until `shutdown` resolves, then stops it in order. Each of `reloads`
+/// replaces that part of its configuration, and has it read its certificates again.
 ///
 /// # Errors
 /// When it cannot start, or had to stop by itself ([`Error::Fault`]).
-pub async fn run(config: &Config, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
+pub async fn run(
+    config: &Config,
+    reloads: impl Stream<Item = AccessConfig>,
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), Error> {
     descriptors::raise();
     let coordinator = Coordinator::start(config).await?;
     if let Some(path) = &config.port_file {
@@ -60,18 +67,23 @@ pub async fn run(config: &Config, shutdown: impl Future<Output = ()>) -> Result<
     // Not only with a quorum: whoever starts the members in turn would wait for the first for ever.
     tell_systemd(NotifyState::Ready);
     let mut fault = coordinator.fault();
-    tokio::select! {
+    let reloading = reloads.chain(futures::stream::pending()).for_each(|access| {
+        coordinator.reload(access);
+        std::future::ready(())
+    });
+    let ended = tokio::select! {
         () = shutdown => {
             tell_systemd(NotifyState::Stopping);
-            coordinator.stop().await;
             Ok(())
         }
         fault = broken(&mut fault) => {
             error!(%fault, "this coordinator stops");
-            coordinator.stop().await;
             Err(Error::Fault(fault))
         }
-    }
+        () = reloading => Ok(()),
+    };
+    coordinator.stop().await;
+    ended
 }
 
 /// Does nothing unless systemd asked for it with `NOTIFY_SOCKET`.

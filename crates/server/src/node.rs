@@ -7,29 +7,21 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use proto::v1::admin_service_server::AdminServiceServer;
-use proto::v1::channel_service_server::ChannelServiceServer;
-use proto::v1::collection_service_server::CollectionServiceServer;
-use proto::v1::event_service_server::EventServiceServer;
-use proto::v1::node_service_server::NodeServiceServer;
-use proto::v1::placement_service_server::PlacementServiceServer;
-use proto::v1::resource_group_service_server::ResourceGroupServiceServer;
 use raft::host::{self, Listener};
 use raft::{BackendKind, Fault, MemoryDisk, Options, StartError, Timers};
 use state::State;
 use state::ids::MemberId;
+use tls::{MemberOptions, MemberTls};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::Server;
 use tracing::{info, warn};
 
+use crate::access::Gate;
 use crate::api::issued::Past;
-use crate::api::maintenance;
-use crate::api::placement::{self, resource_groups};
-use crate::api::{ApiContext, admin, channels, collections, events, nodes, read, unserved, write};
+use crate::api::{ApiContext, port, read, write};
 use crate::clock::{self, Clock};
-use crate::config::{Backend, Config};
+use crate::config::{AccessConfig, Backend, Config, TlsConfig};
 use crate::error::Error;
 use crate::history::History;
 use crate::history_files::HistoryFiles;
@@ -39,7 +31,7 @@ use crate::machine::StateMachine;
 use crate::proposer::Proposer;
 use crate::verdict::invariants::Invariants;
 use crate::view::{Publisher, Views};
-use crate::{asked, descriptors, etcd, health, limits, querycoord, records, shutdown};
+use crate::{asked, descriptors, etcd, limits, querycoord, records, shutdown};
 
 /// The addresses a coordinator listens on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,6 +53,7 @@ pub struct Bound {
 pub struct Coordinator {
     bound: Bound,
     raft: raft::Handle,
+    gate: Arc<Gate>,
     stop: CancellationToken,
     tasks: JoinSet<()>,
 }
@@ -79,6 +72,16 @@ fn options(config: &Config, client: SocketAddr, backend: BackendKind) -> Options
     options.snapshot_every_entries = config.raft.snapshot_every_entries;
     options.snapshot_every_bytes = config.raft.snapshot_every_bytes;
     options
+}
+
+fn open_tls(config: &Config, options: &Options) -> Result<Option<Arc<MemberTls>>, Error> {
+    let Some(TlsConfig { ca, own, member_names }) = config.tls.clone() else { return Ok(None) };
+    if config.insecure {
+        warn!("insecure is set: callers without TLS or a token may still do everything");
+    }
+    let peer = config.advertise_peer.clone().unwrap_or_else(|| config.peer_listen.to_string());
+    let (addresses, allows_plain) = (vec![peer, options.client_address.clone()], config.insecure);
+    Ok(Some(MemberTls::open(MemberOptions { ca, own, member_names, addresses, allows_plain })?))
 }
 
 /// An address that is taken and not listened on yet. Reading a large state takes seconds: whoever
@@ -137,7 +140,10 @@ impl Coordinator {
             let told = config.advertise_etcd.clone().unwrap_or_else(|| etcd.address.to_string());
             options.service_addresses.insert(etcd::SERVICE.to_owned(), told);
         }
+        let tls = open_tls(config, &options)?;
+        options.tls.clone_from(&tls);
         let raft = raft::start(options, Box::new(machine)).await?;
+        let gate = Arc::new(Gate::new(config, tls, raft.clone(), views.clone()));
         let events = config.data_dir.join("events");
         let files = HistoryFiles::open(events.clone())
             .map_err(|source| Error::Io { path: events, source })?;
@@ -157,7 +163,8 @@ impl Coordinator {
                 .transpose()?,
         };
         let stop = CancellationToken::new();
-        let mut started = Started { config, raft: &raft, views, history, files: Arc::new(files) };
+        let mut started =
+            Started { config, raft: &raft, gate: &gate, views, history, files: Arc::new(files) };
         let tasks = started.spawn(listeners, &stop);
         let Bound { client, peer, http, .. } = bound;
         let (_, open_files) = descriptors::count();
@@ -167,7 +174,7 @@ impl Coordinator {
                 info!(service, %address, "also serves");
             }
         }
-        Ok(Self { bound, raft, stop, tasks })
+        Ok(Self { bound, raft, gate, stop, tasks })
     }
 
     /// Where it listens.
@@ -180,6 +187,12 @@ impl Coordinator {
     #[must_use]
     pub fn raft(&self) -> &raft::Handle {
         &self.raft
+    }
+
+    /// Takes this part of the configuration, and reads the certificates again.
+    pub fn reload(&self, access: AccessConfig) {
+        self.gate.reload(access);
+        info!("the configuration was read again");
     }
 
     /// Set once this member must stop by itself.
@@ -217,6 +230,7 @@ struct Listeners {
 struct Started<'a> {
     config: &'a Config,
     raft: &'a raft::Handle,
+    gate: &'a Arc<Gate>,
     views: Views,
     history: Arc<History>,
     files: Arc<HistoryFiles>,
@@ -249,7 +263,10 @@ impl Started<'_> {
             stop.clone(),
         ));
         self.raft.answer_with(asked::answerer(Arc::clone(&api)));
-        tasks.spawn(serve_clients(listeners.client, Arc::clone(&api), stop.clone()));
+        let audited = Arc::clone(&api);
+        let record = async move { audited.gate.attempts.record(&audited).await };
+        tasks.spawn(stop.clone().run_until_cancelled_owned(record).map(drop));
+        tasks.spawn(port::serve(listeners.client, Arc::clone(&api), stop.clone()));
         if let Some(taken) = listeners.etcd {
             tasks.spawn(serve_etcd(taken, Arc::clone(&api), stop.child_token()));
         }
@@ -288,7 +305,9 @@ impl Started<'_> {
                 self.views.clone(),
                 Arc::clone(clock),
                 Past { history: Arc::clone(&self.history), files: Arc::clone(&self.files) },
+                Arc::clone(self.gate),
             ),
+            gate: Arc::clone(self.gate),
             raft: self.raft.clone(),
             views: self.views.clone(),
             history: Arc::clone(&self.history),
@@ -328,56 +347,6 @@ async fn serve_etcd(taken: Taken, api: Arc<ApiContext>, stop: CancellationToken)
         }
         Err(error) => tracing::error!(%error, "the port for clients of etcd stays closed"),
     }
-}
-
-/// Serves the client port until `stop`.
-async fn serve_clients(listener: Listener, api: Arc<ApiContext>, stop: CancellationToken) {
-    let max = limits::CLIENT_MESSAGE_BYTES_MAX;
-    let (health_reporter, health_service) = tonic_health::server::health_reporter();
-    let described = || {
-        tonic_reflection::server::Builder::configure()
-            .register_encoded_file_descriptor_set(proto::FILE_DESCRIPTOR_SET)
-            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-    };
-    // Older tools know only the first version of reflection.
-    let (reflection, former) = match (described().build_v1(), described().build_v1alpha()) {
-        (Ok(present), Ok(former)) => (present, former),
-        (Err(error), _) | (_, Err(error)) => {
-            warn!(%error, "the descriptor set is not readable; the client port stays closed");
-            return;
-        }
-    };
-    let follow = tokio::spawn(health::follow(health_reporter, Arc::clone(&api), stop.clone()));
-    let nodes = NodeServiceServer::new(nodes::Nodes(Arc::clone(&api)));
-    let channels = ChannelServiceServer::new(channels::Channels(Arc::clone(&api)));
-    let events = EventServiceServer::new(events::Events(Arc::clone(&api)));
-    let collections = CollectionServiceServer::new(collections::Collections(Arc::clone(&api)));
-    let groups = ResourceGroupServiceServer::new(resource_groups::ResourceGroups(Arc::clone(&api)));
-    let placement = PlacementServiceServer::new(placement::Placement(Arc::clone(&api)));
-    let served = Server::builder()
-        .layer(unserved::plainly())
-        .http2_keepalive_interval(Some(Duration::from_secs(5)))
-        .http2_keepalive_timeout(Some(Duration::from_secs(5)))
-        .initial_stream_window_size(limits::STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(limits::CONNECTION_WINDOW_BYTES)
-        .max_concurrent_streams(Some(limits::STREAMS_MAX))
-        .add_service(nodes.max_decoding_message_size(max))
-        .add_service(channels.max_decoding_message_size(max))
-        .add_service(events.max_decoding_message_size(max))
-        .add_service(collections.max_decoding_message_size(max))
-        .add_service(groups.max_decoding_message_size(max))
-        .add_service(placement.max_decoding_message_size(max))
-        .add_service(maintenance::service(Arc::clone(&api)))
-        .add_service(AdminServiceServer::new(admin::Admin(api)).max_decoding_message_size(max))
-        .add_service(health_service)
-        .add_service(reflection)
-        .add_service(former)
-        .serve_with_incoming_shutdown(listener.incoming(), stop.cancelled_owned())
-        .await;
-    if let Err(error) = served {
-        warn!(%error, "the client port failed");
-    }
-    follow.abort();
 }
 
 impl From<StartError> for Error {

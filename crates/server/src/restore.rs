@@ -162,9 +162,9 @@ impl Recovery {
     ///
     /// # Errors
     /// When it cannot be read, the quorum is not lost, or another member has more.
-    pub async fn prepare(dir: &Path) -> Result<Self, Error> {
+    pub async fn prepare(dir: &Path, tls: Option<tls::Connector>) -> Result<Self, Error> {
         let survivor = Survivor::open(dir)?;
-        let members_running = survivor.compare().await?;
+        let members_running = survivor.compare(tls).await?;
         let (log, last_index) = (&survivor.log, survivor.last_index());
         let others = survivor.others.iter().map(|other| other.member);
         let confirmed = log.committed.max(log.purged).unwrap_or(0);

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 
 use state::node::NodeStatus;
 
+use crate::access::{Gate, refusal};
 use crate::api::ApiContext;
 use crate::descriptors;
 use crate::leader::planning::Totals;
@@ -26,6 +27,7 @@ pub(crate) fn render(
 ) -> String {
     let mut page = Page::default();
     health(&mut page, verdict);
+    access(&mut page, &api.gate);
     raft(&mut page, api);
     state(&mut page, api);
     keys(&mut page, api);
@@ -83,6 +85,20 @@ fn health(page: &mut Page, verdict: &Verdict) {
         let severity = reason.severity().name();
         let labels = format!("{{reason=\"{}\",severity=\"{severity}\"}}", reason.name());
         page.one(name, &labels, u64::try_from(verdict.count(*reason)).unwrap_or(u64::MAX));
+    }
+}
+
+fn access(page: &mut Page, gate: &Gate) {
+    if let Some(tls) = &gate.tls {
+        let help = "Unix time at which this member's certificate or its authority ends";
+        page.gauge("quorate_tls_certificate_expiry_seconds", help, tls.ends_s());
+    }
+    let help = "Calls and messages that were served without TLS or without a known caller";
+    page.counter("quorate_insecure_calls_total", help, gate.insecure_calls.load(Ordering::Relaxed));
+    let name = "quorate_refused_calls_total";
+    page.head(name, "counter", "Calls refused for who made them, or for a caller's limit");
+    for (reason, count) in refusal::REASONS.iter().zip(&gate.refused) {
+        page.one(name, &format!("{{reason=\"{reason}\"}}"), count.load(Ordering::Relaxed));
     }
 }
 

@@ -11,7 +11,7 @@
 //! and the encoding. `workers` and `channels` are about those who consume data; `catalog`, `loads`,
 //! `groups` and `items` about collections that are searched, with what the four share in `serving`.
 //! `overrides` are the wishes of operators: pins, pauses, plans. `settings` has the table of all
-//! settings, `keys` the key space.
+//! settings, `keys` the key space, `access` the users.
 #![no_std]
 #![deny(
     clippy::expect_used,
@@ -25,6 +25,7 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+pub mod access;
 mod base;
 pub mod catalog;
 mod channels;

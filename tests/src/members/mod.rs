@@ -4,6 +4,7 @@
 mod crowd;
 mod disk;
 mod network;
+mod secured;
 pub mod turnover;
 mod workers;
 mod writer;
@@ -23,6 +24,7 @@ use tokio::runtime::Runtime;
 pub use self::crowd::Crowd;
 pub use self::disk::Disk;
 pub use self::network::Network;
+pub use self::secured::AS_MEMBER;
 pub use self::workers::{Workers, placement};
 pub use self::writer::{Write, Writer};
 use crate::processes::{json, quorate, wait_for};
@@ -61,6 +63,8 @@ pub struct Member {
 pub struct Group {
     pub members: Vec<Member>,
     pub runtime: Runtime,
+    /// Variables of its commands and workers.
+    pub environment: Vec<(&'static str, &'static str)>,
     /// Has their directories; commands run in it.
     pub folder: tempfile::TempDir,
 }
@@ -68,7 +72,7 @@ pub struct Group {
 impl Default for Group {
     fn default() -> Self {
         let (runtime, folder) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
-        Self { members: Vec::new(), runtime, folder }
+        Self { members: Vec::new(), runtime, environment: Vec::new(), folder }
     }
 }
 
@@ -224,6 +228,7 @@ impl Group {
     pub fn ask(&self, arguments: &[&str]) -> Output {
         let mut command = Command::new(std::path::absolute(self.members[0].binary()).unwrap());
         command.env("QUORATE_COORDINATORS", self.coordinators()).current_dir(&self.folder);
+        command.envs(self.environment.clone());
         command.args(arguments).args(["-o", "json"]).output().unwrap()
     }
 

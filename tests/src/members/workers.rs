@@ -4,6 +4,7 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::process::{Child, Command};
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::Group;
@@ -22,9 +23,10 @@ impl Workers {
     pub fn start(group: &Group, roles: &[&str]) -> Self {
         let log = group.folder.path().join("workers.log");
         let start = |(number, role): (usize, &&str)| {
-            let mut worker = Command::new(quorate());
+            let mut worker = Command::new(std::path::absolute(quorate()).unwrap());
             worker.args(["worker", "--role", role, "--name", &format!("{role}-{number}")]);
             worker.args(["--coordinators", &group.coordinators()]);
+            worker.envs(group.environment.clone()).current_dir(&group.folder);
             worker.stdout(File::options().create(true).append(true).open(&log).unwrap());
             worker.spawn().unwrap()
         };
@@ -40,6 +42,10 @@ impl Workers {
         group.must("collection load deep_10m");
         placement(group);
         workers
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        self.processes.iter().for_each(|one| kill_process(Pid::from_child(one), signal).unwrap());
     }
 
     /// How many of their lines have this text.

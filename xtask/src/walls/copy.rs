@@ -10,7 +10,8 @@ use toml::{Table, Value};
 use super::table;
 use crate::workspace::{Workspace, run};
 
-const CRATES: [&str; 7] = ["state", "planner", "proto", "raft", "server", "quorate-client", "cli"];
+const CRATES: [&str; 9] =
+    ["state", "planner", "proto", "input", "tls", "raft", "server", "quorate-client", "cli"];
 
 /// Copies the workspace without `deleted` and everything that may need it, and checks `kept`.
 pub(crate) fn check_without(
@@ -103,7 +104,7 @@ mod tests {
     #[test]
     fn what_needs_the_planner_goes_with_it() {
         let left: Vec<&str> = survivors("planner").collect();
-        assert_eq!(left, ["state", "proto", "raft", "quorate-client"]);
+        assert_eq!(left, ["state", "proto", "input", "tls", "raft", "quorate-client"]);
     }
 
     #[test]

@@ -10,12 +10,13 @@ use anyhow::Context;
 use crate::workspace::Workspace;
 
 /// Our crates, and which of our crates each may name. `None`: any.
-const OURS: [(&str, Option<&[&str]>); 15] = [
+const OURS: [(&str, Option<&[&str]>); 16] = [
     ("quorate-state", Some(&[])),
     ("quorate-planner", Some(&["quorate-state"])),
     ("quorate-proto", Some(&[])),
     ("quorate-input", Some(&[])),
-    ("quorate-raft", Some(&["quorate-proto"])),
+    ("quorate-tls", Some(&["quorate-input"])),
+    ("quorate-raft", Some(&["quorate-proto", "quorate-tls"])),
     ("quorate-milvus", Some(&["quorate-state", "quorate-proto"])),
     (
         "quorate-server",
@@ -26,11 +27,12 @@ const OURS: [(&str, Option<&[&str]>); 15] = [
             "quorate-raft",
             "quorate-milvus",
             "quorate-input",
+            "quorate-tls",
         ]),
     ),
-    ("quorate-client", Some(&["quorate-proto"])),
+    ("quorate-client", Some(&["quorate-proto", "quorate-tls"])),
     ("quorate-console", Some(&["quorate-client", "quorate-input"])),
-    ("quorate-lab", Some(&["quorate-client", "quorate-console", "quorate-proto"])),
+    ("quorate-lab", Some(&["quorate-client", "quorate-console", "quorate-proto", "quorate-tls"])),
     (
         "quorate",
         Some(&[
@@ -39,6 +41,7 @@ const OURS: [(&str, Option<&[&str]>); 15] = [
             "quorate-console",
             "quorate-lab",
             "quorate-input",
+            "quorate-tls",
         ]),
     ),
     ("client", Some(&["quorate-client"])),

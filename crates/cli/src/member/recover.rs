@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use console::{Code, Failure, Output, Progress, pairs, render};
+use console::{Code, Failure, Global, Output, Progress, pairs, render};
 use serde::Serialize;
 use server::restore::{Contents, Loss, Recovery};
 
@@ -36,9 +36,14 @@ struct Recovered {
     old_files: Option<String>,
 }
 
-pub(super) async fn run(arguments: Recover, output: &Output) -> Result<(), Failure> {
+pub(super) async fn run(
+    arguments: Recover,
+    global: &Global,
+    output: &Output,
+) -> Result<(), Failure> {
     let progress = Progress::spinner(output, "reading the log and asking the other members");
-    let recovery = Recovery::prepare(&arguments.data_dir).await.map_err(refused)?;
+    let tls = global.files.credentials()?.connector().cloned();
+    let recovery = Recovery::prepare(&arguments.data_dir, tls).await.map_err(refused)?;
     drop(progress);
     let (state, loss) = (recovery.backup.contents(), recovery.loss.clone());
     let generation = arguments.generation.choose(&state, 0)?;

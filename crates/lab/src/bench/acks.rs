@@ -7,15 +7,17 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+use client::AuthorizedChannel as Channel;
 use client::Operator;
 use client::proto::{
-    GetStatusRequest, RemoveChannelRequest, SetSettingsRequest, WatchChannelsRequest,
+    GetStatusRequest, NodeStatus, RemoveChannelRequest, Role, SetSettingsRequest,
+    WatchChannelsRequest,
 };
 use console::{Code, Failure, Global};
 use futures::StreamExt;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Endpoint;
 
 use super::closed_loop::{Shape, Tally};
 use super::load::{first, spec};
@@ -50,6 +52,17 @@ pub(super) async fn run(
     let operator = first(operators)?;
     if is_ours {
         set_ttl(operator, LONG_TTL_MS).await?;
+    } else if let Some(other) = operator.all_nodes(None).await?.iter().find(|node| {
+        node.role() == Role::Data
+            && node.status() == NodeStatus::Up
+            && !node.frozen
+            && !node.name.starts_with("bench-")
+    }) {
+        let reason = format!(
+            "worker {} would get thousands of the benchmark's channels: use --spawn",
+            other.name
+        );
+        return Err(Failure::new(Code::Conflict, reason));
     }
     let mut sessions = open(operator, shape).await?;
     let mut total = Total { tally: Tally::new()?, took: Duration::ZERO };
@@ -200,7 +213,7 @@ async fn connections(operator: &Operator, count: usize) -> Result<Vec<Channel>, 
             .tcp_nodelay(true)
             .initial_stream_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW);
-        channels.push(endpoint.connect().await.map_err(unreachable)?);
+        channels.push(operator.credentials().channel(&endpoint).map_err(client::Error::from)?);
     }
     Ok(channels)
 }

@@ -6,9 +6,11 @@ mod table;
 use std::path::Path;
 use std::time::Duration;
 
+use client::Endpoints;
 use client::proto::TakeSnapshotRequest;
 use console::{Failure, Global, Output, Progress, stop};
 
+pub(super) use self::table::median;
 use self::table::{Comparison, Long, Pair, Ratio};
 use super::closed_loop::Shape;
 use super::etcd::cluster::{self, Cluster};
@@ -59,8 +61,8 @@ impl Contest<'_> {
     async fn run(self, etcd_version: String) -> Result<(), Failure> {
         self.etcd.start().await?;
         let arguments = self.arguments;
-        let (addresses, ours) = (self.group.addresses(), self.group.service_addresses());
-        let operators = arguments.connect(&addresses, self.global)?;
+        let (addresses, ours) = (self.group.endpoints()?, self.group.service_endpoints()?);
+        let operators = arguments.connect(&addresses, &self.group.operator);
         let progress = Progress::bar(self.output, "rounds", u64::from(arguments.rounds));
         let mut lines: Vec<Vec<Pair<Measured>>> = Vec::new();
         for number in 1..=arguments.rounds {
@@ -107,25 +109,17 @@ impl Contest<'_> {
 
     async fn in_turns(&self, access: Access, clients: u32) -> Result<Pair<Measured>, Failure> {
         let (space, shape) = (self.arguments.key_space(), self.shape(clients));
-        let quorate = etcd::run(access, space, shape, &self.group.service_addresses()).await?;
-        self.settle().await?;
+        let quorate = etcd::run(access, space, shape, &self.group.service_endpoints()?).await?;
+        settle(self.group).await?;
         Ok(Pair { quorate, etcd: etcd::run(access, space, shape, &self.etcd.addresses).await? })
     }
 
-    /// A group that falls idle writes a snapshot. That must not slow down whoever is measured next.
-    async fn settle(&self) -> Result<(), Failure> {
-        let members = self.group.coordinators.iter();
-        let snapshots = members.map(|one| one.operator.take_snapshot(TakeSnapshotRequest {}));
-        futures::future::try_join_all(snapshots).await?;
-        Ok(())
-    }
-
     async fn commits(&self) -> Result<Measured, Failure> {
-        let (bytes, addresses) = (self.arguments.position_bytes, self.group.addresses());
+        let (bytes, addresses) = (self.arguments.position_bytes, self.group.endpoints()?);
         let measured =
             load::bare_commits(bytes, self.shape(CLIENTS), &addresses, &self.group.operator)
                 .await?;
-        self.settle().await?;
+        settle(self.group).await?;
         Ok(measured)
     }
 
@@ -135,7 +129,7 @@ impl Contest<'_> {
         acks::on_fresh_groups(shape, &directory, self.global).await
     }
 
-    async fn long(&self, addresses: &[String]) -> Result<Long, Failure> {
+    async fn long(&self, addresses: &Endpoints) -> Result<Long, Failure> {
         let (duration, warm_up) = (self.arguments.long_duration, Duration::ZERO);
         let shape = Shape { duration, warm_up, ..self.shape(LONG_CLIENTS) };
         let term = etcd::leader(addresses).await?.1.raft_term;
@@ -143,4 +137,12 @@ impl Contest<'_> {
         let elections = etcd::leader(addresses).await?.1.raft_term.saturating_sub(term);
         Ok(Long { puts, elections })
     }
+}
+
+/// A group that falls idle writes a snapshot. That must not slow down whoever is measured next.
+pub(super) async fn settle(group: &Group) -> Result<(), Failure> {
+    let members = group.coordinators.iter();
+    let snapshots = members.map(|one| one.operator.take_snapshot(TakeSnapshotRequest {}));
+    futures::future::try_join_all(snapshots).await?;
+    Ok(())
 }

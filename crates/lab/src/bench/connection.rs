@@ -7,12 +7,12 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes};
+use client::Credentials;
 use console::{Code, Failure};
 use h2::client::SendRequest;
 use prost::Message;
-use tokio::io::AsyncWrite;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedWriteHalf;
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::codegen::http::uri::{Authority, PathAndQuery, Scheme};
@@ -53,12 +53,13 @@ impl Method {
 #[derive(Clone)]
 pub(super) struct Connection {
     authority: Authority,
+    authorization: Option<HeaderValue>,
     requests: SendRequest<Bytes>,
 }
 
 impl Connection {
-    pub(super) async fn open(address: &str) -> Result<Self, Failure> {
-        Self::connect(address).await.map_err(|error| unavailable(address, &error))
+    pub(super) async fn open(address: &str, credentials: &Credentials) -> Result<Self, Failure> {
+        Self::connect(address, credentials).await.map_err(|error| unavailable(address, &error))
     }
 
     pub(super) async fn call<Answer: Message + Default>(
@@ -71,19 +72,26 @@ impl Connection {
         answer.map_err(|error| unavailable(self.authority.as_str(), &error))
     }
 
-    async fn connect(address: &str) -> Result<Self, Error> {
+    async fn connect(address: &str, credentials: &Credentials) -> Result<Self, Error> {
+        credentials.check(address)?;
+        let authorization = credentials.authorization();
+        let authorization =
+            authorization.map(|value| HeaderValue::from_bytes(value.as_bytes())).transpose()?;
         let authority = address.parse()?;
         let socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;
-        let (reading, writing) = socket.into_split();
+        let stream = match credentials.connector() {
+            Some(connector) => connector.handshake(address, socket).await?,
+            None => tls::Stream::Left(socket),
+        };
         let (requests, connection) = h2::client::Builder::new()
             .initial_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
-            .handshake(tokio::io::join(reading, Unvectored(writing)))
+            .handshake(Unvectored(stream))
             .await?;
         // It ends with the last clone; if it breaks before, the calls say so.
         tokio::spawn(after_others(connection));
-        Ok(Self { authority, requests })
+        Ok(Self { authority, authorization, requests })
     }
 
     async fn exchange<Answer: Message + Default>(
@@ -92,10 +100,13 @@ impl Connection {
         request: &impl Message,
     ) -> Result<Answer, Error> {
         let uri = Uri::builder().scheme(Scheme::HTTP).authority(self.authority.clone());
-        let head = Request::post(uri.path_and_query(method.path()).build()?)
+        let mut head = Request::post(uri.path_and_query(method.path()).build()?)
             .header(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"))
             .header(header::TE, HeaderValue::from_static("trailers"))
             .body(())?;
+        if let Some(value) = &self.authorization {
+            head.headers_mut().insert(header::AUTHORIZATION, value.clone());
+        }
         let length = request.encoded_len();
         let mut message = Vec::with_capacity(PREFIX_BYTES + length);
         message.put_u8(0);
@@ -137,7 +148,17 @@ async fn after_others<T>(connection: impl Future<Output = T>) -> T {
 
 /// On a socket that takes vectors, h2 makes one write for each message of 256 bytes or more. On
 /// this one it collects them.
-struct Unvectored(OwnedWriteHalf);
+struct Unvectored(tls::Stream);
+
+impl AsyncRead for Unvectored {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        into: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(cx, into)
+    }
+}
 
 impl AsyncWrite for Unvectored {
     fn poll_write(

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use client::Endpoints;
 use console::{Code, Failure};
 use futures::future::{join_all, try_join_all};
 use proto::etcdserverpb as pb;
@@ -42,14 +43,15 @@ pub(super) struct KeySpace<'a> {
 }
 
 /// The member that leads, with what it says of itself.
-pub(super) async fn leader(addresses: &[String]) -> Result<(String, pb::StatusResponse), Failure> {
+pub(super) async fn leader(addresses: &Endpoints) -> Result<(String, pb::StatusResponse), Failure> {
     let ask = async |address: &String| {
-        let mut connection = Connection::open(address).await?;
+        let mut connection = Connection::open(address, addresses.credentials()).await?;
         connection.call::<pb::StatusResponse>(Method::Status, &pb::StatusRequest {}).await
     };
-    let answers = join_all(addresses.iter().map(|one| timeout(STATUS_WAIT, ask(one)))).await;
+    let answers =
+        join_all(addresses.addresses().iter().map(|one| timeout(STATUS_WAIT, ask(one)))).await;
     let mut reasons = Vec::new();
-    for (address, answer) in addresses.iter().zip(answers) {
+    for (address, answer) in addresses.addresses().iter().zip(answers) {
         match answer {
             Ok(Ok(status)) if status.header.is_some_and(|me| me.member_id == status.leader) => {
                 return Ok((address.clone(), status));
@@ -67,10 +69,11 @@ pub(super) async fn run(
     access: Access,
     space: KeySpace<'_>,
     shape: Shape,
-    addresses: &[String],
+    addresses: &Endpoints,
 ) -> Result<Measured, Failure> {
     let (address, _) = leader(addresses).await?;
-    let connections = (0..shape.connections).map(|_| Connection::open(&address));
+    let connections =
+        (0..shape.connections).map(|_| Connection::open(&address, addresses.credentials()));
     let connections = try_join_all(connections).await?;
     let data = Arc::new(Data::new(space));
     let step = usize::try_from(shape.clients).unwrap_or(1);
@@ -91,12 +94,13 @@ pub(super) async fn run(
 }
 
 /// Deletes the keys of a run. The leader that it talked to may be gone, so another is waited for.
-pub(super) async fn delete_keys(space: KeySpace<'_>, addresses: &[String]) -> Result<(), Failure> {
+pub(super) async fn delete_keys(space: KeySpace<'_>, addresses: &Endpoints) -> Result<(), Failure> {
     // `0` follows `/`, so the range ends right behind the prefix.
     let [key, range_end] = ['/', '0'].map(|end| format!("{}{end}", space.prefix).into());
     let request = pb::DeleteRangeRequest { key, range_end, prev_kv: false };
     let delete = async || {
-        let mut connection = Connection::open(&leader(addresses).await?.0).await?;
+        let mut connection =
+            Connection::open(&leader(addresses).await?.0, addresses.credentials()).await?;
         connection.call::<pb::DeleteRangeResponse>(Method::DeleteRange, &request).await
     };
     let until = Instant::now() + ELECTION_WAIT;

@@ -7,7 +7,7 @@ use client::proto::{
     Consistency, GetStatusRequest, GetStatusResponse, NodeRef, PlanTime, ReadOptions,
     RevokeNodeRequest, SetSettingsRequest, WatchChannelsRequest,
 };
-use client::{CancellationToken, Operator};
+use client::{CancellationToken, Endpoints, Operator};
 use console::{Failure, Progress};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -32,13 +32,12 @@ struct Workers {
 }
 
 impl Workers {
-    fn start(&mut self, addresses: &[String], number: u32) -> Result<(), Failure> {
-        let options = agent(addresses, worker_name(number))?;
+    fn start(&mut self, addresses: &Endpoints, number: u32) {
+        let options = agent(addresses, worker_name(number));
         let (idle, _) = Idle::new();
         let stop = CancellationToken::new();
         let running = tokio::spawn(client::agent::run(options, idle, stop.clone()));
         self.running.push((stop, running));
-        Ok(())
     }
 
     async fn stop(self) {
@@ -54,7 +53,7 @@ impl Workers {
 pub(super) async fn run(
     channels: u32,
     nodes: u32,
-    addresses: &[String],
+    addresses: &Endpoints,
     operator: &Operator,
     progress: &Progress,
 ) -> Result<Growth, Failure> {
@@ -62,7 +61,7 @@ pub(super) async fn run(
     settle(operator, &[("auto_balance", "false"), ("ttl_ms", "600000")]).await?;
     let mut workers = Workers { running: Vec::new() };
     for number in 0..nodes {
-        workers.start(addresses, number)?;
+        workers.start(addresses, number);
     }
     until(operator, |status| status.nodes_up >= nodes, "all workers").await?;
     let begun = Instant::now();
@@ -90,7 +89,7 @@ pub(super) async fn run(
     let replanned = asked.elapsed().min(lost.elapsed());
     until(operator, all, "every channel to be watched again").await?;
 
-    workers.start(addresses, nodes)?;
+    workers.start(addresses, nodes);
     until(operator, |status| status.nodes_up >= nodes, "the new worker").await?;
     let before = last_revision(&status(operator).await?);
     settle(operator, &NO_REST).await?;

@@ -1,11 +1,11 @@
 //! Loads in Quorate's own protocol. Who owns the channels is owner.rs's business; acknowledgements
 //! are measured in acks.rs.
 
-use client::Operator;
 use client::proto::{
     ChannelSpec, CommitMetaRequest, CommitMetaResponse, FindOwnerRequest, GetStatusRequest,
     OwnerClaim, WatchChannelsRequest,
 };
+use client::{Endpoints, Operator};
 use console::{Code, Failure};
 
 use super::closed_loop::{self, Client, Shape};
@@ -59,14 +59,17 @@ struct ChannelClient {
 pub(super) async fn run(
     work: Work,
     shape: Shape,
-    addresses: &[String],
+    addresses: &Endpoints,
     operators: &[Operator],
 ) -> Result<Measured, Failure> {
     let owner = Owner::start(first(operators)?, addresses, shape.clients).await?;
     let claims = owner.claims();
     if claims.is_empty() {
         owner.stop().await;
-        return Err(Failure::new(Code::Conflict, "the benchmark's worker owns no channel"));
+        return Err(Failure::new(
+            Code::Conflict,
+            "other workers got all its channels: use more --clients, or --spawn",
+        ));
     }
     let (kind, batch) = match work {
         Work::Commit { .. } => ("writes", 1),
@@ -90,11 +93,12 @@ pub(super) async fn run(
 pub(super) async fn bare_commits(
     position_bytes: u32,
     shape: Shape,
-    addresses: &[String],
+    addresses: &Endpoints,
     operator: &Operator,
 ) -> Result<Measured, Failure> {
     let leader = operator.get_status(GetStatusRequest::default()).await?.leader_client_address;
-    let connections = (0..shape.connections).map(|_| Connection::open(&leader));
+    let connections =
+        (0..shape.connections).map(|_| Connection::open(&leader, addresses.credentials()));
     let connections = futures::future::try_join_all(connections).await?;
     let owner = Owner::start(operator, addresses, shape.clients).await?;
     let shared = connections.into_iter().cycle().zip(owner.claims().into_iter().cycle());

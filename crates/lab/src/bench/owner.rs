@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use client::agent::{AgentOptions, SessionHandle};
-use client::proto::{OwnerClaim, RemoveChannelRequest, Role, WatchChannelsRequest};
+use client::proto::{
+    FindOwnerRequest, OwnerClaim, RemoveChannelRequest, Role, WatchChannelsRequest,
+};
 use client::{
     Assignment, CancellationToken, Endpoints, Operator, ReleaseFailure, WatchFailure, Worker,
 };
@@ -76,13 +78,11 @@ impl Worker for Idle {
 }
 
 /// How a worker of the benchmark registers.
-pub(super) fn agent(addresses: &[String], name: String) -> Result<AgentOptions, Failure> {
-    let endpoints = Endpoints::from_addresses(addresses)
-        .map_err(|error| Failure::usage(format!("--coordinators: {error}")))?;
-    let mut options = AgentOptions::new(endpoints, name, Role::Data);
+pub(super) fn agent(addresses: &Endpoints, name: String) -> AgentOptions {
+    let mut options = AgentOptions::new(addresses.clone(), name, Role::Data);
     // Nobody takes over what a benchmark leaves: its channels are removed.
     options.drain_timeout = Duration::ZERO;
-    Ok(options)
+    options
 }
 
 /// Eight hex digits that no other run has.
@@ -98,13 +98,13 @@ impl Owner {
     /// worker, or in a group with other workers by those too.
     pub(super) async fn start(
         operator: &Operator,
-        addresses: &[String],
+        addresses: &Endpoints,
         clients: u32,
     ) -> Result<Self, Failure> {
         let run = run_name()?;
         let (idle, claims) = Idle::new();
         let stop = CancellationToken::new();
-        let options = agent(addresses, format!("bench-{run}"))?;
+        let options = agent(addresses, format!("bench-{run}"));
         let agent = tokio::spawn(client::agent::run(options, idle, stop.clone()));
         let names: Vec<String> =
             (0..clients.min(CHANNELS_MAX)).map(|number| format!("bench-{run}-{number}")).collect();
@@ -136,6 +136,17 @@ impl Owner {
         let _ended = self.agent.await;
     }
 
+    async fn all_are_elsewhere(&self) -> bool {
+        for name in self.names.iter().cloned() {
+            let found = self.operator.find_owner(FindOwnerRequest { read: None, name }).await;
+            let owner = found.ok().and_then(|found| found.owner);
+            if owner.is_none_or(|owner| owner.node_name.ends_with(&self.run)) {
+                return false;
+            }
+        }
+        true
+    }
+
     async fn acquire(&self) -> Result<(), Failure> {
         let channels = self.names.iter().cloned().map(spec).collect();
         self.operator.watch_channels(WatchChannelsRequest { write: None, channels }).await?;
@@ -147,7 +158,8 @@ impl Owner {
                 (last, since) = (owned, Instant::now());
             }
             // Other workers may have got the rest: enough once nothing comes any more.
-            let enough = owned > 0 && since.elapsed() > Duration::from_secs(1);
+            let enough = since.elapsed() > Duration::from_secs(1)
+                && (owned > 0 || self.all_are_elsewhere().await);
             if owned >= self.names.len() || enough {
                 return Ok(());
             }

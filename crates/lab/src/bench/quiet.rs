@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use client::proto::GetStatusRequest;
-use client::{CancellationToken, Operator};
+use client::{CancellationToken, Endpoints, Operator};
 use console::Failure;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -23,7 +23,7 @@ pub(super) async fn run(
     sessions: u32,
     length: Duration,
     group: Option<&Group>,
-    addresses: &[String],
+    addresses: &Endpoints,
     operators: &[Operator],
 ) -> Result<Quiet, Failure> {
     let operator = load::first(operators)?;
@@ -32,7 +32,7 @@ pub(super) async fn run(
     let stop = CancellationToken::new();
     let mut agents = JoinSet::new();
     for number in 0..sessions {
-        let options = agent(addresses, format!("bench-{run}-quiet-{number}"))?;
+        let options = agent(addresses, format!("bench-{run}-quiet-{number}"));
         let (idle, _) = Idle::new();
         agents.spawn(client::agent::run(options, idle, stop.clone()));
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use client::AuthorizedChannel as Channel;
 use client::proto::node_service_client::NodeServiceClient;
 use client::proto::session_request::Body as Ask;
 use client::proto::session_response::Body as Answer;
@@ -18,7 +19,6 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, interval, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
-use tonic::transport::Channel;
 
 const MESSAGE_BYTES_MAX: usize = 16 << 20;
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -97,7 +97,9 @@ pub(super) async fn run(group: &mut Group) -> Result<(), Failure> {
     let mut redraw = interval(REDRAW_EVERY);
     redraw.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut events: VecDeque<String> = VecDeque::new();
-    let addresses = group.addresses().join(",");
+    let exports = group.secrets.iter().flat_map(|secrets| secrets.exports());
+    let addresses =
+        exports.fold(group.addresses().join(","), |text, line| format!("{text}\n{line}"));
     loop {
         tokio::select! {
             item = watch.next() => {
@@ -133,9 +135,10 @@ fn draw(
 ) {
     let longest = picture.nodes.len().max(picture.collections.len());
     let rows = |count: usize| u16::try_from(count).unwrap_or(u16::MAX).saturating_add(TABLE_FRAME);
-    let others = rows(picture.members.len()).saturating_add(2 + 3 + EVENTS_MIN);
+    let head = u16::try_from(2 + addresses.matches('\n').count()).unwrap_or(2);
+    let others = rows(picture.members.len()).saturating_add(head + 3 + EVENTS_MIN);
     let areas: [Rect; 5] = Layout::vertical([
-        Constraint::Length(2),
+        Constraint::Length(head),
         Constraint::Length(rows(picture.members.len())),
         Constraint::Length(rows(longest).min(frame.area().height.saturating_sub(others))),
         Constraint::Length(3),

@@ -52,8 +52,9 @@ async fn serve(directory: &Path, group: &mut Group, output: &Output) -> Result<(
 fn configuration(group: &Group) -> String {
     let etcd = group.coordinators.iter().filter_map(|one| one.services.first());
     let endpoints: String = etcd.map(|address| format!("    - {address}\n")).collect();
+    let ssl = group.secrets.as_ref().map(|secrets| secrets.milvus_yaml()).unwrap_or_default();
     format!(
-        "etcd:\n  endpoints:\n{endpoints}  use:\n    embed: false\n\
+        "etcd:\n  endpoints:\n{endpoints}{ssl}  use:\n    embed: false\n\
          queryCoord:\n  enableActiveStandby: true\n"
     )
 }

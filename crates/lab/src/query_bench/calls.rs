@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use client::AuthorizedChannel as Channel;
 use client::proto::admin_service_client::AdminServiceClient;
 use client::proto::catalog_change::Change;
 use client::proto::collection_service_client::CollectionServiceClient;
@@ -12,7 +13,6 @@ use client::proto::{
 };
 use console::{Code, Failure};
 use tokio::time::{Instant, sleep, timeout};
-use tonic::transport::Channel;
 use tonic::{Code as Grpc, Status};
 
 const MESSAGE_BYTES_MAX: usize = 64 << 20;

@@ -13,10 +13,8 @@ use clap::Args;
 use console::{Failure, Global, Output, Progress, stop, table};
 use serde::Serialize;
 
+use crate::bench::SERVE_FLAGS;
 use crate::group::Group;
-
-/// A line for every event would be measured too.
-const LOG_FILTER: [(&str, &str); 1] = [("--log-filter", "warn")];
 
 /// Arguments of `bench-query`.
 #[derive(Debug, Args)]
@@ -39,6 +37,9 @@ pub struct QueryBench {
     /// Directory of the group; emptied first.
     #[arg(long, default_value = "quorate-bench", value_name = "DIR")]
     data_dir: PathBuf,
+    /// Start the group with TLS and tokens.
+    #[arg(long)]
+    tls: bool,
 }
 
 /// What one run found. Memory in bytes, times in milliseconds.
@@ -61,9 +62,10 @@ struct Report {
 
 /// Runs it.
 pub async fn run(arguments: QueryBench, global: &Global, output: &Output) -> Result<(), Failure> {
+    let global = &Global { spawns_with_tls: arguments.tls, ..global.clone() };
     let progress = Progress::spinner(output, "starting three coordinators");
     let mut group = tokio::select! {
-        group = Group::found(&arguments.data_dir, false, &LOG_FILTER, global) => group?,
+        group = Group::found(&arguments.data_dir, false, &SERVE_FLAGS, global) => group?,
         stopped = stop::requested(false) => return stopped,
     };
     drop(progress);

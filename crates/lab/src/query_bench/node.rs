@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use client::AuthorizedChannel as Channel;
 use client::CancellationToken;
 use client::proto::item_key::Item;
 use client::proto::node_service_client::NodeServiceClient;
@@ -18,7 +19,7 @@ use client::proto::{
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Endpoint;
 
 /// Acknowledgements in one report.
 const ACKS_MAX: usize = 2_000;
@@ -71,14 +72,16 @@ pub(super) struct Node {
 }
 
 /// One connection to each coordinator that many nodes share.
-pub(super) fn channels(addresses: &[String]) -> Result<Vec<Channel>, tonic::transport::Error> {
+pub(super) fn channels(
+    endpoints: &client::Endpoints,
+) -> Result<Vec<Channel>, Box<dyn std::error::Error>> {
     let connect = |address: &String| {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
         let endpoint = endpoint.connect_timeout(Duration::from_secs(1)).tcp_nodelay(true);
         let endpoint = endpoint.initial_stream_window_size(1 << 20);
-        Ok(endpoint.initial_connection_window_size(64 << 20).connect_lazy())
+        Ok(endpoints.credentials().channel(&endpoint.initial_connection_window_size(64 << 20))?)
     };
-    addresses.iter().map(connect).collect()
+    endpoints.addresses().iter().map(connect).collect()
 }
 
 impl Node {

@@ -72,11 +72,11 @@ pub(super) async fn run(
     group: &mut Group,
     output: &Output,
 ) -> Result<Report, Failure> {
-    let connect = |error: tonic::transport::Error| Failure::failed(error.to_string());
+    let connect = |error: Box<dyn std::error::Error>| Failure::failed(error.to_string());
     let workers = Workers::start()?;
     let channels = {
         let _there = workers.handle()?.enter();
-        Arc::new(channels(&group.addresses()).map_err(connect)?)
+        Arc::new(channels(&group.endpoints()?).map_err(connect)?)
     };
     let calls = Calls { channels: Vec::clone(&channels) };
     // Restarts and failovers must cost no session.

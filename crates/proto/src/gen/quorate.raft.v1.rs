@@ -181,6 +181,20 @@ pub struct ProbeResponse {
     /// Where it looks for the caller; empty: it knows no member of that number.
     #[prost(string, tag = "12")]
     pub caller_address: ::prost::alloc::string::String,
+    /// Absent: it has no TLS.
+    #[prost(message, optional, tag = "13")]
+    pub tls: ::core::option::Option<TlsReport>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TlsReport {
+    /// When its certificate or its authority ends, in seconds since 1970.
+    #[prost(uint64, tag = "1")]
+    pub ends_s: u64,
+    /// Why it goes on with older files than those on its disk; empty: it does not.
+    #[prost(string, tag = "2")]
+    pub problem: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub allows_plain: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ServiceAddress {

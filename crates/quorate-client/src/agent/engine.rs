@@ -76,7 +76,10 @@ impl<D: Duties> Engine<D> {
     pub(crate) fn new(options: AgentOptions, guard: Arc<Guard>, duties: D) -> Result<Self, Error> {
         let now = guard.clock.now();
         Ok(Self {
-            pool: ChannelPool::new(options.calls.transport.clone()),
+            pool: ChannelPool::new(
+                options.calls.transport.clone(),
+                options.endpoints.credentials(),
+            ),
             guard,
             duties,
             node: None,

@@ -8,10 +8,10 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::Streaming;
-use tonic::transport::Channel;
 
 use crate::agent::clock::Clock;
 use crate::channel::DECODE_BYTES_MAX;
+use crate::credentials::AuthorizedChannel as Channel;
 use crate::error::Error;
 use crate::proto::node_service_client::NodeServiceClient;
 use crate::proto::session_request::Body;

@@ -29,10 +29,12 @@ pub mod maintenance;
 pub mod nodes;
 pub mod pages;
 pub mod placement;
+pub(crate) mod port;
 pub mod read;
 mod reason;
 pub mod status;
 pub(crate) mod unserved;
+mod users;
 pub mod why;
 pub mod write;
 
@@ -43,6 +45,8 @@ pub struct ApiContext {
     pub reads: read::Reads,
     /// Writes.
     pub writes: write::Writes,
+    /// Who is let in.
+    pub(crate) gate: Arc<crate::access::Gate>,
     /// The group.
     pub raft: raft::Handle,
     /// What is applied.

@@ -19,7 +19,7 @@ pub mod query;
 const DOMAIN: &str = "quorate";
 
 /// A status with a reason and what goes with it.
-fn with_reason(
+pub(crate) fn with_reason(
     code: Code,
     reason: &str,
     message: impl Into<String>,
@@ -175,9 +175,10 @@ fn code(rejection: &Rejection) -> Code {
         | Rejection::TermChanged { .. } => Code::Aborted,
         Rejection::UnknownChannel { .. }
         | Rejection::UnknownName { .. }
+        | Rejection::UnknownUser { .. }
         | Rejection::UnknownCleaner { .. }
         | Rejection::Dropped { .. } => Code::NotFound,
-        Rejection::Conflict { .. } => Code::AlreadyExists,
+        Rejection::Conflict { .. } | Rejection::UserExists { .. } => Code::AlreadyExists,
         Rejection::Limit { .. } => Code::ResourceExhausted,
         Rejection::Invalid { .. } | Rejection::RequestTooOld { .. } => Code::InvalidArgument,
         _ => Code::FailedPrecondition,

@@ -16,6 +16,7 @@ use tonic::Status;
 
 use super::issued::{self, Past};
 use super::{pages, status};
+use crate::access::Gate;
 use crate::clock::Clock;
 use crate::leader::{LeaderTerm, Phase};
 use crate::limits;
@@ -31,20 +32,22 @@ pub struct Writes {
     views: Views,
     clock: Arc<Clock>,
     past: Past,
+    gate: Arc<Gate>,
 }
 
 impl Writes {
     /// Writes through this proposer.
     #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         raft: raft::Handle,
         proposer: Proposer,
         phase: watch::Receiver<Phase>,
         views: Views,
         clock: Arc<Clock>,
         past: Past,
+        gate: Arc<Gate>,
     ) -> Self {
-        Self { raft, proposer, phase, views, clock, past }
+        Self { raft, proposer, phase, views, clock, past, gate }
     }
 
     /// The leadership of this member, once it is open for writes.
@@ -85,6 +88,7 @@ impl Writes {
     fn head(&self, options: &v1::WriteOptions) -> Result<(Text, Option<Retry>), Status> {
         let actor =
             Text::new(&options.actor).map_err(|error| status::bad_text("write.actor", &error))?;
+        let actor = self.gate.actor(actor)?;
         if options.request_id.is_empty() {
             return Ok((actor, None));
         }
@@ -203,6 +207,7 @@ pub(crate) fn decodable(state: &State, command: &Command) -> Result<(), Rejectio
         }
         Command::Balance(_) => level::need(state, "pins, pauses and plans", level::BALANCE),
         Command::Keys(_) => level::need(state, "the key space", level::KEYS),
+        Command::Access(_) => level::need(state, "users", level::USERS),
         _ => Ok(()),
     }
 }

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 
 use tracing_subscriber::EnvFilter;
 
+use super::access::{PUBLIC_PATHS, items, network};
+
 /// What values a key takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -15,6 +17,9 @@ pub(super) enum Kind {
     Switch,
     Choice(&'static [&'static str]),
     Filter,
+    Names,
+    Networks,
+    Paths,
 }
 
 /// One key.
@@ -40,6 +45,7 @@ const fn optional(name: &'static str, kind: Kind, about: &'static str) -> Key {
 }
 
 const MEMBER_MAX: u64 = 4_294_967_295;
+const LIMIT: Kind = Kind::Number { min: 1, max: 1 << 40 };
 const MS: Kind = Kind::Number { min: 10, max: 60_000 };
 
 /// All keys, in the order in which they are shown.
@@ -64,7 +70,38 @@ pub const KEYS: &[Key] = &[
     ),
     optional("milvus.advertise", Kind::Address, "address told to Milvus; unset: the bound one"),
     key("milvus.root", Kind::Path, "by-dev/meta", "where the Milvus cluster has its keys"),
-    key("insecure", Kind::Switch, "false", "accept listening outside loopback, unencrypted"),
+    key("milvus.allow", Kind::Networks, "127.0.0.0/8,::1", "networks that may call milvus.listen"),
+    optional("tls.ca", Kind::Path, "file of the authorities that are trusted (PEM)"),
+    optional("tls.cert", Kind::Path, "file of this member's certificate (PEM)"),
+    optional("tls.key", Kind::Path, "file of this member's private key (PEM)"),
+    key(
+        "tls.member_names",
+        Kind::Names,
+        tls::MEMBER_NAME,
+        "names that make a certificate a member's",
+    ),
+    key(
+        "tls.require_client_cert",
+        Kind::Switch,
+        "false",
+        "callers need a certificate, even with a token",
+    ),
+    key(
+        "tls.warn_days",
+        Kind::Number { min: 0, max: 3_650 },
+        "21",
+        "days of warning before a certificate ends",
+    ),
+    key(
+        "auth.public_paths",
+        Kind::Paths,
+        "/livez,/readyz,grpc.health",
+        "what may be read without a token",
+    ),
+    key("limits.requests_per_second", LIMIT, "50000", "calls of one caller in a second"),
+    key("limits.streams", LIMIT, "12288", "open calls of one caller"),
+    key("limits.bytes_per_second", LIMIT, "134217728", "bytes from and to one caller in a second"),
+    key("insecure", Kind::Switch, "false", "also serve callers without TLS or a token"),
     optional("port_file", Kind::Path, "file that gets the bound addresses as JSON"),
     key("log.format", Kind::Choice(&["text", "json"]), "text", "how log lines are written"),
     key("log.filter", Kind::Filter, "info,openraft=error", "which log lines are written"),
@@ -124,6 +161,9 @@ impl Key {
                 let last = listed.rsplit_once(", ");
                 last.map_or(listed.clone(), |(others, last)| format!("{others} or {last}"))
             }
+            Kind::Names => "one or more names, separated by commas".to_owned(),
+            Kind::Networks => "networks or IP addresses, such as 10.0.0.0/8,::1".to_owned(),
+            Kind::Paths => format!("none, or some of {}", PUBLIC_PATHS.join(",")),
             Kind::Filter => "a log filter, such as info or info,raft=debug".to_owned(),
         }
     }
@@ -138,6 +178,12 @@ impl Key {
             Kind::Path => !value.is_empty(),
             Kind::Switch => matches!(value, "true" | "false"),
             Kind::Choice(choices) => choices.contains(&value),
+            Kind::Names => items(value).next().is_some(),
+            Kind::Networks => items(value).all(|item| network(item).is_some()),
+            Kind::Paths => {
+                let value = value.to_lowercase();
+                value == "none" || items(&value).all(|item| PUBLIC_PATHS.contains(&item))
+            }
             Kind::Filter => !value.is_empty() && EnvFilter::try_new(value).is_ok(),
         }
     }

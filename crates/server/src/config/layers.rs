@@ -200,6 +200,11 @@ impl Layers {
                 hint: hint(&name.to_lowercase(), &origin),
             });
         };
+        if key.name.starts_with("tls.") && tls::is_secret(&value) {
+            let [key, value, allowed] =
+                [key.name, "(not shown)", "the name of a file, not a secret"].map(str::to_owned);
+            return Err(ConfigError::BadValue { place: place(&origin), key, value, allowed });
+        }
         let meant = written::value(key, &value);
         // In a file the parser has taken one pair off, so a second one is there on purpose.
         if !matches!(origin, Origin::File(_)) && is_quoted(&meant) {

@@ -4,7 +4,15 @@
 use super::keys::{KEYS, Key};
 
 /// Ours, but read by the command line.
-const OTHERS: [&str; 3] = ["QUORATE_ACTOR", "QUORATE_CONFIG", "QUORATE_COORDINATORS"];
+const OTHERS: [&str; 7] = [
+    "QUORATE_CA_FILE",
+    "QUORATE_CERT_FILE",
+    "QUORATE_KEY_FILE",
+    "QUORATE_TOKEN_FILE",
+    "QUORATE_ACTOR",
+    "QUORATE_CONFIG",
+    "QUORATE_COORDINATORS",
+];
 const PREFIX: &str = "QUORATE_";
 /// With one more, the `QUORATE_MILVUS_PORT` of a Service would be near `QUORATE_MILVUS__ROOT`.
 const TYPOS_MAX: usize = 2;

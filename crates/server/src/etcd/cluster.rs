@@ -10,10 +10,6 @@ use super::{Etcd, response};
 /// The version of etcd whose protocol this is: tools look at it to know what they may ask.
 const VERSION: &str = "3.5.0";
 
-fn urls(address: Option<&String>) -> Vec<String> {
-    address.iter().map(|address| format!("http://{address}")).collect()
-}
-
 fn count(bytes: u64) -> i64 {
     i64::try_from(bytes).unwrap_or(i64::MAX)
 }
@@ -24,6 +20,11 @@ impl Cluster for Etcd {
         &self,
         request: Request<pb::MemberListRequest>,
     ) -> Result<Response<pb::MemberListResponse>, Status> {
+        // Clients that sync their endpoints keep the kind of connection that they have.
+        let is_encrypted =
+            request.extensions().get::<tls::Remote>().is_some_and(|it| it.is_encrypted);
+        let scheme = if is_encrypted { "https" } else { "http" };
+        let url = |address: &String| format!("{scheme}://{address}");
         if request.into_inner().linearizable {
             self.fresh().await?;
         }
@@ -33,8 +34,8 @@ impl Cluster for Etcd {
             pb::Member {
                 id: member,
                 name: format!("member-{member}"),
-                peer_ur_ls: vec![format!("http://{}", seat.member.peer_address)],
-                client_ur_ls: urls(addresses.get(&member)),
+                peer_ur_ls: vec![url(&seat.member.peer_address)],
+                client_ur_ls: addresses.get(&member).map(url).into_iter().collect(),
                 is_learner: !seat.voter,
             }
         });

@@ -1,6 +1,7 @@
 //! The service that clients of etcd use. Any member answers all of it: what must be written goes to
 //! the leader inside the group. Nothing is decided here: the state keeps keys, leases and history.
 
+mod auth;
 mod cluster;
 pub(crate) mod errors;
 mod kv;
@@ -21,6 +22,7 @@ use tonic::Status;
 use tonic::transport::Server;
 use tracing::{info, warn};
 
+use crate::access::layer::{Guard, Port};
 use crate::api::{ApiContext, unserved};
 use crate::limits;
 use crate::view::View;
@@ -85,7 +87,10 @@ fn check_level(state: &State) -> Result<(), Status> {
 /// Serves the port for clients of etcd until `stop`.
 pub(crate) async fn serve(listener: Listener, api: Arc<ApiContext>, stop: CancellationToken) {
     let told = tokio::spawn(tell_level(Arc::clone(&api)));
+    let guard = Guard(Arc::clone(&api.gate), Port::Etcd);
+    let incoming = listener.incoming(api.gate.tls.clone(), tls::Protocol::Grpc);
     let etcd = Etcd { api, stop: stop.clone() };
+    let auth = pb::auth_server::AuthServer::new(etcd.clone());
     let kv = pb::kv_server::KvServer::new(etcd.clone());
     let watch = pb::watch_server::WatchServer::new(etcd.clone());
     let lease = pb::lease_server::LeaseServer::new(etcd.clone());
@@ -93,17 +98,19 @@ pub(crate) async fn serve(listener: Listener, api: Arc<ApiContext>, stop: Cancel
     let maintenance = pb::maintenance_server::MaintenanceServer::new(etcd);
     let served = Server::builder()
         .layer(unserved::plainly())
+        .layer(guard)
         .http2_keepalive_interval(Some(KEEP_ALIVE))
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
         .initial_stream_window_size(limits::STREAM_WINDOW_BYTES)
         .initial_connection_window_size(limits::CONNECTION_WINDOW_BYTES)
         .max_concurrent_streams(Some(limits::STREAMS_MAX))
         .add_service(kv.max_decoding_message_size(REQUEST_BYTES_MAX))
+        .add_service(auth)
         .add_service(watch)
         .add_service(lease)
         .add_service(cluster)
         .add_service(maintenance)
-        .serve_with_incoming_shutdown(listener.incoming(), stop.cancelled_owned())
+        .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
         .await;
     if let Err(error) = served {
         warn!(%error, "the port for clients of etcd failed");

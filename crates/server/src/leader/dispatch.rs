@@ -172,6 +172,7 @@ pub(crate) const fn is_routine(event: &Event) -> bool {
         | Event::CleanerDeregistered { .. }
         | Event::Query(_)
         | Event::Balance(_)
+        | Event::Access(_)
         | Event::Keys(_) => false,
     }
 }

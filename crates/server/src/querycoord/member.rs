@@ -64,7 +64,8 @@ impl Host for Member {
     }
 
     async fn ask(&self, request: Bytes) -> Result<Bytes, Unavailable> {
-        let asked = Asked { call: Some(Call::Milvus(request)) }.encode_to_vec();
+        let asked =
+            Asked { call: Some(Call::Milvus(request)), actor: String::new() }.encode_to_vec();
         let answer = self.api.raft.ask(asked.into(), PATIENCE).await;
         let answer = answer.map_err(|error| Unavailable(error.to_string()))?;
         let answered = Answered::decode(answer).map_err(|error| Unavailable(error.to_string()))?;

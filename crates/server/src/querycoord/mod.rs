@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 use tracing::warn;
 
+use crate::access::layer::{Guard, Port};
 use crate::api::{ApiContext, unserved};
 use crate::leader::lock;
 use crate::limits;
@@ -80,14 +81,19 @@ pub(crate) async fn serve(
     root: String,
     stop: CancellationToken,
 ) {
+    let guard = Guard(Arc::clone(&api.gate), Port::Milvus);
     let service = milvus::Service::new(Arc::new(Member { api }), root);
     let served = Server::builder()
         .layer(unserved::plainly())
+        .layer(guard)
         .http2_keepalive_interval(Some(KEEP_ALIVE))
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
         .max_concurrent_streams(Some(limits::STREAMS_MAX))
         .add_service(QueryCoordServer::new(service))
-        .serve_with_incoming_shutdown(listener.incoming(), stop.cancelled_owned())
+        .serve_with_incoming_shutdown(
+            listener.incoming(None, tls::Protocol::Grpc),
+            stop.cancelled_owned(),
+        )
         .await;
     if let Err(error) = served {
         warn!(%error, "the port for Milvus failed");

@@ -9,6 +9,8 @@ const LISTED_MAX: usize = 100;
 /// How grave a finding is, least first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Severity {
+    /// Worth knowing, and no fault.
+    Note,
     /// Everything works, with less in reserve than there should be.
     Warning,
     /// Something does not work.
@@ -20,6 +22,7 @@ pub(crate) enum Severity {
 impl Severity {
     pub(crate) const fn name(self) -> &'static str {
         match self {
+            Self::Note => "note",
             Self::Warning => "warning",
             Self::Unwell => "unwell",
             Self::Damaged => "damaged",
@@ -61,6 +64,7 @@ reasons! {
     NoGroup "no_group" Unwell,
     NoQuorum "no_quorum" Unwell,
     NotCaughtUp "not_caught_up" Unwell,
+    CertificateEnded "certificate_ended" Unwell,
     DiskLow "disk_low" Unwell,
     CollectionUnreadable "collection_unreadable" Unwell,
     ReplicaWithoutNode "replica_without_node" Unwell,
@@ -73,6 +77,10 @@ reasons! {
     TwoVoters "two_voters" Warning,
     ReplicaIncomplete "replica_incomplete" Warning,
     WorkerDead "worker_dead" Warning,
+    CertificateEnds "certificate_ends" Warning,
+    CertificateUnusable "certificate_unusable" Warning,
+    Insecure "insecure" Warning,
+    MilvusUnencrypted "milvus_unencrypted" Note,
 }
 
 /// Something that is wrong, and what mends it.
@@ -110,9 +118,9 @@ impl Verdict {
         }
     }
 
-    /// Of the gravest finding; none: there is none.
+    /// Of the gravest finding; none: there are notes at most.
     pub(crate) fn severity(&self) -> Option<Severity> {
-        self.found.keys().map(|reason| reason.severity()).max()
+        self.found.keys().map(|reason| reason.severity()).max().filter(|it| *it > Severity::Note)
     }
 
     /// Whether everything works; there may be warnings.

@@ -19,14 +19,16 @@ pub(super) const DIFFER_REMEDY: &str = "`quorate member witness` shows which mem
 pub(crate) struct Answers {
     pub(crate) witnesses: Vec<MemberWitness>,
     pub(crate) low_disks: Vec<u64>,
+    pub(crate) tls: BTreeMap<u64, proto::raft::v1::TlsReport>,
     /// What answers at the address of a member in its place.
     pub(crate) strangers: BTreeMap<u64, String>,
 }
 
 /// Asks all members; one that hangs holds this up for less than a second.
 pub(crate) async fn ask(raft: &raft::Handle) -> Answers {
-    let (witnesses, low_disks) = tokio::join!(raft.witnesses(0), raft.low_disks());
-    Answers { witnesses, low_disks, strangers: raft.strangers() }
+    let (witnesses, low_disks, tls) =
+        tokio::join!(raft.witnesses(0), raft.low_disks(), raft.tls_reports());
+    Answers { witnesses, low_disks, tls, strangers: raft.strangers() }
 }
 
 pub(crate) fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {

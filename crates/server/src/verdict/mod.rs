@@ -4,6 +4,7 @@
 pub(crate) mod findings;
 pub(crate) mod invariants;
 pub(crate) mod members;
+mod security;
 pub(crate) mod serving;
 
 use std::time::Duration;
@@ -45,6 +46,7 @@ pub(crate) async fn judge(
     let status = api.raft.status();
     this_member(api, &status, unconfirmed, &mut verdict);
     members::judge(&status.members, answers, &mut verdict);
+    security::judge(&api.gate, view.state.users().len() > 0, answers, &mut verdict);
     serving::judge(&view.state, &api.history.ended, api.time(view), &mut verdict);
     for violation in api.invariants.violations(&view.state, check_age).await {
         let remedy = "keep copies of the data directories and report this; \

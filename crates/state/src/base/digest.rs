@@ -84,6 +84,7 @@ pub(crate) enum Table {
     KeyChanges,
     Leases,
     KeyCounters,
+    Users,
 }
 
 impl Table {
@@ -123,6 +124,7 @@ impl Table {
             Self::KeyChanges => 31,
             Self::Leases => 32,
             Self::KeyCounters => 33,
+            Self::Users => 34,
         }
     }
 }

@@ -131,6 +131,10 @@ text_id!(
     /// Name of a resource group; bytewise ordered.
     GroupName, "resource_group", 1, limits::GROUP_NAME_BYTES_MAX
 );
+text_id!(
+    /// Name of somebody who may call the group.
+    UserName, "user", 1, limits::USER_NAME_BYTES_MAX
+);
 
 text_id!(
     /// Where a worker is reached.

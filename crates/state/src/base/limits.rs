@@ -36,6 +36,10 @@ pub const REQUESTS_MAX: usize = 65_536;
 pub const REQUEST_AGE_MS_MAX: u64 = 600_000;
 /// Worker names that may be frozen at a time.
 pub const FROZEN_MAX: usize = 20_000;
+/// Users: enough for one for each worker.
+pub const USERS_MAX: usize = 25_000;
+/// Bytes of the name of a user: what the common name of a certificate can hold.
+pub const USER_NAME_BYTES_MAX: usize = 64;
 /// Cleaners registered at a time.
 pub const CLEANERS_MAX: usize = 16;
 

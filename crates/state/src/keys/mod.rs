@@ -23,7 +23,7 @@ pub use events::{KeysEvent, LeaseEnd};
 pub(crate) use evolve::Writer;
 pub(crate) use invariants::OF_KEYS;
 pub use tables::Keys;
-pub(crate) use tables::{LAST_SECTION, Records};
+pub(crate) use tables::Records;
 
 use crate::level;
 use crate::tx::{Handled, Tx};

@@ -25,8 +25,6 @@ const CHANGES: u16 = 33;
 const LEASES: u16 = 34;
 /// Counters.
 const COUNTERS: u16 = 35;
-/// The last section kind of the key space.
-pub(crate) const LAST_SECTION: u16 = COUNTERS;
 
 /// What one record takes beside its bytes, about.
 const RECORD_BYTES: usize = 128;

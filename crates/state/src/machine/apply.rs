@@ -13,8 +13,8 @@ use crate::outcome::{Facts, Outcome, Receipt, Rejection};
 use crate::state::State;
 use crate::tx::{ALREADY, Context, Handled, Tx, Verdict};
 use crate::{
-    ack, cleaner, deadline, effect, freeze, keys, level, overrides, place, release, retry, serving,
-    session, settings, watch,
+    access, ack, cleaner, deadline, effect, freeze, keys, level, overrides, place, release, retry,
+    serving, session, settings, watch,
 };
 
 impl State {
@@ -126,5 +126,6 @@ fn dispatch(tx: &mut Tx<'_>, command: &Command) -> Handled {
         Command::Query(command) => serving::handle(tx, command),
         Command::Balance(command) => overrides::handle(tx, command),
         Command::Keys(command) => keys::handle(tx, command),
+        Command::Access(command) => access::handle(tx, command),
     }
 }

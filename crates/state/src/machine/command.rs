@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::access::AccessCommand;
 use crate::channel::{AckResult, ChannelSpec};
 use crate::decision::Decision;
 use crate::epoch::{ChannelTerm, Op, Term, Timestamp};
@@ -139,6 +140,8 @@ pub enum Command {
     Balance(BalanceCommand),
     /// About the key space; level 6.
     Keys(KeysCommand),
+    /// About users; level 6.
+    Access(AccessCommand),
 }
 
 /// The request id of a client and when it was made.

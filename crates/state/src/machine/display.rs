@@ -1,6 +1,7 @@
 //! One line for everything: log text, golden text and admin output at once.
 //! Words of the small enums are here; commands, events, outcomes and records have a file each.
 
+mod access;
 mod balance;
 mod command;
 mod event;

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::access::AccessEvent;
 use crate::channel::{ChannelSpec, FormerOwner, LastDone, PlacedBy, ReleaseCause, UnassignCause};
 use crate::epoch::{ChannelTerm, Op, Revision, Term, Timestamp};
 use crate::ids::{ChannelName, MemberId, NodeId, NodeName, RequestId, Text};
@@ -157,6 +158,8 @@ pub enum Event {
     Balance(BalanceEvent),
     /// Something happened to the key space.
     Keys(KeysEvent),
+    /// Something happened to a user, or was tried.
+    Access(AccessEvent),
 }
 
 /// The events of one accepted command, with what caused them.

@@ -26,6 +26,8 @@ pub const STRICT: u32 = 5;
 pub const REASONS: u32 = 6;
 /// From here on there is a key space.
 pub const KEYS: u32 = 6;
+/// From here on there are users.
+pub const USERS: u32 = 6;
 /// From here on the state remembers when load was last evened out.
 pub(crate) const BALANCED_MARK: u32 = 2;
 /// From here on only a higher progress moves the deadline of a watch.

@@ -8,7 +8,7 @@ use crate::channel::PhaseKind;
 use crate::decision::Move;
 use crate::epoch::{ChannelTerm, Op, Revision, Term, Timestamp};
 use crate::event::EventRecord;
-use crate::ids::{ChannelName, NodeName};
+use crate::ids::{ChannelName, NodeName, UserName};
 use crate::items::decision::{ItemMove, Step};
 use crate::keys::KeysAnswer;
 use crate::keys::reject::KeysRejection;
@@ -221,6 +221,12 @@ pub enum Rejection {
     /// No cleaner of this name is registered.
     #[error("cleaner {name} is unknown")]
     UnknownCleaner { name: NodeName },
+    /// There is no user of this name.
+    #[error("user {name} is unknown")]
+    UnknownUser { name: UserName },
+    /// There is one already.
+    #[error("user {name} exists already")]
+    UserExists { name: UserName },
     /// The request id is older than [`crate::limits::REQUEST_AGE_MS_MAX`].
     #[error("the request of {issued} is too old to know whether it was applied; it is {now}")]
     RequestTooOld {
@@ -267,6 +273,8 @@ impl Rejection {
             Self::Level { .. } => "LEVEL",
             Self::LevelTooLow { .. } => "LEVEL_TOO_LOW",
             Self::UnknownCleaner { .. } => "UNKNOWN_CLEANER",
+            Self::UnknownUser { .. } => "UNKNOWN_USER",
+            Self::UserExists { .. } => "USER_EXISTS",
             Self::RequestTooOld { .. } => "REQUEST_TOO_OLD",
             Self::Query(rejection) => rejection.reason(),
             Self::Keys(rejection) => rejection.reason(),

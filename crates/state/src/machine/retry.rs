@@ -17,6 +17,7 @@ pub(crate) fn applies(request: &Request) -> Option<Retry> {
         Command::RemoveChannel { .. }
         | Command::MarkDropped { claim: None, .. }
         | Command::DeregisterCleaner { .. }
+        | Command::Access(_)
         | Command::SetPolicy { .. } => request.retry,
         Command::Query(ref command) if command.must_be_once() => request.retry,
         Command::Balance(ref command) if command.must_be_once() => request.retry,

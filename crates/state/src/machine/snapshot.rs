@@ -9,11 +9,12 @@ use alloc::vec::Vec;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::access::User;
 use crate::channel::{Channel, Dropped};
 use crate::codec::{self, CodecError, Kind};
 use crate::digest::{Digest, Sum, Table, Witness};
 use crate::epoch::{Revision, Timestamp};
-use crate::ids::{ChannelName, NodeId, NodeName, RequestId, Text};
+use crate::ids::{ChannelName, NodeId, NodeName, RequestId, Text, UserName};
 use crate::invariants;
 use crate::keys;
 use crate::level;
@@ -42,6 +43,8 @@ pub const CHOICES: u16 = 8;
 pub const CLEANERS: u16 = 9;
 /// When things happened of which only the time is remembered.
 pub const MARKS: u16 = 10;
+/// Users by name; the highest kind, after those of the query side and the key space.
+pub const USERS: u16 = 36;
 /// Sections with this bit may be skipped by a program that does not know them.
 pub const OPTIONAL: u16 = 0x8000;
 
@@ -100,6 +103,7 @@ pub fn write<E: From<DigestMismatch>>(state: &State, out: &mut Out<'_, E>) -> Re
     table(out, MARKS, &mut sum, Table::Marks, state.mark_records())?;
     state.query().write(out, &mut sum)?;
     state.keys().write(out, &mut sum)?;
+    table(out, USERS, &mut sum, Table::Users, state.users())?;
     let (kept, recomputed) = (state.digest(), sum.with_scalars(state.scalars()));
     if kept != recomputed {
         return Err(DigestMismatch { kept, recomputed }.into());
@@ -150,6 +154,7 @@ pub struct Restore {
     marks: Vec<(Mark, Timestamp)>,
     query: Records,
     keys: keys::Records,
+    users: Vec<(UserName, User)>,
     /// Of the records as they are encoded: there is one encoding, so it is that of the state too.
     sum: Sum,
 }
@@ -170,7 +175,7 @@ impl Restore {
         if kind & OPTIONAL != 0 {
             return Ok(());
         }
-        if !(HEAD..=keys::LAST_SECTION).contains(&kind) {
+        if !(HEAD..=USERS).contains(&kind) {
             return Err(not_a_state(format!("section kind {kind} is not known")));
         }
         if let Some(last) = self.last_kind
@@ -193,6 +198,7 @@ impl Restore {
             CHOICES => records(payload, sum, Table::Choices, &mut self.choices)?,
             CLEANERS => records(payload, sum, Table::Cleaners, &mut self.cleaners)?,
             MARKS => records(payload, sum, Table::Marks, &mut self.marks)?,
+            USERS => records(payload, sum, Table::Users, &mut self.users)?,
             FOOT => self.foot = Some(single(payload)?),
             _ => {
                 let _ = self.query.section(kind, payload, sum)?
@@ -234,6 +240,7 @@ impl Restore {
             marks: self.marks,
             query: self.query,
             keys: self.keys,
+            users: self.users,
         };
         let state = State::from_summed(scalars, witness, tables, self.sum);
         match invariants::check_records(&state).first() {

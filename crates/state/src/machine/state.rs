@@ -13,10 +13,13 @@ use core::ops::Bound;
 
 use imbl::OrdMap;
 
+use crate::access::User;
 use crate::channel::{Channel, Dropped, FormerOwner, Phase};
 use crate::digest::{Digest, Sum, Witness};
 use crate::epoch::{Revision, Term, Timestamp};
-use crate::ids::{ChannelName, CollectionId, MemberId, NodeId, NodeName, RequestId, Text};
+use crate::ids::{
+    ChannelName, CollectionId, MemberId, NodeId, NodeName, RequestId, Text, UserName,
+};
 use crate::index::{Index, PhaseCounts};
 use crate::keys::Keys;
 use crate::node::{Node, NodeRef, NodeStatus, Role};
@@ -86,6 +89,7 @@ pub struct State {
     marks: OrdMap<Mark, Timestamp>,
     query: Serving,
     keys: Keys,
+    users: OrdMap<UserName, User>,
     index: Index,
     sum: Sum,
     witness: Witness,
@@ -196,6 +200,20 @@ impl State {
     #[must_use]
     pub const fn keys(&self) -> &Keys {
         &self.keys
+    }
+}
+
+/// Users.
+impl State {
+    /// The user of this name.
+    #[must_use]
+    pub fn user(&self, name: &UserName) -> Option<&User> {
+        self.users.get(name)
+    }
+
+    /// All users, in name order.
+    pub fn users(&self) -> impl ExactSizeIterator<Item = (&UserName, &User)> {
+        self.users.iter()
     }
 }
 

@@ -53,7 +53,7 @@ fn all(before: &State, after: &State) -> Vec<String> {
     fields(&mut out, "group", &debug(before.scalars()), &debug(after.scalars()));
     let (before, after) = (&before.to_tables(), &after.to_tables());
     compare!(out, Tables, before, after;
-        nodes frozen channels drops requests choices cleaners marks; query keys);
+        nodes frozen channels drops requests choices cleaners marks users; query keys);
     compare!(out, Records, &before.query, &after.query;
         databases collections segments growing groups memberships loads failed replicas items
         troubles leaving views capacities exhausted switches pins pauses plans usages counters;);

@@ -2,6 +2,7 @@
 
 #![expect(clippy::arithmetic_side_effects, reason = "a test may panic")]
 
+mod access;
 mod balance;
 mod build;
 mod bytes;

@@ -121,6 +121,7 @@ pub(super) const fn command_place(command: &Command) -> u8 {
         Command::Query(_) => 24,
         Command::Balance(_) => 25,
         Command::Keys(_) => 26,
+        Command::Access(_) => 27,
     }
 }
 
@@ -243,5 +244,6 @@ pub(super) const fn event_place(event: &Event) -> u8 {
         Event::Query(_) => 28,
         Event::Balance(_) => 29,
         Event::Keys(_) => 30,
+        Event::Access(_) => 31,
     }
 }

@@ -119,7 +119,7 @@ pub(super) fn text(comparison: &Comparison) -> String {
     format!("{table}\n\nfailed requests: Quorate {ours}, etcd {theirs}")
 }
 
-fn median(sorted: &[f64]) -> Option<f64> {
+pub(in crate::bench) fn median(sorted: &[f64]) -> Option<f64> {
     let (lower, upper) = (sorted.len().checked_sub(1)? / 2, sorted.len() / 2);
     Some(f64::midpoint(*sorted.get(lower)?, *sorted.get(upper)?))
 }

@@ -25,7 +25,7 @@ const FLAGS: [&str; 5] = [
 /// The processes.
 pub(in crate::bench) struct Cluster {
     /// Where clients connect.
-    pub(in crate::bench) addresses: Vec<String>,
+    pub(in crate::bench) addresses: client::Endpoints,
     pub(in crate::bench) processes: Vec<Process>,
     home: Home,
 }
@@ -69,6 +69,8 @@ impl Cluster {
             Process::new(&name, home.directory(), arguments).of_program(program)
         });
         let processes = processes.collect();
+        let addresses =
+            client::Endpoints::from_addresses(addresses).map_err(client::Error::from)?;
         Ok(Self { addresses, processes, home })
     }
 

@@ -64,6 +64,7 @@ async fn judge(
 
 fn wire(Finding { reason, text, remedy }: Finding) -> v1::Finding {
     let severity = match reason.severity() {
+        Severity::Note => v1::Severity::Note,
         Severity::Warning => v1::Severity::Warning,
         Severity::Unwell => v1::Severity::Unwell,
         Severity::Damaged => v1::Severity::Damaged,

@@ -147,7 +147,8 @@ impl ChannelService for Channels {
         let channel = convert::channel_name("name", &request.name)?;
         let claim = match request.claim {
             Some(claim) => Some(convert::claim("claim", Some(claim))?),
-            None => None,
+            // A worker may drop only what it owns.
+            None => self.0.gate.require(state::access::UserRole::Operate).map(|()| None)?,
         };
         let command = Command::MarkDropped { channel, claim };
         let receipt = self.0.writes.write(request.write, command).await?;

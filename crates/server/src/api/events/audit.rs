@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use prost::Message;
 use proto::v1;
 use state::State;
+use state::access::AccessEvent;
 use state::epoch::Revision;
 use state::event::{Event, EventRecord};
 use state::ids::NodeId;
@@ -147,6 +148,10 @@ impl Audit {
             Event::Query(QueryEvent::SwitchSet { checker, active, .. }) => {
                 one(checker_of(*checker), if *active { "on" } else { "off" })
             }
+            Event::Access(AccessEvent::UserPut { name, user }) => {
+                one(format!("user {name}"), &user.to_string())
+            }
+            Event::Access(AccessEvent::UserRemoved { name }) => one(format!("user {name}"), "none"),
             Event::Balance(event) => balance(event),
             _ => Vec::new(),
         }
@@ -157,6 +162,7 @@ impl Audit {
         let first = match what.split_once(' ') {
             Some(("node", _)) => "up",
             Some(("worker", _)) => "not frozen",
+            Some(("user", _)) => "none",
             Some(("checker", _)) => "on",
             Some(_) => "anywhere",
             None => self.defaults.get(what).map_or("1", String::as_str),

@@ -57,6 +57,7 @@ pub(super) async fn change(
 ) -> Result<v1::ChangeMembersResponse, Status> {
     let change = wanted(request.change)?;
     let actor = Text::new(&request.actor).map_err(|error| status::bad_text("actor", &error))?;
+    let actor = api.gate.actor(actor)?;
     let catch_up = Duration::from_millis(match request.catch_up_ms {
         0 => CATCH_UP_MS_DEFAULT,
         ms @ 1..=CATCH_UP_MS_MAX => ms,

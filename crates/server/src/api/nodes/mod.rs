@@ -101,7 +101,8 @@ impl NodeService for Nodes {
         request: Request<Streaming<v1::SessionRequest>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
         let (out, messages) = mpsc::channel(STREAM_MESSAGES_MAX);
-        tokio::spawn(session::serve(Arc::clone(&self.0), request.into_inner(), out));
+        let serve = session::serve(Arc::clone(&self.0), request.into_inner(), out);
+        tokio::spawn(crate::access::caller::carry(serve));
         Ok(Response::new(Box::pin(ReceiverStream::new(messages))))
     }
 

@@ -90,7 +90,7 @@ impl<'a> Session<'a> {
         let cluster_id = belonging::check(api, &leader, &register)?;
         let registration = convert::registration(&register)?;
         let role = registration.role;
-        let actor = Text::cut(&format!("worker:{}", registration.name));
+        let actor = crate::access::caller::program(&format!("worker:{}", registration.name));
         let command = Command::RegisterSession(registration);
         let request = Request { actor: actor.clone(), retry: None, command };
         let done = api.writes.submit(vec![request]).await?;

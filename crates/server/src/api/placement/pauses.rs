@@ -56,7 +56,9 @@ pub struct Held {
 pub fn owner(named: &str, write: Option<&v1::WriteOptions>) -> Result<Text, Status> {
     match (named, write) {
         // A bad actor is refused with the write.
-        ("", Some(write)) => Ok(Text::cut(&write.actor)),
+        ("", Some(write)) => {
+            Ok(Text::cut(crate::access::caller::name().as_ref().unwrap_or(&write.actor)))
+        }
         _ => convert::text("owner", named),
     }
 }

@@ -101,6 +101,7 @@ impl fmt::Display for Command {
             Self::DeregisterCleaner { name } => write!(f, "DeregisterCleaner {name}"),
             Self::Query(command) => write!(f, "{command}"),
             Self::Balance(command) => write!(f, "{command}"),
+            Self::Access(command) => write!(f, "{command}"),
             Self::Keys(command) => write!(f, "{command}"),
         }
     }

@@ -45,6 +45,7 @@ impl Event {
             Self::Query(event) => event.kind(),
             Self::Balance(event) => event.kind(),
             Self::Keys(event) => event.kind(),
+            Self::Access(event) => event.kind(),
         }
     }
 
@@ -207,6 +208,7 @@ impl fmt::Display for Event {
         match self {
             Self::Query(event) => return write!(f, "{event}"),
             Self::Balance(event) => return write!(f, "{event}"),
+            Self::Access(event) => return write!(f, "{event}"),
             Self::Keys(event) => return write!(f, "{event}"),
             _ => {}
         }

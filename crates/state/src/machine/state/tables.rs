@@ -8,10 +8,11 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::{Leader, Mark, Remembered, State};
+use crate::access::User;
 use crate::channel::{Channel, Dropped};
 use crate::digest::{Sum, Table, Witness};
 use crate::epoch::{Revision, Term, Timestamp};
-use crate::ids::{ChannelName, MemberId, NodeId, NodeName, RequestId, Text};
+use crate::ids::{ChannelName, MemberId, NodeId, NodeName, RequestId, Text, UserName};
 use crate::index::Index;
 use crate::keys::{self, Keys};
 use crate::level;
@@ -48,6 +49,7 @@ pub(crate) struct Tables {
     pub(crate) marks: Vec<(Mark, Timestamp)>,
     pub(crate) query: Records,
     pub(crate) keys: keys::Records,
+    pub(crate) users: Vec<(UserName, User)>,
 }
 
 impl State {
@@ -100,6 +102,7 @@ impl State {
             marks: tables.marks.into_iter().collect::<OrdMap<_, _>>(),
             query: Serving::from_records(tables.query),
             keys: Keys::from_records(tables.keys),
+            users: tables.users.into_iter().collect::<OrdMap<_, _>>(),
             index: Index::default(),
             sum,
             #[cfg(test)]
@@ -134,6 +137,7 @@ impl State {
         self.marks.iter().for_each(|record| sum.add(Table::Marks, &record));
         self.query.sum(&mut sum);
         self.keys.sum(&mut sum);
+        self.users.iter().for_each(|record| sum.add(Table::Users, &record));
         sum
     }
 
@@ -200,6 +204,18 @@ impl State {
     pub(super) fn take_cleaner(&mut self, name: &NodeName) {
         if let Some(revision) = self.cleaners.remove(name) {
             self.sum.take(Table::Cleaners, &(name, revision));
+        }
+    }
+
+    pub(super) fn put_user(&mut self, name: &UserName, user: User) {
+        self.take_user(name);
+        self.sum.add(Table::Users, &(name, user));
+        self.users.insert(name.clone(), user);
+    }
+
+    pub(super) fn take_user(&mut self, name: &UserName) {
+        if let Some(old) = self.users.remove(name) {
+            self.sum.take(Table::Users, &(name, old));
         }
     }
 
@@ -289,6 +305,7 @@ impl State {
             marks: self.marks.iter().map(|(mark, at)| (*mark, *at)).collect(),
             query: self.query.to_records(),
             keys: self.keys.to_records(),
+            users: self.users.iter().map(|(name, user)| (name.clone(), *user)).collect(),
         }
     }
 }

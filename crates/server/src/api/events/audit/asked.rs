@@ -12,12 +12,13 @@ use state::serving::event::QueryEvent;
 const PROGRAMS: [&str; 7] =
     ["worker:", "cleaner:", "leader:", "planner:", "sessions:", "deadlines:", "effects:"];
 
-/// Whether people asked for it. Who asks is what the caller says; what no program of the group does
-/// by itself is told whatever the caller calls itself.
+/// Whether people asked for it. A caller without a name can say that it is anybody, so what no
+/// program of the group does by itself is told whatever the caller calls itself.
 pub(super) fn is_asked(record: &EventRecord) -> bool {
     let person = !PROGRAMS.iter().any(|program| record.actor.as_str().starts_with(program));
     record.events.iter().any(|event| match event {
         Event::PolicyChanged { .. }
+        | Event::Access(_)
         | Event::ChoiceChanged { .. }
         | Event::NodeFroze { .. }
         | Event::NodeThawed { .. }
@@ -33,7 +34,7 @@ pub(super) fn is_asked(record: &EventRecord) -> bool {
         | Event::CleanerDeregistered { .. } => person,
         Event::Query(event) => query(event, person),
         Event::Balance(event) => balance(event),
-        // Clients of etcd have no name, and delete keys as part of their daily work.
+        // Clients of etcd delete keys as part of their daily work.
         Event::Keys(_) => false,
         Event::LeaderStarted { .. }
         | Event::NodeCameUp { .. }

@@ -1,0 +1,59 @@
+//! `cert`: a small authority, and certificates for members and users. Asks no group.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use console::{Failure, Output, parse::duration};
+use lab::authority::{Authority, YEAR};
+use serde_json::json;
+
+/// Arguments of `cert`.
+#[derive(Debug, Args)]
+pub(crate) struct Cert {
+    /// Directory of the authority and of what it issues.
+    #[arg(long, global = true, default_value = "certs")]
+    dir: PathBuf,
+    /// How long the certificate lasts; default: a year, and ten for the authority.
+    #[arg(long, global = true, value_parser = duration, value_name = "DURATION")]
+    valid_for: Option<Duration>,
+    #[command(subcommand)]
+    kind: Kind,
+}
+
+#[derive(Debug, Subcommand)]
+enum Kind {
+    /// Make the authority: ca.pem for everybody, and ca.key, which stays secret.
+    Init,
+    /// Make or renew a certificate for one member or for all. Its key may do everything.
+    Member {
+        /// Names and IP addresses by which the members are called, such as *.quorate.internal.
+        #[arg(long, required = true, value_delimiter = ',', value_name = "HOST,...")]
+        host: Vec<String>,
+        /// Name of the two files.
+        #[arg(long, default_value = "member")]
+        name: String,
+    },
+    /// Make or renew a certificate for a user; `user add --certificate` gives it a role.
+    Client {
+        /// Name of the user, and of the two files.
+        name: String,
+    },
+}
+
+pub(crate) fn run(Cert { dir, valid_for, kind }: Cert, output: &Output) -> Result<(), Failure> {
+    let (authority, lasts) = (Authority(dir), valid_for.unwrap_or(YEAR));
+    let replaced = match &kind {
+        Kind::Init => false,
+        Kind::Member { name, .. } | Kind::Client { name } => authority.files(name).cert.exists(),
+    };
+    let files = match &kind {
+        Kind::Init => authority.create(valid_for.unwrap_or(YEAR * 10)),
+        Kind::Member { host, name } => authority.member(name, host, lasts),
+        Kind::Client { name } => authority.client(name, lasts),
+    }?;
+    let [cert, key] = [files.cert, files.key].map(|path| path.display().to_string());
+    output.show(&json!({ "cert": cert, "key": key, "replaced": replaced }), |_| {
+        format!("{} {cert} and {key}", if replaced { "replaced" } else { "wrote" })
+    })
+}

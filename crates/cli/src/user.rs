@@ -1,0 +1,190 @@
+//! `user`: who may call the group, and in which role.
+
+use std::fs::File;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand, ValueEnum};
+use client::Operator;
+use client::proto::put_user_request::Credential;
+use client::proto::{ListUsersRequest, PutUserRequest, RemoveUserRequest, UserRole};
+use console::{Code, Failure, Global, Output, columns, connect, render};
+use serde::Serialize;
+use serde_json::json;
+
+use crate::operator::show_receipt;
+use crate::shape::Receipt;
+
+/// Commands about users.
+#[derive(Debug, Subcommand)]
+pub(crate) enum User {
+    /// Add a user. Without other flags it gets a token, which is printed this once.
+    Add {
+        /// Letters, digits and ._@-
+        name: String,
+        /// What the user may do; each role includes those before it.
+        #[arg(long, value_enum, ignore_case = true)]
+        role: Role,
+        #[command(flatten)]
+        proof: Proof,
+    },
+    /// Change the role of a user, or replace its credential: the old one stops working at once.
+    Update {
+        /// Name of the user.
+        name: String,
+        /// The new role.
+        #[arg(long, value_enum, ignore_case = true, required_unless_present = "Proof")]
+        role: Option<Role>,
+        #[command(flatten)]
+        proof: Proof,
+    },
+    /// Remove a user, which revokes its credential and ends its streams.
+    #[command(visible_alias = "revoke")]
+    Remove {
+        /// Name of the user.
+        name: String,
+    },
+    /// List all users.
+    List,
+    /// Show whom the group takes you for.
+    Whoami,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum Role {
+    /// See everything but users and backups.
+    Read,
+    /// Hold sessions, commit positions, write etcd's keys.
+    Worker,
+    /// Load, move, drain and back up.
+    Operate,
+    /// Change members, settings and users.
+    Administer,
+}
+
+#[derive(Debug, Args)]
+#[group(multiple = false)]
+pub(crate) struct Proof {
+    /// Make a token and print it.
+    #[arg(long)]
+    new_token: bool,
+    /// Make a token and write it to this new file, which only you can read.
+    #[arg(long, value_name = "FILE")]
+    token_out: Option<PathBuf>,
+    /// Take the password in this file, for clients of etcd.
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    /// Know the user by a certificate that has its name.
+    #[arg(long)]
+    certificate: bool,
+}
+
+#[derive(Serialize)]
+struct Put {
+    #[serde(flatten)]
+    receipt: Receipt,
+    token: Option<String>,
+}
+
+pub(crate) async fn run(command: User, global: &Global, output: &Output) -> Result<(), Failure> {
+    let operator = connect(global)?;
+    match command {
+        User::Add { name, role, proof } => {
+            let request = PutUserRequest { is_new: true, ..request(&name, Some(role)) };
+            put(request, proof, &operator, output).await
+        }
+        User::Update { name, role, proof } => {
+            put(request(&name, role), proof, &operator, output).await
+        }
+        User::Remove { name } => {
+            let request = RemoveUserRequest { write: None, name: name.trim().to_owned() };
+            show_receipt(output, operator.remove_user(request).await?.receipt)
+        }
+        User::List => {
+            let users = operator.list_users(ListUsersRequest::default()).await?.users;
+            let rows = users.iter().map(|user| {
+                json!({
+                    "name": user.name,
+                    "role": word(user.role()),
+                    "credential": user.credential,
+                    "changed": render::time(user.changed_ms),
+                })
+            });
+            let fields = ["name", "role", "credential", "changed"].map(|field| (field, field));
+            output.show(&rows.collect::<Vec<_>>(), |rows| columns(rows, fields))
+        }
+        User::Whoami => {
+            let caller = operator.get_caller().await?;
+            let (role, name) = (word(caller.role()), Some(caller.name).filter(|it| !it.is_empty()));
+            output.show(&json!({ "name": name, "role": role }), |_| match &name {
+                Some(name) => format!("{name}, with the role {role}"),
+                None => String::from("anonymous: this member lets everybody do everything"),
+            })
+        }
+    }
+}
+
+fn request(name: &str, role: Option<Role>) -> PutUserRequest {
+    let role = match role {
+        None => UserRole::Unspecified,
+        Some(Role::Read) => UserRole::Read,
+        Some(Role::Worker) => UserRole::Worker,
+        Some(Role::Operate) => UserRole::Operate,
+        Some(Role::Administer) => UserRole::Administer,
+    };
+    PutUserRequest { name: name.trim().to_owned(), role: role.into(), ..Default::default() }
+}
+
+fn word(role: UserRole) -> String {
+    role.as_str_name().trim_start_matches("USER_ROLE_").to_lowercase()
+}
+
+async fn put(
+    mut request: PutUserRequest,
+    proof: Proof,
+    operator: &Operator,
+    output: &Output,
+) -> Result<(), Failure> {
+    let mut token = None;
+    if let Some(path) = &proof.password_file {
+        let password = tls::read_text(path).map_err(|why| Failure::usage(why.to_string()))?;
+        if password.contains(['\n', '\r']) {
+            return Err(Failure::usage(format!("{}: a password is one line", path.display())));
+        }
+        request.credential = Some(Credential::Password(password));
+    } else if proof.certificate {
+        request.credential = Some(Credential::Certificate(true));
+    } else if request.is_new || proof.new_token || proof.token_out.is_some() {
+        let new = client::new_token(&request.name)?;
+        match &proof.token_out {
+            // First, so that the group never has a token that nobody holds.
+            Some(path) => save(path, &new)?,
+            None => token = Some(new.clone()),
+        }
+        request.credential = Some(Credential::Token(new));
+    }
+    let answer = operator.put_user(request).await.inspect_err(|error| match &proof.token_out {
+        Some(path) if error.is_passing() => {
+            output.note(&format!("{} is kept: the group may have taken it", path.display()));
+        }
+        Some(path) => drop(std::fs::remove_file(path)),
+        None => {}
+    })?;
+    if let Some(path) = &proof.token_out {
+        output.note(&format!("the token is in {}", path.display()));
+    }
+    let put = Put { receipt: answer.receipt.unwrap_or_default().into(), token };
+    // Nothing but the token, so that it can be piped into a file.
+    output.show(&put, |put| put.token.clone().unwrap_or_else(|| put.receipt.text()))
+}
+
+fn save(path: &Path, token: &str) -> Result<(), Failure> {
+    let file = File::options().write(true).create_new(true).mode(0o600).open(path);
+    let written =
+        file.and_then(|mut file| writeln!(file, "{token}").and_then(|()| file.sync_all()));
+    written.map_err(|error| {
+        let code = if path.exists() { Code::Conflict } else { Code::Failed };
+        Failure::new(code, format!("--token-out {}: {error}", path.display()))
+    })
+}

@@ -1,0 +1,113 @@
+//! `bench --against-plain`: a group with TLS and tokens and one without, driven in turns.
+
+use console::{Failure, Global, Output, Progress, stop, table};
+use serde::Serialize;
+
+use super::closed_loop::Shape;
+use super::compare::{median, settle};
+use super::etcd::{self, Access};
+use super::load::{self, Work};
+use super::report::Measured;
+use super::{Bench, Kind, spawn};
+use crate::group::Group;
+
+const LOADS: [(Kind, u32); 4] =
+    [(Kind::Writes, 1), (Kind::Writes, 64), (Kind::Puts, 64), (Kind::Puts, 1_024)];
+
+/// Medians of one load; ratios are of figures of the same round.
+#[derive(Debug, Serialize)]
+struct Cost {
+    kind: &'static str,
+    clients: u32,
+    tls_per_second: f64,
+    plain_per_second: f64,
+    ratio: f64,
+    ratio_min: f64,
+    ratio_max: f64,
+    errors: u64,
+}
+
+pub(super) async fn run(bench: &Bench, global: &Global, output: &Output) -> Result<(), Failure> {
+    let plain = spawn(&bench.data_dir, global).await?;
+    let with_tls = Global { spawns_with_tls: true, ..global.clone() };
+    let secured = spawn(&bench.data_dir.join("secured"), &with_tls).await?;
+    let ended = tokio::select! {
+        ended = compare(bench, [&secured, &plain], output) => ended,
+        stopped = stop::requested(false) => stopped,
+    };
+    secured.discard().await;
+    plain.discard().await;
+    ended
+}
+
+async fn compare(bench: &Bench, groups: [&Group; 2], output: &Output) -> Result<(), Failure> {
+    let progress = Progress::bar(output, "rounds", u64::from(bench.rounds));
+    let mut lines = LOADS.map(|_| Vec::new());
+    for round in 1..=bench.rounds {
+        for (line, load) in lines.iter_mut().zip(LOADS) {
+            let [secured, plain] = groups.map(|group| measure(bench, group, load));
+            // Whoever comes second meets what the first has left to the disk.
+            line.push(if round % 2 == 0 {
+                (secured.await?, plain.await?)
+            } else {
+                let plain = plain.await?;
+                (secured.await?, plain)
+            });
+        }
+        progress.set(u64::from(round));
+    }
+    drop(progress);
+    let costs: Vec<Cost> = lines.iter().filter_map(|rounds| Cost::of(rounds)).collect();
+    output.show(&costs, |costs| {
+        let mut table = table(["what", "clients", "TLS and token", "plain", "ratio", "errors"]);
+        table.add_rows(costs.iter().map(Cost::row)).to_string()
+    })
+}
+
+async fn measure(bench: &Bench, group: &Group, load: (Kind, u32)) -> Result<Measured, Failure> {
+    let shape = Shape { duration: bench.round_duration, ..bench.shape(load.1) };
+    let measured = if load.0 == Kind::Puts {
+        etcd::run(Access::Put, bench.key_space(), shape, &group.service_endpoints()?).await?
+    } else {
+        let work = Work::Commit { position_bytes: bench.position_bytes };
+        let endpoints = group.endpoints()?;
+        load::run(work, shape, &endpoints, &bench.connect(&endpoints, &group.operator)).await?
+    };
+    settle(group).await?;
+    Ok(measured)
+}
+
+impl Cost {
+    fn of(rounds: &[(Measured, Measured)]) -> Option<Self> {
+        let sorted = |figure: fn(f64, f64) -> f64| {
+            let rates = rounds
+                .iter()
+                .map(|(tls, plain)| figure(tls.operations_per_second, plain.operations_per_second));
+            let mut figures: Vec<f64> = rates.collect();
+            figures.sort_by(f64::total_cmp);
+            figures
+        };
+        let (ratios, first) = (sorted(|tls, plain| tls / plain), &rounds.first()?.0);
+        Some(Self {
+            kind: first.kind,
+            clients: first.clients,
+            tls_per_second: median(&sorted(|tls, _| tls))?,
+            plain_per_second: median(&sorted(|_, plain| plain))?,
+            ratio: median(&ratios)?,
+            ratio_min: *ratios.first()?,
+            ratio_max: *ratios.last()?,
+            errors: rounds.iter().map(|(tls, plain)| tls.errors + plain.errors).sum(),
+        })
+    }
+
+    fn row(&self) -> [String; 6] {
+        [
+            format!("{}/s", self.kind),
+            self.clients.to_string(),
+            format!("{:.0}", self.tls_per_second),
+            format!("{:.0}", self.plain_per_second),
+            format!("{:.2} ({:.2} to {:.2})", self.ratio, self.ratio_min, self.ratio_max),
+            self.errors.to_string(),
+        ]
+    }
+}

@@ -1,0 +1,146 @@
+//! How much each caller has asked lately. The size of an answer is known only afterwards, so bytes
+//! may be overdrawn; the caller's next calls are refused until that is paid off.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use state::ids::UserName;
+use tokio::time::Instant;
+
+use super::refusal::Refusal;
+use crate::config::CallerLimits;
+use crate::leader::lock;
+
+/// A caller may use the allowance of so much time at once.
+const BURST: Duration = Duration::from_secs(1);
+/// Idle callers are not looked for while there are fewer.
+const SWEEP_FROM: usize = 1_024;
+
+type Key = (IpAddr, Option<UserName>);
+
+#[derive(Debug, Default)]
+pub(super) struct Quotas {
+    accounts: BTreeMap<Key, Arc<Mutex<Account>>>,
+    /// How many were left by the last sweep.
+    swept: usize,
+}
+
+/// Each rate is kept as the time at which what was used so far is paid off.
+#[derive(Debug)]
+struct Account {
+    open: u64,
+    requests_paid: Instant,
+    bytes_paid: Instant,
+}
+
+/// One open call.
+#[derive(Debug)]
+pub(crate) struct Ticket {
+    account: Arc<Mutex<Account>>,
+    limits: CallerLimits,
+}
+
+impl Quotas {
+    /// A call that is refused costs nothing, so a caller that keeps asking still gets its share.
+    pub(super) fn open(&mut self, key: Key, limits: CallerLimits) -> Result<Ticket, Refusal> {
+        let now = Instant::now();
+        if self.accounts.len() > SWEEP_FROM.max(self.swept * 2) {
+            self.accounts.retain(|_, account| {
+                let account = lock(account);
+                account.open > 0 || account.requests_paid.max(account.bytes_paid) > now
+            });
+            self.swept = self.accounts.len();
+        }
+        let fresh = || Mutex::new(Account { open: 0, requests_paid: now, bytes_paid: now }).into();
+        let shared = self.accounts.entry(key).or_insert_with(fresh);
+        let mut account = lock(shared);
+        let over = |name, max| Err(Refusal::Limit { name, max });
+        if account.open >= limits.streams {
+            return over("limits.streams", limits.streams);
+        }
+        if account.requests_paid >= now + BURST {
+            return over("limits.requests_per_second", limits.requests_per_second);
+        }
+        if account.bytes_paid >= now + BURST {
+            return over("limits.bytes_per_second", limits.bytes_per_second);
+        }
+        account.open += 1;
+        charge(&mut account.requests_paid, now, 1, limits.requests_per_second);
+        Ok(Ticket { account: Arc::clone(shared), limits })
+    }
+}
+
+impl Ticket {
+    /// Returns until when a stream has to wait, if it has to. Streams leave half of the burst
+    /// unused: a backup at full speed must not get the other calls of its caller refused.
+    pub(crate) fn charge(&self, requests: usize, bytes: usize) -> Option<Instant> {
+        let (now, mut account) = (Instant::now(), lock(&self.account));
+        let paid = [
+            charge(&mut account.requests_paid, now, requests, self.limits.requests_per_second),
+            charge(&mut account.bytes_paid, now, bytes, self.limits.bytes_per_second),
+        ];
+        paid.into_iter().max()??.checked_sub(BURST / 2).filter(|until| *until > now)
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        lock(&self.account).open -= 1;
+    }
+}
+
+fn charge(paid: &mut Instant, now: Instant, amount: usize, per_second: u64) -> Option<Instant> {
+    let amount = u64::try_from(amount).ok().filter(|amount| *amount > 0)?;
+    let cost = Duration::from_nanos(amount.saturating_mul(1_000_000_000) / per_second.max(1));
+    *paid = now.max(*paid).checked_add(cost)?;
+    Some(*paid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMITS: CallerLimits =
+        CallerLimits { requests_per_second: 10, streams: 2, bytes_per_second: 1_000 };
+
+    fn key(host: u32) -> Key {
+        (IpAddr::V4(host.into()), None)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_caller_gets_its_rate_however_often_it_is_refused() {
+        let (mut quotas, mut served) = (Quotas::default(), 0);
+        for _ in 0..5 {
+            served += (0..1_000).filter(|_| quotas.open(key(1), LIMITS).is_ok()).count();
+            assert!(quotas.open(key(2), LIMITS).is_ok());
+            tokio::time::advance(BURST).await;
+        }
+        assert_eq!(served, 50);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stream_waits_until_other_calls_have_room() {
+        let mut quotas = Quotas::default();
+        let stream = quotas.open(key(1), LIMITS).unwrap();
+        assert_eq!(stream.charge(0, 400), None);
+        let wait = stream.charge(0, 2_600).unwrap() - Instant::now();
+        assert_eq!(wait, Duration::from_millis(2_500));
+        assert!(quotas.open(key(1), LIMITS).is_err());
+        tokio::time::advance(wait).await;
+        assert!(quotas.open(key(1), LIMITS).is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn idle_callers_are_forgotten_and_busy_ones_are_not() {
+        let mut quotas = Quotas::default();
+        let _open = [(); 2].map(|()| quotas.open(key(0), LIMITS).unwrap());
+        for host in 1..5_000 {
+            quotas.open(key(host), LIMITS).unwrap();
+            tokio::time::advance(BURST).await;
+        }
+        assert!(quotas.accounts.len() <= SWEEP_FROM + 1);
+        assert!(quotas.open(key(0), LIMITS).is_err());
+    }
+}

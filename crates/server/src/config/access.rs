@@ -1,0 +1,91 @@
+//! The keys about TLS, about who is let in, and about how much one caller may ask.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use ipnet::IpNet;
+use tls::KeyPairFiles;
+
+use super::{ConfigError, Layers};
+
+/// What `auth.public_paths` may list.
+pub(super) const PUBLIC_PATHS: [&str; 4] = ["/livez", "/readyz", "/metrics", "grpc.health"];
+
+/// The files and names of TLS.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TlsConfig {
+    pub ca: PathBuf,
+    pub own: KeyPairFiles,
+    pub member_names: Vec<String>,
+}
+
+/// What one caller may ask of one member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CallerLimits {
+    pub requests_per_second: u64,
+    pub streams: u64,
+    pub bytes_per_second: u64,
+}
+
+/// The part that can change while the member runs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AccessConfig {
+    pub require_client_cert: bool,
+    pub warn_days: u64,
+    pub public_paths: Vec<String>,
+    pub milvus_networks: Vec<IpNet>,
+    pub limits: CallerLimits,
+}
+
+impl TlsConfig {
+    pub(super) fn from_layers(layers: &Layers) -> Result<Option<Self>, ConfigError> {
+        let [ca, cert, key] =
+            ["tls.ca", "tls.cert", "tls.key"].map(|key| layers.text(key).map(PathBuf::from));
+        let is_wanted = [&ca, &cert, &key].iter().any(|path| path.is_ok());
+        if !is_wanted && !layers.switch("tls.require_client_cert")? {
+            return Ok(None);
+        }
+        let member_names = items(&layers.text("tls.member_names")?).map(str::to_owned).collect();
+        Ok(Some(Self { ca: ca?, own: KeyPairFiles { cert: cert?, key: key? }, member_names }))
+    }
+}
+
+impl AccessConfig {
+    /// Reads its keys.
+    ///
+    /// # Errors
+    /// None with layers that have their defaults.
+    pub fn from_layers(layers: &Layers) -> Result<Self, ConfigError> {
+        Ok(Self {
+            require_client_cert: layers.switch("tls.require_client_cert")?,
+            warn_days: layers.number("tls.warn_days")?,
+            public_paths: items(&layers.text("auth.public_paths")?)
+                .map(str::to_lowercase)
+                .collect(),
+            milvus_networks: items(&layers.text("milvus.allow")?).filter_map(network).collect(),
+            limits: CallerLimits {
+                requests_per_second: layers.number("limits.requests_per_second")?,
+                streams: layers.number("limits.streams")?,
+                bytes_per_second: layers.number("limits.bytes_per_second")?,
+            },
+        })
+    }
+
+    /// Whether this key is one of those above.
+    #[must_use]
+    pub fn has_key(name: &str) -> bool {
+        ["limits.", "auth.", "milvus.allow", "tls.warn_days", "tls.require_client_cert"]
+            .iter()
+            .any(|start| name.starts_with(start))
+    }
+}
+
+/// The items of `a, b`, or of the TOML array `["a", "b"]`.
+pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
+    let items = list.trim().trim_matches(['[', ']']).split(',');
+    items.map(|item| item.trim().trim_matches(['"', '\''])).filter(|item| !item.is_empty())
+}
+
+pub(super) fn network(text: &str) -> Option<IpNet> {
+    text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
+}

@@ -1,0 +1,18 @@
+//! TLS for members and clients, from files that may be replaced while the process runs.
+//! Knows whose certificate a connection has, not what its owner may do.
+
+mod certificate;
+mod connector;
+mod files;
+mod member;
+mod remote;
+mod token;
+mod watched;
+
+pub use certificate::{Identity, KeyPairFiles};
+pub use connector::{Connector, speaks_tls};
+pub use files::{FileError, read_text};
+pub use member::{MEMBER_NAME, MemberOptions, MemberTls, Protocol};
+pub use remote::{Remote, Stream};
+pub use token::{is_secret, token_user};
+pub use watched::Watched;

@@ -1,0 +1,242 @@
+//! Goal: TLS is turned on, and its certificates are changed, without a failed write; what is wrong
+//! with a file is told. Method: real processes under writers that count every error.
+
+use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use client::proto::{ChannelSpec, WatchChannelsRequest};
+use client::{CancellationToken, Credentials, Operator};
+use rustix::process::Signal;
+use tests::members::{AS_MEMBER, Group, MEMBERS, Workers};
+use tests::processes::wait_for;
+use tokio::task::JoinHandle;
+
+/// Announces one channel after the other, and fails at the first error.
+struct Announcer {
+    written: Arc<AtomicU64>,
+    stop: CancellationToken,
+    task: JoinHandle<()>,
+}
+
+impl Announcer {
+    fn start(group: &Group, name: &str, connect: impl Fn() -> Operator + Send + 'static) -> Self {
+        let (written, stop) = (Arc::new(AtomicU64::new(0)), CancellationToken::new());
+        let (count, stopped, name) = (Arc::clone(&written), stop.clone(), name.to_owned());
+        let task = group.runtime.spawn(async move {
+            while !stopped.is_cancelled() {
+                let name = format!("{name}-{}", count.load(Ordering::Relaxed));
+                let channels = vec![ChannelSpec { name, collection: 1, ..Default::default() }];
+                let operator = connect();
+                operator
+                    .watch_channels(WatchChannelsRequest { write: None, channels })
+                    .await
+                    .unwrap();
+                count.fetch_add(1, Ordering::Relaxed);
+            }
+        });
+        Self { written, stop, task }
+    }
+
+    fn with(group: &Group, name: &str, credentials: Credentials) -> Self {
+        let operator = group.operator(credentials);
+        Self::start(group, name, move || operator.clone())
+    }
+
+    fn goes_on(&self) {
+        let before = self.written.load(Ordering::Relaxed);
+        wait_for("further writes", || {
+            assert!(!self.task.is_finished(), "a write failed");
+            self.written.load(Ordering::Relaxed) > before + 3
+        });
+    }
+
+    fn finish(self, group: &Group) -> u64 {
+        self.goes_on();
+        self.stop.cancel();
+        group.runtime.block_on(self.task).unwrap();
+        self.written.load(Ordering::Relaxed)
+    }
+}
+
+fn restart_each(group: &mut Group, writers: &[Announcer], change: impl Fn(&mut Group, u8)) {
+    for number in MEMBERS {
+        group.member(number).stop();
+        change(group, number);
+        group.start(&[number]);
+        group.agreed();
+        writers.iter().for_each(Announcer::goes_on);
+    }
+}
+
+/// Waits until `health` has so many findings of this reason.
+fn wait_for_findings(group: &Group, reason: &str, count: usize) {
+    wait_for(&format!("{count} of {reason}"), || {
+        let health = tests::processes::json(&group.run("health"));
+        let findings = health["findings"].as_array().unwrap();
+        findings.iter().filter(|one| one["reason"] == reason).count() == count
+    });
+}
+
+fn must_have(group: &mut Group, writers: impl IntoIterator<Item = Announcer>, before: u64) {
+    let written = before + writers.into_iter().map(|writer| writer.finish(group)).sum::<u64>();
+    let listed = group.must("channel list");
+    assert_eq!(listed.as_array().unwrap().len(), usize::try_from(written).unwrap());
+}
+
+#[test]
+fn a_running_group_goes_from_plain_to_tls_and_tokens_without_a_failed_write() {
+    let mut group = Group::found(None, |_| {});
+    let mut writers = ["a", "b"].map(|name| Announcer::with(&group, name, Credentials::default()));
+    group.must("cert init");
+    group.renew("");
+    restart_each(&mut group, &writers, Group::give_certificate);
+    wait_for_findings(&group, "insecure", 3);
+    let mut written = 0;
+    for (writer, name) in writers.iter_mut().zip(["anna", "ben"]) {
+        let secured = Announcer::with(&group, name, group.user(name, "operate"));
+        written += std::mem::replace(writer, secured).finish(&group);
+    }
+    group.must("rg create g --actor anna");
+    let audit = String::from_utf8(group.run("events --audit").stdout).unwrap();
+    assert!(audit.contains("anna (unverified)"), "{audit}");
+    restart_each(&mut group, &writers, |group, number| {
+        group.member(number).flags.retain(|flag| flag != "--insecure");
+    });
+    group.says("status", 8, "this port needs TLS");
+    group.says("status --ca-file certs/ca.pem", 8, "needs a token");
+    group.environment = vec![("QUORATE_CA_FILE", "certs/ca.pem"), ("QUORATE_TOKEN_FILE", "anna")];
+    must_have(&mut group, writers, written);
+}
+
+#[test]
+fn certificates_and_their_authority_are_exchanged_under_load_without_a_failed_request() {
+    let mut group = Group::secured(&MEMBERS, |_| {});
+    let read = |name| fs::read_to_string(group.file(name)).unwrap();
+    let replace = |name, text: String| {
+        fs::write(group.file("draft"), text).unwrap();
+        fs::rename(group.file("draft"), group.file(name)).unwrap();
+    };
+    let (credentials, leader) = (group.token("root"), group.must("status")["leader"].clone());
+    let leader = &group.members[usize::try_from(leader.as_u64().unwrap()).unwrap() - 1];
+    let address = leader.addresses.client.clone();
+    let endpoints = address.parse::<client::Endpoints>().unwrap().with_credentials(credentials);
+    // A new connection for each write, and one attempt: no retry can hide a failed handshake.
+    let anew = move || Operator::connect(&endpoints, Default::default()).pinned(&address).unwrap();
+    let writers =
+        [Announcer::start(&group, "a", anew), Announcer::with(&group, "b", group.token("root"))];
+    let former = group.token("root");
+    group.must("cert init --dir next");
+    replace("certs/ca.pem", read("certs/ca.pem") + &read("next/ca.pem"));
+    group.renew("--valid-for 2d");
+    wait_for_findings(&group, "certificate_ends", 3);
+    let metrics = group.get(2, "/metrics", &former).1;
+    assert!(metrics.contains(r#"{reason="certificate_ends",severity="warning"} 3"#), "{metrics}");
+
+    group.renew("--dir next");
+    replace("certs/member.pem", read("next/member.pem"));
+    wait_for_findings(&group, "certificate_unusable", 3);
+    writers.iter().for_each(Announcer::goes_on);
+    replace("certs/member.key", read("next/member.key"));
+    wait_for_findings(&group, "certificate_ends", 0);
+    replace("certs/ca.pem", read("next/ca.pem"));
+    must_have(&mut group, writers, 0);
+    // Only a new connection shows that the members trust each other's new certificates.
+    restart_each(&mut group, &[], |_, _| {});
+}
+
+#[test]
+fn a_secured_group_is_mended_and_restored() {
+    let mut group = Group::secured(&MEMBERS, |_| {});
+    group.member(1).wipe();
+    group.start(&[1]);
+    group.must("member replace 1");
+    group.must("snapshot save backup");
+    group.member(3).stop();
+    group.says("member recover --data-dir 3 --yes", 4, "runs with TLS");
+    group.says(&format!("member recover --data-dir 3 --yes {AS_MEMBER}"), 4, "quorum is not lost");
+    MEMBERS.into_iter().for_each(|number| group.member(number).wipe());
+    group.start(&MEMBERS);
+    group.must(&format!("snapshot restore backup {} {AS_MEMBER}", group.listed(&MEMBERS)));
+    assert_eq!(group.must("user whoami")["name"], "root");
+}
+
+#[test]
+fn what_is_wrong_with_a_certificate_is_named() {
+    let group = Group::secured(&[1], |_| {});
+    for made in ["client anna", "init --dir other", "member --dir other --host 127.0.0.1"] {
+        group.must(&format!("cert {made}"));
+    }
+    fs::write(group.file("binary"), [0x30, 0x82, 0xff]).unwrap();
+    let serve = "serve --member 9 --data-dir 9 --client-listen 127.0.0.1:0 \
+        --peer-listen 127.0.0.1:0 --http-listen 127.0.0.1:0 --tls-ca certs/ca.pem";
+    group.says(serve, 2, "tls.cert is not set");
+    for (cert, key, cause) in [
+        ("none", "certs/member.key", "none: cannot be read"),
+        ("binary", "certs/member.key", "convert DER to PEM"),
+        ("certs/member.key", "certs/member.pem", "holds no certificate"),
+        ("certs/member.pem", "certs/anna.key", "is not the key of certs/member.pem"),
+        ("certs/anna.pem", "certs/anna.key", "is not in tls.member_names"),
+        ("other/member.pem", "other/member.key", "not issued by an authority"),
+        ("certs/member.pem", "certs/member.key", "not valid for name \"127.0.0.1\""),
+    ] {
+        group.says(&format!("{serve} --tls-cert {cert} --tls-key {key}"), 2, cause);
+    }
+    let (at, foreign) = (&group.members[0].addresses, group.certificate("other/member"));
+    for address in [&at.client, &at.peer, &at.etcd] {
+        assert!(group.call(&group.channel(address, &foreign), "/any/call").is_none());
+    }
+    let told = group.says("user whoami --ca-file other/ca.pem", 5, "not issued by an authority");
+    assert!(!String::from_utf8_lossy(&told.stderr).contains("no answer within"), "it is final");
+    group.says("status --token-file certs/anna.key", 2, "holds no token");
+    group.says("status --cert-file other/member.pem --key-file other/member.key", 5, "UnknownCA");
+    group.says("user add cli --role read", 2, "uses this name itself");
+    for (flags, file) in [
+        ("status --token-file", "root"),
+        ("status --cert-file certs/anna.pem --key-file", "certs/anna.key"),
+        ("config show --tls-key", "certs/anna.key"),
+    ] {
+        let secret = fs::read_to_string(group.file(file)).unwrap();
+        let (words, flag) = flags.rsplit_once(' ').unwrap();
+        let flag = format!("{flag}={secret}");
+        let said = group.ask(&words.split(' ').chain([&*flag]).collect::<Vec<_>>()).stderr;
+        assert!(String::from_utf8_lossy(&said).contains("(not shown)"), "{flags}");
+    }
+    group.says("cert init", 4, "holds an authority already");
+    group.says("cert client quorate-member", 2, "is for members");
+    group.reconfigure("tls.require_client_cert = true");
+    group.says("status", 8, "tls.require_client_cert");
+    let both = group.must("user whoami --cert-file certs/anna.pem --key-file certs/anna.key");
+    assert_eq!(both["name"], "root");
+}
+
+#[test]
+fn addresses_are_understood_with_blanks_and_as_urls() {
+    let mut group = Group::secured(&[1], |_| {});
+    let at = group.coordinators();
+    for list in [format!(" {at}, {at} "), format!("http://{at}/"), format!("HTTPS://{at}")] {
+        assert!(group.ask(&["user", "whoami", "--coordinators", &list]).status.success(), "{list}");
+    }
+    group.environment.clear();
+    group.says(&format!("status --coordinators https://{at}"), 2, "needs --ca-file");
+}
+
+#[test]
+fn sighup_ends_no_service_and_reads_the_configuration_again() {
+    let mut group = Group::secured(&[1, 2], |member| {
+        member.launcher.extend((member.number == 2).then(|| "nohup".into()));
+    });
+    let workers = Workers::start(&group, &["data"]);
+    wait_for("the worker", || workers.count("registered") == 1);
+    workers.signal(Signal::HUP);
+    group.member(2).signal(Signal::HUP);
+    group.reconfigure("raft.heartbeat_ms = 90\nauth.public_paths = 'none'");
+    group.reconfigure("auth.public_paths = '/nothing'");
+    let log = group.member(1).log();
+    assert!(log.contains("needs a restart") && log.contains("stays as it was"), "{log}");
+    let codes = [1, 2].map(|number| group.get(number, "/livez", &group.anonymous()).0);
+    assert_eq!(codes, [401, 200]);
+    assert!(!group.member(2).log().contains("the configuration "));
+    group.must("channel watch --collection 1 c");
+    wait_for("the worker to go on", || group.must("channel list")[0]["phase"] == "watched");
+}
