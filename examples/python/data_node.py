@@ -7,6 +7,7 @@ import argparse
 import asyncio
 import secrets
 import signal
+import sys
 import time
 
 import grpc
@@ -14,9 +15,11 @@ from quorate.v1 import channel_pb2_grpc, common_pb2, node_pb2, node_pb2_grpc
 
 from assignments import Assignments
 from commits import claim_of, commit_all
-from leader import Coordinators, reason_of
+from connection import open_channel, parse_arguments
+from leader import Coordinators, described, reason_of
 
 ANSWER_WITHIN = 2.0  # seconds for a registration
+HOPELESS = ("INVALID_ARGUMENT", "UNAUTHENTICATED", "PERMISSION_DENIED")  # at any coordinator
 
 
 class DataNode:
@@ -46,14 +49,13 @@ class DataNode:
     async def run(self):
         while not self.goodbye:
             try:
-                options = [("grpc.use_local_subchannel_pool", 1)]  # no back-off from earlier ones
                 address = self.coordinators.leader
-                async with grpc.aio.insecure_channel(address, options) as channel:
+                async with open_channel(grpc.aio, address, self.options) as channel:
                     await self.session(channel)
             except ConnectionError:
                 self.coordinators.failed()
             except grpc.RpcError as error:
-                if error.code() == grpc.StatusCode.INVALID_ARGUMENT:
+                if error.code().name in HOPELESS:
                     raise
                 if reason_of(error)[0] == "STALE_NODE" and self.node:
                     self.fence("the session is over")
@@ -141,9 +143,8 @@ class DataNode:
 
 async def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--coordinators", default="127.0.0.1:7420", help="host:port,host:port,...")
     parser.add_argument("--name", required=True, help="stable and unique")
-    node = DataNode(parser.parse_args())
+    node = DataNode(parse_arguments(parser))
     stop = asyncio.get_running_loop().add_signal_handler
     stop(signal.SIGTERM, setattr, node, "stopping", True)
     await node.run()
@@ -151,4 +152,7 @@ async def main():
 
 
 if __name__ == "__main__":
-    asyncio.run(main())
+    try:
+        asyncio.run(main())
+    except grpc.RpcError as error:
+        sys.exit(described(error))

@@ -14,6 +14,10 @@ def reason_of(error):
     return "", {}
 
 
+def described(error):
+    return f"{error.details()} ({reason_of(error)[0] or error.code().name})"
+
+
 class Coordinators:
     """The next address to ask: the leader if it is known, else one after the other."""
 

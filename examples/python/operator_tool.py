@@ -11,21 +11,22 @@ import time
 import grpc
 from quorate.v1 import channel_pb2, channel_pb2_grpc, common_pb2, node_pb2, node_pb2_grpc
 
-from leader import Coordinators, reason_of
+from connection import open_channel, parse_arguments
+from leader import Coordinators, described
 
 DEADLINE = 10.0  # seconds for one call with all its attempts
 LATER = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
 
 
 class Operator:
-    def __init__(self, addresses):
-        self.coordinators = Coordinators(addresses)
+    def __init__(self, options):
+        self.options, self.coordinators = options, Coordinators(options.coordinators)
 
     def call(self, stub, method, request):
         """Asks until somebody answers. The request, and so its id, is the same each time."""
         until = time.monotonic() + DEADLINE
         while True:
-            with grpc.insecure_channel(self.coordinators.leader) as channel:
+            with open_channel(grpc, self.coordinators.leader, self.options) as channel:
                 try:
                     return getattr(stub(channel), method)(request, timeout=2.0)
                 except grpc.RpcError as error:
@@ -86,7 +87,6 @@ def drain(operator, options):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--coordinators", default="127.0.0.1:7420", help="host:port,host:port,...")
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
     command = commands.add_parser("watch", help="announce channels")
     command.add_argument("names", nargs="+")
@@ -99,12 +99,11 @@ def main():
     command = commands.add_parser("drain", help="move everything off a worker")
     command.add_argument("node", help="name of the worker")
     command.set_defaults(run=drain)
-    options = parser.parse_args()
+    options = parse_arguments(parser)
     try:
-        options.run(Operator(options.coordinators), options)
+        options.run(Operator(options), options)
     except grpc.RpcError as error:
-        reason, _ = reason_of(error)
-        sys.exit(f"{error.details()} ({reason or error.code().name})")
+        sys.exit(described(error))
 
 
 if __name__ == "__main__":

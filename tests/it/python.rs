@@ -1,16 +1,18 @@
 //! Goal: the Python data node and operator of examples/python work against a real group.
 //! Method: their processes against three coordinators; what they print and what the group says
-//! must agree, through a drain and a stop (SIGSTOP) for longer than the ttl.
+//! must agree, through a drain and a stop (SIGSTOP) for longer than the ttl, and with TLS.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use client::agent::AgentOptions;
 use client::demo::{DemoOptions, DemoWorker};
 use client::{CancellationToken, agent, node_named, proto as v1};
 use rustix::process::{Pid, Signal, kill_process};
 use tests::harness::{Group, wait_for};
+use tests::processes::Dev;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
@@ -21,6 +23,8 @@ struct Python {
     interpreter: String,
     stubs: String,
     examples: PathBuf,
+    /// The variables that name an authority and a user's files.
+    credentials: Vec<(&'static str, PathBuf)>,
 }
 
 /// A running data node and the lines it printed.
@@ -39,7 +43,8 @@ impl Python {
         let mut lines = text.lines().map(str::to_owned);
         match (lines.next(), lines.next()) {
             (Some(interpreter), Some(stubs)) => {
-                Self { interpreter, stubs, examples: root.join("examples/python") }
+                let examples = root.join("examples/python");
+                Self { interpreter, stubs, examples, credentials: Vec::new() }
             }
             _ => panic!("no environment: {}", String::from_utf8_lossy(&made.stderr)),
         }
@@ -49,6 +54,7 @@ impl Python {
         let mut command = Command::new(&self.interpreter);
         command.arg(self.examples.join(script)).args(["--coordinators", coordinators]);
         command.env("PYTHONPATH", &self.stubs).env("PYTHONDONTWRITEBYTECODE", "1");
+        command.envs(self.credentials.iter().cloned());
         command.stdin(Stdio::null()).kill_on_drop(true);
         command
     }
@@ -216,6 +222,36 @@ async fn a_python_data_node_lives_through_a_drain_and_a_stop() {
     stop.cancel();
     other.abort();
     group.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_python_examples_use_tokens_and_certificates() {
+    let mut python = Python::prepare().await;
+    let dev = Dev::start(&["--tls", "--workers", "1"]);
+    let (coordinators, tls) = (dev.coordinators(), dev.directory.path().join("group/tls"));
+    let authority = ("QUORATE_CA_FILE", tls.join("ca.pem"));
+
+    python.credentials = vec![authority.clone(), ("QUORATE_TOKEN_FILE", tls.join("worker.token"))];
+    let node = python.data_node(coordinators, "py");
+    node.says(0, "registered n").await;
+    dev.settled();
+    python.credentials = dev.environment();
+    python.operate(coordinators, &["drain", "worker-1"]).await.unwrap();
+    python.operate(coordinators, &["watch", CHANNELS[0]]).await.unwrap();
+    node.says(0, &format!("recorded {} t", CHANNELS[0])).await;
+    node.says(0, &format!("committed {} t", CHANNELS[0])).await;
+
+    // Without a name the node ends, instead of asking for ever.
+    python.credentials = vec![authority];
+    let nameless = python.command("data_node.py", coordinators).args(["--name", "nobody"]).output();
+    let ended = tokio::time::timeout(Duration::from_secs(60), nameless).await.unwrap().unwrap();
+    let error = String::from_utf8_lossy(&ended.stderr);
+    assert!(error.contains("(UNAUTHENTICATED)"), "{error}");
+
+    python.credentials.push(("QUORATE_CERT_FILE", tls.join("milvus.pem")));
+    python.credentials.push(("QUORATE_KEY_FILE", tls.join("milvus.key")));
+    let said = python.operate(coordinators, &["list"]).await.unwrap();
+    assert!(said.contains("orders_0\twatched\tpy\tt"), "{said}");
 }
 
 /// Commits twice, of one channel that is refused for good and of one that cannot be reached now.
