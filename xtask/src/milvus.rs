@@ -10,8 +10,12 @@ use anyhow::{Context, ensure};
 use crate::workspace::Workspace;
 
 const FOLDER: &str = "tests/milvus";
-const GATE: [&[&str]; 3] =
-    [&["etcdctl"], &["story", "--coordinator", "milvus"], &["story", "--separate"]];
+const GATE: [&[&str]; 4] = [
+    &["etcdctl"],
+    &["users"],
+    &["story", "--coordinator", "milvus"],
+    &["story", "--separate", "--tls"],
+];
 /// How the tests say that this machine can't run them.
 const LEFT_OUT: i32 = 77;
 

@@ -14,7 +14,7 @@ from lab import network
 from lab.network import LEFT_OUT, LeftOut
 from lab.processes import Failed, Processes
 
-FAULTS = ["node", "stop", "leader", "coordinators", "database", "all"]
+FAULTS = ["renewal", "node", "stop", "leader", "coordinators", "database", "all"]
 
 
 def arguments() -> argparse.Namespace:
@@ -32,11 +32,15 @@ def arguments() -> argparse.Namespace:
         made, who = command(name, about), ["quorate", "milvus"]
         about = "who is the query coordinator"
         made.add_argument("--coordinator", choices=who, default="quorate", help=about)
+        made.add_argument("--tls", action="store_true", help="with TLS and authentication")
         return made
 
     table = command("etcdctl", "compares the answers to etcdctl with those of etcd")
     table.add_argument("--only", default="", help="cases whose title has this text")
     table.add_argument("--record", action="store_true", help="write down the answers of etcd")
+    users = command("users", "lets etcdctl log in to a secured group")
+    users.add_argument("--failover", action="store_true", help="also kill the leader, end leases")
+    users.set_defaults(tls=True)
     story = with_milvus("story", "does what a user does, and counts all rows after every step")
     restore = with_milvus("restore", "lets Milvus go on from a backup that was taken under load")
     for either in (story, restore):
@@ -64,15 +68,24 @@ def run(
     from lab.members import Members
     from lab.milvus import Separate, Standalone
     from lab.restore import Restore
+    from lab.secured import Secured
     from lab.story import Story
+    from lab.users import Users
 
     if options.command in ("members", "restore") and options.etcd == "real":
         raise Failed(f"`{options.command}` uses commands that only Quorate has")
     foreign = getattr(options, "coordinator", "") == "quorate"
     if foreign and options.etcd == "real":
         raise Failed("Quorate coordinates only where it is the etcd: add --coordinator milvus")
-    group = (Quorate if options.etcd == "quorate" else Etcd)(processes, data / "group", foreign)
+    tls = getattr(options, "tls", False)
+    if tls and options.etcd == "real":
+        raise Failed("only Quorate is run with TLS here")
+    kind = Secured if tls else Quorate if options.etcd == "quorate" else Etcd
+    group = kind(processes, data / "group", foreign)
     group.start()
+    if isinstance(group, Secured) and options.command == "users":
+        Users(group).run(options.failover)
+        return
     if options.command == "etcdctl":
         etcdctl.run(group, options.only, options.record, found)
         return
@@ -80,13 +93,12 @@ def run(
         Leases(group, options.number, options.ttl, found).run(options.measure)
         return
     separate = options.command in ("faults", "members") or options.separate
-    milvus = (Separate if separate else Standalone)(
-        processes, data / "milvus", group.endpoints, foreign
-    )
+    milvus = (Separate if separate else Standalone)(processes, data / "milvus", group)
     milvus.start()
     if isinstance(milvus, Separate) and options.command == "faults":
         faults = Faults(group, milvus, data, found)
-        faults.run(options.fault or FAULTS, options.times, options.measure)
+        possible = [name for name in FAULTS if tls or name != "renewal"]
+        faults.run(options.fault or possible, options.times, options.measure)
     elif isinstance(milvus, Separate) and options.command == "members":
         Members(group, milvus, data, found).run(["members"], 1, options.measure)
     elif isinstance(group, Quorate) and options.command == "restore":

@@ -15,6 +15,7 @@ from lab.keys import Client, rpc
 from lab.meter import Meter, Wrong
 from lab.milvus import FIRST_QUERY_NODE, Separate
 from lab.processes import Failed
+from lab.secured import Secured
 
 # Seconds until all rows are there again, and the longest time without a right answer.
 NODE_KILLED, NODE_STOPPED, ALL_STOPPED, LEADER_KILLED = 3.0, 20.0, 60.0, 1.0
@@ -27,7 +28,7 @@ class Faults:
         self, group: Group, milvus: Separate, data: Path, found: dict[str, object]
     ) -> None:
         self.group, self.milvus, self.data, self.found = group, milvus, data, found
-        self.client = Client(group.endpoints)
+        self.client = Client(group.endpoints, group.identity)
         self.broken = list[str]()
         self.written = dict[bytes, bytes]()
         story.connect()
@@ -89,6 +90,18 @@ class Faults:
             self.milvus.signal(name, signal.SIGCONT)
             settle(meters, time.monotonic())
         self.limited("until all rows were there after a stopped query node", whole, NODE_STOPPED)
+
+    def renewal(self, times: int, meters: list[Meter]) -> None:
+        """The members get a new key and certificate. Not one call may fail."""
+        if not isinstance(self.group, Secured):
+            raise Failed("`renewal` needs --tls")
+        begin = time.monotonic()
+        for _ in range(times):
+            self.group.renew()
+            settle(meters, time.monotonic())
+        for meter in meters:
+            if errors := [it.error for it in list(meter.answers) if it.error and it.begin > begin]:
+                self.broken.append(f"{meter.name} failed during a renewal: {errors[0]}")
 
     def leader(self, times: int, meters: list[Meter]) -> None:
         """kill -9 of the member that leads, while keys are written all the time."""

@@ -3,11 +3,13 @@
 import json
 import os
 import re
+import ssl
 import subprocess
 import sys
 import urllib.request
 from abc import ABC, abstractmethod
 from pathlib import Path
+from typing import NamedTuple
 
 from lab.processes import Failed, Process, Processes, wait_for
 
@@ -18,6 +20,18 @@ ETCDCTL = TOOLS / "etcd/usr/bin/etcdctl"
 ROOT = Path(__file__).parents[3]
 
 
+class Identity(NamedTuple):
+    """The files with which a client shows who it is."""
+
+    ca: str
+    cert: str
+    key: str
+
+    def flags(self) -> list[str]:
+        """As etcdctl takes them."""
+        return [f"--cacert={self.ca}", f"--cert={self.cert}", f"--key={self.key}"]
+
+
 class Group(ABC):
     """A group of three; `members` has the processes that run, by number."""
 
@@ -25,6 +39,7 @@ class Group(ABC):
         self.processes, self.data = processes, data
         self.coordinator = coordinator  # whether it is Milvus' query coordinator too
         self.members = dict[int, Process]()
+        self.identity: Identity | None = None  # of etcd's clients, where they need one
 
     @abstractmethod
     def command(self, member: int) -> Command:
@@ -89,6 +104,7 @@ class Group(ABC):
     def writable(self, endpoints: str = "") -> bool:
         """Whether a linearizable read is answered: there is a leader, and a majority follows."""
         command: Command = [ETCDCTL, f"--endpoints={endpoints or self.endpoints}"]
+        command += self.identity.flags() if self.identity else []
         command += ["--command-timeout=1s", "get", "health"]
         done = subprocess.run(command, capture_output=True, check=False)
         return done.returncode == 0
@@ -137,6 +153,11 @@ class Etcd(Group):
 class Quorate(Group):
     """Ours: the binary that LAB_QUORATE names."""
 
+    def __init__(self, processes: Processes, data: Path, coordinator: bool) -> None:
+        super().__init__(processes, data, coordinator)
+        self.variables = dict[str, str]()  # of commands
+        self.context: ssl.SSLContext | None = None  # of probes
+
     @property
     def binary(self) -> Path:
         path = os.environ.get("LAB_QUORATE")
@@ -163,7 +184,7 @@ class Quorate(Group):
     def ask(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Runs the command line against all members."""
         clients = ",".join(f"127.0.0.1:{7420 + 10 * (member - 1)}" for member in MEMBERS)
-        env = {**os.environ, "QUORATE_COORDINATORS": clients}
+        env = {**os.environ, **self.variables, "QUORATE_COORDINATORS": clients}
         command: Command = [self.binary, *arguments]
         return subprocess.run(command, capture_output=True, text=True, check=False, env=env)
 
@@ -183,12 +204,13 @@ class Quorate(Group):
     def start_empty(self, member: int) -> None:
         """Starts a member that has no group to catch up with, and waits until it is alive."""
         self.start_member(member)
-        page = f"http://{self.environment(member)['QUORATE_HTTP_LISTEN']}/livez"
+        scheme = "https" if self.context else "http"
+        page = f"{scheme}://{self.environment(member)['QUORATE_HTTP_LISTEN']}/livez"
 
         def alive() -> bool:
             self.check()
             try:
-                with urllib.request.urlopen(page, timeout=1):
+                with urllib.request.urlopen(page, timeout=1, context=self.context):
                     return True
             except OSError:
                 return False

@@ -1,14 +1,15 @@
 """A client of etcd's API without etcdctl: for many calls at a time, and for odd ones."""
 
 import sys
+from pathlib import Path
 from typing import Any
 
 import grpc
 
-from lab.groups import ROOT
+from lab.groups import ROOT, Identity
 
 OPTIONS = [
-    ("grpc.default_authority", "etcd"),  # else a list of addresses, which is no authority
+    ("grpc.default_authority", "localhost"),  # else a list of addresses, which is no authority
     ("grpc.lb_policy_name", "round_robin"),
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.min_reconnect_backoff_ms", 100),
@@ -28,8 +29,13 @@ def after(prefix: bytes) -> bytes:
 class Client:
     """Talks to whichever member answers, as etcd's own client does."""
 
-    def __init__(self, endpoints: str) -> None:
-        self.channel = grpc.insecure_channel(f"ipv4:{endpoints}", OPTIONS)
+    def __init__(self, endpoints: str, identity: Identity | None = None) -> None:
+        if identity:
+            files = (identity.ca, identity.key, identity.cert)
+            tls = grpc.ssl_channel_credentials(*(Path(file).read_bytes() for file in files))
+            self.channel = grpc.secure_channel(f"ipv4:{endpoints}", tls, OPTIONS)
+        else:
+            self.channel = grpc.insecure_channel(f"ipv4:{endpoints}", OPTIONS)
         self.keys: Any = services.KVStub(self.channel)
         self.leases: Any = services.LeaseStub(self.channel)
         self.watches: Any = services.WatchStub(self.channel)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from confluent_kafka import Producer
 
-from lab.groups import TOOLS
+from lab.groups import TOOLS, Group
 from lab.processes import Process, Processes, wait_for
 
 HOME = TOOLS / "milvus"
@@ -40,15 +40,22 @@ def configuration(folder: Path, data: Path) -> None:
 class Milvus:
     """The processes of one Milvus; all share one folder of files."""
 
-    def __init__(self, processes: Processes, data: Path, endpoints: str, foreign: bool) -> None:
+    def __init__(self, processes: Processes, data: Path, group: Group) -> None:
         self.processes, self.data = processes, data
         self.running = dict[str, Process]()
-        self.foreign = foreign  # somebody else is its query coordinator
+        self.foreign = group.coordinator  # somebody else is its query coordinator
         self.settings = {
-            "ETCD_ENDPOINTS": endpoints,
+            "ETCD_ENDPOINTS": group.endpoints,
             "ETCD_USE_EMBED": "false",
             **{f"{role}_IP": "127.0.0.1" for role in ROLES},
         }
+        if group.identity:
+            self.settings |= {
+                "ETCD_SSL_ENABLED": "true",
+                "ETCD_SSL_TLSCACERT": group.identity.ca,
+                "ETCD_SSL_TLSCERT": group.identity.cert,
+                "ETCD_SSL_TLSKEY": group.identity.key,
+            }
 
     def start_role(self, name: str, role: str, metrics: int, **settings: str) -> None:
         """Starts a process; the port for its health distinguishes it on this host."""
@@ -100,8 +107,8 @@ class Separate(Milvus):
     """A process for each role, and several query nodes. Where somebody else is the query
     coordinator, Milvus has none."""
 
-    def __init__(self, processes: Processes, data: Path, endpoints: str, foreign: bool) -> None:
-        super().__init__(processes, data, endpoints, foreign)
+    def __init__(self, processes: Processes, data: Path, group: Group) -> None:
+        super().__init__(processes, data, group)
         # librdkafka has a broker for tests, in memory. It lives as long as this client.
         self.broker = Producer({"test.mock.num.brokers": 1, "log_level": 3})
         address = next(iter(self.broker.list_topics(timeout=10).brokers.values()))
