@@ -55,3 +55,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} will soon refuse connections. Raise its limit of files."
+      # QuorateWarning comes first, `tls.warn_days` ahead.
+      - alert: QuorateCertificateEnds
+        expr: quorate_tls_certificate_expiry_seconds - time() < 3 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "Renew the certificate of {{ $labels.instance }}: it ends within three days."
+      - alert: QuorateInsecureCalls
+        expr: rate(quorate_insecure_calls_total[5m]) > 0 and quorate_tls_certificate_expiry_seconds
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} still serves callers without TLS or without a name."
+      # Longer than the window, so that one mistyped password is no alert.
+      - alert: QuorateRefusedCalls
+        expr: sum by (job, reason) (rate(quorate_refused_calls_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Calls keep being refused ({{ $labels.reason }}). See `quorate events --audit`."

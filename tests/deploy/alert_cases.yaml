@@ -107,3 +107,36 @@ tests:
       - expr: *firing
         eval_time: 6m
         exp_samples: [{labels: '{alertname="QuorateOpenFiles"}', value: 1}]
+  - name: a certificate has three days and a minute left
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_tls_certificate_expiry_seconds{instance="a"}', values: 259260x9}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m}
+      - expr: *firing
+        eval_time: 2m
+        exp_samples: [{labels: '{alertname="QuorateCertificateEnds"}', value: 1}]
+  - name: plain calls count only where there is a certificate
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_tls_certificate_expiry_seconds{instance="a"}', values: 9000000x30}
+      - {series: 'quorate_insecure_calls_total{instance="a"}', values: 0+1x30}
+      - {series: 'quorate_insecure_calls_total{instance="b"}', values: 0+1x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 15m}
+      - expr: *firing
+        eval_time: 16m
+        exp_samples: [{labels: '{alertname="QuorateInsecureCalls"}', value: 1}]
+  - name: one caller is refused once, another all the time
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_refused_calls_total{reason="denied"}', values: 0 1x30}
+      - {series: 'quorate_refused_calls_total{reason="limit"}', values: 0+1x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 15m}
+      - expr: *firing
+        eval_time: 16m
+        exp_samples: [{labels: '{alertname="QuorateRefusedCalls"}', value: 1}]

@@ -8,13 +8,17 @@ import json
 import re
 import shutil
 import signal
+import tempfile
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from hosts import Host, Site, get
 from lab.processes import Failed, wait_for
-from samples import Tree, instructions, resources
+from samples import Tree, documented, instructions, resources
 
 NAMESPACE = "vectors"
+HOSTS = documented("quorate cert member")[-1].replace("NAMESPACE", NAMESPACE)
 # What every pod is given once somebody adds a Service called quorate-client.
 SERVICE_LINKS = {
     "QUORATE_CLIENT_SERVICE_HOST": "192.0.2.254",
@@ -39,12 +43,36 @@ class Pod:
                 self.env[variable["name"]] = self.expand(variable["value"])
             else:
                 self.env[variable["name"]] = fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
-        volumes = {it["metadata"]["name"]: f"{it['metadata']['name']}-{name}" for it in claims}
+        names = (claim["metadata"]["name"] for claim in claims)
+        self.claims = {claim: site.volume(f"{claim}-{name}") for claim in names}
+        volumes, self.secrets = dict(self.claims), dict[Path, Tree]()
         for volume in spec.get("volumes", []):
-            volumes[volume["name"]] = volume["persistentVolumeClaim"]["claimName"]
+            if "secret" in volume:
+                folder = Path(tempfile.mkdtemp(dir=site.folder))
+                self.secrets[folder] = volume["secret"]
+            else:
+                folder = site.volume(volume["persistentVolumeClaim"]["claimName"])
+            volumes[volume["name"]] = folder
         mounts = self.container.get("volumeMounts", [])
-        self.mounts = {it["mountPath"]: site.volume(volumes[it["name"]]) for it in mounts}
+        self.mounts = {it["mountPath"]: volumes[it["name"]] for it in mounts}
+        self.project_secrets()
         self.start()
+
+    def project_secrets(self) -> None:
+        """As Kubernetes does it: the files are links through one link, which is swapped."""
+        for folder, secret in self.secrets.items():
+            words = documented(f"kubectl create secret generic {secret['secretName']}")
+            paths = {Path(word).name: Path(word).name for word in words[1::2]}
+            if "items" in secret:
+                paths = {item["path"]: paths[item["key"]] for item in secret["items"]}
+            version = Path(tempfile.mkdtemp(prefix="..", dir=folder))
+            for path, key in paths.items():
+                shutil.copy(self.host.site.certs / key, version / path)
+                (version / path).chmod(secret.get("defaultMode", 0o644))
+                if not (folder / path).is_symlink():
+                    (folder / path).symlink_to(f"..data/{path}")
+            (folder / "..next").symlink_to(version.name)
+            (folder / "..next").replace(folder / "..data")
 
     def expand(self, text: str) -> str:
         return re.sub(r"\$\((\w+)\)", lambda found: self.env[found[1]], text)
@@ -62,14 +90,16 @@ class Pod:
     def passes(self, kind: str) -> bool:
         probe = self.container[kind]
         port, path = self.port(probe["httpGet"]["port"]), probe["httpGet"]["path"]
-        return get(self.host.address, port, path, probe.get("timeoutSeconds", 1)) is not None
+        scheme, timeout = probe["httpGet"].get("scheme", "HTTP"), probe.get("timeoutSeconds", 1)
+        return get(scheme, self.host.address, port, path, timeout) is not None
 
     def probe(self) -> None:
         self.process.check()
         self.started = self.started or self.passes("startupProbe")
         if self.started:
-            assert self.passes("livenessProbe"), f"{self.host.name} would be restarted"
             self.ready = self.passes("readinessProbe")
+            # Each probe costs a handshake; the danger is a restart while the quorum is missing.
+            assert self.ready or self.passes("livenessProbe"), f"{self.host.name} would restart"
 
 
 class Cluster:
@@ -82,6 +112,7 @@ class Cluster:
         first = self.spec.get("ordinals", {}).get("start", 0)
         self.ordinals = range(first, first + self.spec["replicas"])
         self.pods, self.pending = dict[int, Pod](), set[int]()
+        site.certify(HOSTS)
 
     def reconcile(self) -> None:
         spec, claims = self.spec["template"]["spec"], self.spec["volumeClaimTemplates"]
@@ -91,8 +122,8 @@ class Cluster:
             ready = n in self.pods and self.pods[n].ready
             if not ready and self.spec.get("podManagementPolicy") != "Parallel":
                 break
-        for pod in self.pods.values():
-            pod.probe()
+        with ThreadPoolExecutor() as nodes:
+            list(nodes.map(Pod.probe, self.pods.values()))
         everyone = self.service.get("publishNotReadyAddresses", False)
         hosts = [pod.host for pod in self.pods.values() if everyone or pod.ready]
         domain = f"{self.spec['serviceName']}.{NAMESPACE}.svc"
@@ -122,7 +153,7 @@ class Cluster:
 
     def wipe(self, ordinal: int) -> None:
         """Deletes a pod together with its claim."""
-        (data,) = self.pods[ordinal].mounts.values()
+        (data,) = self.pods[ordinal].claims.values()
         self.delete(ordinal, signal.SIGKILL)
         shutil.rmtree(data)
 
@@ -144,4 +175,5 @@ class Cluster:
 
     def ask(self, *arguments: str) -> str:
         """As `kubectl exec` in the first pod."""
-        return self.pods[min(self.pods)].host.ask(*arguments)
+        pod = self.pods[min(self.pods)]
+        return pod.host.ask(arguments, pod.env, pod.mounts)

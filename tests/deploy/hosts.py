@@ -6,6 +6,8 @@ import itertools
 import os
 import re
 import shlex
+import ssl
+import subprocess
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from pathlib import Path
@@ -16,6 +18,9 @@ from programs import run
 PROGRAM = "/usr/local/bin/quorate"
 SUBNET = "192.0.2"
 NUMBERS, LOGS = itertools.count(2), itertools.count(1)
+# Like the probes of Kubernetes, it neither checks a certificate nor has one.
+PROBE = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+PROBE.check_hostname, PROBE.verify_mode = False, ssl.CERT_NONE
 
 
 def make_bridge() -> None:
@@ -31,13 +36,18 @@ class Site:
 
     def __init__(self, processes: Processes, folder: Path) -> None:
         self.processes, self.folder = processes, folder
-        self.names = folder / "names"
+        self.names, self.certs = folder / "names", folder / "certs"
         self.names.touch()
         self.binary = Path(os.environ["LAB_QUORATE"])
         libraries = re.findall(r"/\S+", run("/usr/bin/env", "-i", "ldd", self.binary))
         self.files = {path: Path(path) for path in [*libraries, "/proc"]}
         self.files |= {PROGRAM: self.binary, "/etc/hosts": self.names}
         self.files["/etc/nsswitch.conf"] = self.file("nsswitch.conf", "hosts: files\n")
+        run(self.binary, "cert", "init", "--dir", self.certs)
+
+    def certify(self, hosts: str) -> None:
+        """Makes or renews the certificate of the members."""
+        run(self.binary, "cert", "member", "--dir", self.certs, "--host", hosts)
 
     def file(self, name: str, text: str) -> Path:
         (self.folder / name).write_text(text)
@@ -76,6 +86,12 @@ class Host:
         self, command: Sequence[str], env: Mapping[str, str], mounts: Mapping[str, Path]
     ) -> Process:
         """Starts a process with these variables and no others."""
+        whole = self.confined(command, env, mounts)
+        return self.site.processes.start(f"{self.name}.{next(LOGS)}", whole)
+
+    def confined(
+        self, command: Sequence[str], env: Mapping[str, str], mounts: Mapping[str, Path]
+    ) -> list[str]:
         root = self.site.folder / self.address
         steps = [["mount", "--bind", "--read-only", str(root), str(root)]]
         for inside, source in {**self.site.files, **mounts}.items():
@@ -89,12 +105,14 @@ class Host:
         variables = [f"{name}={value}" for name, value in env.items()]
         steps.append(["exec", "env", "-i", *variables, "unshare", f"--root={root}", *command])
         script = " && ".join(map(shlex.join, steps))
-        whole = [*self.enter, "unshare", "--mount", "sh", "-c", script]
-        return self.site.processes.start(f"{self.name}.{next(LOGS)}", whole)
+        return [*self.enter, "unshare", "--mount", "sh", "-c", script]
 
-    def ask(self, *arguments: str) -> str:
-        """Runs a command of an operator on this host; it must succeed."""
-        return succeeded(self.start([PROGRAM, *arguments], {}, {}))
+    def ask(
+        self, arguments: Sequence[str], env: Mapping[str, str], mounts: Mapping[str, Path]
+    ) -> str:
+        """Runs a command of an operator on this host, which must succeed; its standard output."""
+        command = self.confined([PROGRAM, *arguments], env, mounts)
+        return subprocess.check_output(command, text=True, timeout=60)
 
 
 def succeeded(process: Process) -> str:
@@ -103,10 +121,15 @@ def succeeded(process: Process) -> str:
     return process.log.read_text()
 
 
-def get(address: str, port: int, path: str, timeout: float = 10) -> str | None:
+def get(scheme: str, address: str, port: int, path: str, timeout: float = 10) -> str | None:
     """The page, if it is answered with success."""
+    connection = (
+        http.client.HTTPSConnection(address, port, timeout=timeout, context=PROBE)
+        if scheme == "HTTPS"
+        else http.client.HTTPConnection(address, port, timeout=timeout)
+    )
     try:
-        with closing(http.client.HTTPConnection(address, port, timeout=timeout)) as connection:
+        with closing(connection):
             connection.request("GET", path)
             answer = connection.getresponse()
             return answer.read().decode() if 200 <= answer.status < 400 else None

@@ -1,5 +1,6 @@
 """Reads the files of docs/sample."""
 
+import shlex
 from collections import defaultdict
 from typing import Any
 
@@ -28,7 +29,16 @@ def instructions(name: str) -> list[str]:
 
 
 def unit(name: str) -> dict[str, str]:
-    """The settings of a systemd unit; those it lacks are empty."""
+    """The settings of a systemd unit; those it lacks are empty, repeated ones are joined."""
     lines = (SAMPLES / name).read_text().splitlines()
-    pairs = (line.partition("=") for line in lines if not line.startswith("#"))
-    return defaultdict(str, {key: value for key, _, value in pairs})
+    settings = defaultdict[str, str](str)
+    for key, _, value in (line.partition("=") for line in lines if not line.startswith("#")):
+        settings[key] = f"{settings[key]} {value}".strip()
+    return settings
+
+
+def documented(begin: str) -> list[str]:
+    """The words that follow, in the one command of docs/deploy.md that begins so."""
+    lines = (ROOT / "docs/deploy.md").read_text().replace("\\\n", "").splitlines()
+    (line,) = (line for line in lines if line.startswith(f"$ {begin} "))
+    return shlex.split(line.removeprefix(f"$ {begin} "))

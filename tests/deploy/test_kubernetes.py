@@ -1,15 +1,17 @@
 """The manifests and the container file: checked as text, and played with real processes."""
 
 import tomllib
+from pathlib import Path
 from signal import SIGKILL, SIGTERM
 
 import kubernetes_validate
 import pytest
 
-from cluster import Cluster
+from cluster import HOSTS, Cluster
 from hosts import PROGRAM, Site
 from lab.groups import ROOT
-from samples import SAMPLES, instructions, resources
+from lab.secured import shows
+from samples import SAMPLES, documented, instructions, resources
 
 
 @pytest.mark.parametrize("version", ["1.31", "1.37"])
@@ -83,14 +85,19 @@ def test_a_rolling_update_to_new_addresses_keeps_a_quorum(site: Site) -> None:
     cluster.ask("member", "witness")
 
 
-def test_a_pod_that_lost_its_volume_is_replaced(site: Site) -> None:
+def test_a_pod_that_lost_its_volume_is_replaced_while_the_secret_is_renewed(site: Site) -> None:
     cluster = Cluster(site)
     cluster.found()
+    site.certify(HOSTS)
+    for pod in cluster.pods.values():
+        pod.project_secrets()
     cluster.wipe(3)
     cluster.until_started()
     assert not cluster.pods[3].ready
     cluster.ask("member", "replace", "3")
     cluster.until_ready()
+    first, new = f"{cluster.pods[1].host.address}:7420", site.certs / "member.pem"
+    cluster.until("the new certificate", lambda: shows(first, new))
     cluster.delete(2, SIGKILL)
     cluster.ask("rg", "create", "needs_the_vote_of_3")
 
@@ -99,6 +106,8 @@ def test_the_restore_job_brings_back_what_the_backup_job_saved(site: Site) -> No
     cluster, backup = Cluster(site), resources("backup")
     cluster.found()
     cluster.ask("rg", "create", "in_backup")
+    *command, _, token = documented("kubectl exec quorate-1 -- quorate")
+    (site.certs / Path(token).name).write_text(cluster.ask(*command))
     said = cluster.complete(backup["CronJob"]["spec"]["jobTemplate"])
     volume = site.volume(backup["PersistentVolumeClaim"]["metadata"]["name"])
     (file,) = (path.name for path in volume.iterdir() if path.is_file())
@@ -112,3 +121,4 @@ def test_the_restore_job_brings_back_what_the_backup_job_saved(site: Site) -> No
     cluster.complete(job)
     cluster.until_ready()
     assert "in_backup" in cluster.ask("rg", "list")
+    cluster.complete(backup["CronJob"]["spec"]["jobTemplate"])  # its user is back too

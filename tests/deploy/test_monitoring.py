@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 from functools import partial
 from pathlib import Path
 from signal import SIGKILL
@@ -9,7 +10,7 @@ from urllib.parse import urlencode
 
 import yaml
 
-from cluster import Cluster
+from cluster import HOSTS, Cluster
 from hosts import Site, get
 from lab.processes import wait_for
 from programs import ENVIRONMENT, run
@@ -21,7 +22,7 @@ PORT = 9090
 
 
 def finds(query: str) -> bool:
-    page = get("127.0.0.1", PORT, f"/api/v1/query?{urlencode({'query': query})}")
+    page = get("HTTP", "127.0.0.1", PORT, f"/api/v1/query?{urlencode({'query': query})}")
     return page is not None and bool(json.loads(page)["data"]["result"])
 
 
@@ -31,8 +32,13 @@ def until_found(query: str) -> None:
 
 def scrape(site: Site, cluster: Cluster) -> None:
     targets = [f"{pod.host.address}:{pod.port('http')}" for pod in cluster.pods.values()]
-    job = {"job_name": "quorate", "scrape_interval": "1s", "static_configs": [{"targets": targets}]}
-    file = site.file("prometheus.yaml", json.dumps({"scrape_configs": [job]}))
+    sample = yaml.safe_load((SAMPLES / "prometheus.yaml").read_text())
+    (job,) = sample["scrape_configs"]
+    job |= {"scrape_interval": "1s", "static_configs": [{"targets": targets}]}
+    job["tls_config"]["server_name"] = HOSTS.replace("*", "quorate-1")
+    for needed in (ALERTS, site.certs / "ca.pem"):
+        shutil.copy(needed, site.folder)
+    file = site.file("prometheus.yaml", json.dumps(sample))
     flags = [f"--config.file={file}", f"--storage.tsdb.path={site.folder}/series"]
     flags.append(f"--web.listen-address=127.0.0.1:{PORT}")
     site.processes.start("prometheus", ["prometheus", *flags], ENVIRONMENT)
@@ -47,8 +53,12 @@ def test_every_alert_fires_when_it_should() -> None:
 
 def test_every_metric_of_alerts_and_dashboard_exists(site: Site) -> None:
     cluster = Cluster(site)
+    cluster.reconcile()
+    scrape(site, cluster)  # early, because Prometheus needs five seconds to find its targets
     cluster.found()
-    scrape(site, cluster)
+    token = site.file("token", cluster.ask("user", "add", "prometheus", "--role", "read"))
+    cluster.ask("member", "witness")  # now all know the user; a refusal would raise an alert
+    token.rename(site.folder / "prometheus.token")
     text = (SAMPLES / "dashboard.json").read_text()
     dashboard = json.loads(text.replace("$job", "quorate").replace("$__rate_interval", "1m"))
     targets = [target for panel in dashboard["panels"] for target in panel["targets"]]
@@ -58,7 +68,9 @@ def test_every_metric_of_alerts_and_dashboard_exists(site: Site) -> None:
         until_found(selector)
     until_found(f"absent({' or '.join(f'({rule})' for rule in RULES.values())})")
 
+    assert get("HTTPS", cluster.pods[1].host.address, 7422, "/metrics") is None
     cluster.delete(3, SIGKILL)
+    until_found('quorate_refused_calls_total{reason="unauthenticated"} > 0')
     until_found(RULES["QuorateMemberAway"])
     until_found(RULES["QuorateWarning"])
     for target in targets:

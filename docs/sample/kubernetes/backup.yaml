@@ -43,12 +43,23 @@ spec:
                   value: quorate.$(NAMESPACE).svc
                 - name: QUORATE_COORDINATORS
                   value: quorate-1.$(DOMAIN):7420,quorate-2.$(DOMAIN):7420,quorate-3.$(DOMAIN):7420
+                - {name: QUORATE_CA_FILE, value: /tls/ca.pem}
+                - {name: QUORATE_TOKEN_FILE, value: /user/backup.token}
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
                 capabilities: {drop: [ALL]}
               volumeMounts:
                 - {name: backups, mountPath: /backups}
+                - {name: tls, mountPath: /tls, readOnly: true}
+                - {name: user, mountPath: /user, readOnly: true}
           volumes:
             - name: backups
               persistentVolumeClaim: {claimName: quorate-backups}
+            - name: tls
+              secret:
+                secretName: quorate-tls
+                # Not the members' key, which may do everything.
+                items: [{key: ca.pem, path: ca.pem}]
+            - name: user
+              secret: {secretName: quorate-backup, defaultMode: 0440}

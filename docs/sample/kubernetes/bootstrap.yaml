@@ -30,7 +30,16 @@ spec:
                 fieldRef: {fieldPath: metadata.namespace}
             - name: DOMAIN
               value: quorate.$(NAMESPACE).svc
+            # There are no users before there is a group.
+            - {name: QUORATE_CA_FILE, value: /tls/ca.pem}
+            - {name: QUORATE_CERT_FILE, value: /tls/member.pem}
+            - {name: QUORATE_KEY_FILE, value: /tls/member.key}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: tls, mountPath: /tls, readOnly: true}
+      volumes:
+        - name: tls
+          secret: {secretName: quorate-tls, defaultMode: 0440}

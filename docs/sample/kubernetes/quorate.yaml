@@ -1,4 +1,5 @@
 # Three coordinators, for Kubernetes 1.31 or later. They wait for bootstrap.yaml or restore.yaml.
+# docs/deploy.md says how to make the Secret quorate-tls.
 apiVersion: v1
 kind: Service
 metadata:
@@ -61,7 +62,9 @@ spec:
             - --advertise-client=$(HOST):7420
             - --advertise-peer=$(HOST):7421
             - --advertise-etcd=$(HOST):2379
-            - --insecure
+            - --tls-ca=/tls/ca.pem
+            - --tls-cert=/tls/member.pem
+            - --tls-key=/tls/member.key
             - --log-format=json
           env:
             - name: QUORATE_MEMBER
@@ -72,6 +75,11 @@ spec:
                 fieldRef: {fieldPath: metadata.namespace}
             - name: HOST
               value: quorate-$(QUORATE_MEMBER).quorate.$(NAMESPACE).svc
+            # For `kubectl exec`: whoever may do that can read the key anyway.
+            - {name: QUORATE_COORDINATORS, value: "$(HOST):7420"}
+            - {name: QUORATE_CA_FILE, value: /tls/ca.pem}
+            - {name: QUORATE_CERT_FILE, value: /tls/member.pem}
+            - {name: QUORATE_KEY_FILE, value: /tls/member.key}
           ports:
             - {name: client, containerPort: 7420}
             - {name: peer, containerPort: 7421}
@@ -79,16 +87,16 @@ spec:
             - {name: etcd, containerPort: 2379}
           # Ten minutes to read the snapshot and the log.
           startupProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: http, scheme: HTTPS}
             periodSeconds: 1
             failureThreshold: 600
           # Not /readyz: restarting a member does not bring a quorum back.
           livenessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: http, scheme: HTTPS}
             periodSeconds: 10
             timeoutSeconds: 5
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: http, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 2
           # No limit on the CPU: a throttled leader misses its heartbeats.
@@ -100,6 +108,11 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/quorate}
+            # No subPath, or a renewed Secret would not reach a running pod.
+            - {name: tls, mountPath: /tls, readOnly: true}
+      volumes:
+        - name: tls
+          secret: {secretName: quorate-tls, defaultMode: 0440}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -117,7 +130,7 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: quorate}
 ---
-# There is no authentication, so other namespaces reach metrics and health only.
+# Other namespaces reach metrics and health only: Milvus' port, if opened, has no authentication.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
