@@ -88,7 +88,13 @@ pub(crate) async fn run(command: Explain, global: &Global, output: &Output) -> R
         Explain::Node(named) => return explain_item::run(named.node(), global, output).await,
     };
     let request = ExplainChannelRequest { read: global.read(), name };
-    let answer = connect(global)?.explain_channel(request).await?;
+    let answer = connect(global)?.explain_channel(request).await.map_err(|error| {
+        if error.reason() != Some("UNKNOWN_CHANNEL") {
+            return Failure::from(error);
+        }
+        let hint = "for a channel of a loaded collection, use `quorate explain shard`";
+        Failure::new(console::Code::NotFound, format!("{error}; {hint}"))
+    })?;
     let candidates = answer.candidates.into_iter().map(|candidate| Candidate {
         node_id: candidate.node_id,
         node_name: candidate.node_name,
