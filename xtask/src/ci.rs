@@ -2,9 +2,11 @@
 //! What a step checks lives elsewhere; here is only which, in what order, and how long it took.
 //! Called by `cargo xtask ci`, and so by `.ci/run`.
 
+use std::io::{self, BufRead, BufReader};
+use std::process::Stdio;
 use std::time::Instant;
 
-use anyhow::bail;
+use anyhow::{Context, bail, ensure};
 
 use crate::workspace::{Workspace, run as run_command};
 use crate::{codegen, deploy, documented, milvus, python, settings_page, tidy, walls};
@@ -12,7 +14,7 @@ use crate::{codegen, deploy, documented, milvus, python, settings_page, tidy, wa
 type Check = fn(&Workspace) -> anyhow::Result<()>;
 
 /// Cheap ones first: most mistakes are found within seconds.
-const STEPS: [(&str, Check); 16] = [
+const STEPS: [(&str, Check); 15] = [
     ("format", |workspace| cargo(workspace, &["fmt", "--all", "--check"])),
     ("tidy", tidy::check),
     ("walls", walls::check),
@@ -25,16 +27,7 @@ const STEPS: [(&str, Check); 16] = [
     ("state compiles without planner", walls::without_planner),
     ("python environment", |workspace| python::prepare(workspace).map(drop)),
     ("lints of Python", python::lint),
-    ("lints", |workspace| {
-        let clippy = ["clippy", "--locked", "--workspace", "--all-targets"];
-        cargo(workspace, &[clippy.as_slice(), &["--", "-D", "warnings"]].concat())
-    }),
-    ("tests", |workspace| {
-        cargo(
-            workspace,
-            &["test", "--locked", "--no-fail-fast", "--workspace", "--exclude", "xtask"],
-        )
-    }),
+    ("tests and lints", tests_and_lints),
     // By itself: with the others it would share features, and be compiled a second time for that.
     ("tests of xtask", |workspace| cargo(workspace, &["test", "--locked", "--package", "xtask"])),
     ("documented commands exist", documented::check),
@@ -67,6 +60,25 @@ pub(crate) fn run(workspace: &Workspace) -> anyhow::Result<()> {
     for (seconds, name, verdict) in times {
         println!("  {seconds:7.1} s  {name}: {verdict}");
     }
+    Ok(())
+}
+
+/// Tests of whole groups mostly wait for timers and disks, so clippy gets the time that they leave.
+fn tests_and_lints(workspace: &Workspace) -> anyhow::Result<()> {
+    let mut cargo = workspace.cargo();
+    let mut clippy = workspace.command("nice");
+    clippy.args(["-n", "19"]).arg(cargo.get_program());
+    clippy.envs(cargo.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    clippy.args("clippy --quiet --locked --workspace --all-targets -- -D warnings".split(' '));
+    cargo.args(["test", "--locked", "--no-fail-fast", "--workspace", "--exclude", "xtask"]);
+    let mut tests = cargo.stdout(Stdio::piped()).spawn().context("cannot start the tests")?;
+    let mut results = BufReader::new(tests.stdout.take().context("the tests have no output")?);
+    // Until the first test speaks, their build holds the lock that clippy needs.
+    results.fill_buf()?;
+    let mut lints = clippy.spawn().context("cannot start clippy")?;
+    io::copy(&mut results, &mut io::stdout())?;
+    let (tests, lints) = (tests.wait()?, lints.wait()?);
+    ensure!(tests.success() && lints.success(), "tests: {tests}; clippy: {lints}");
     Ok(())
 }
 
