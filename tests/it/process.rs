@@ -197,6 +197,11 @@ fn the_demo_cleans_up_after_lost_workers_and_says_whose_claims_hold() {
     let again = dev.ask(&[&["cleaner", "complete", &name][..], &former].concat());
     let reason = refused(&again, 4);
     assert!(reason.contains("NOT_FORMER_OWNER"), "{reason}");
+    assert!(dev.ask(&["cleaner", "deregister", "dev"]).status.success());
+    let log = dev.directory.path().join("group/worker-1.log");
+    wait_for("its worker to go on", || {
+        std::fs::read_to_string(&log).unwrap().contains("no longer cleans")
+    });
 }
 
 #[test]

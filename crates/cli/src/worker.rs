@@ -147,7 +147,14 @@ async fn clean(
     let shown = output.clone();
     options.observer = CleanerObserver::new(move |event| say(&shown, event.to_string()));
     let cleaner = DemoCleaner::new(arguments.clean_time, arguments.clean_fail_every);
-    client::cleaner::run(options, cleaner, CancellationToken::new()).await
+    match client::cleaner::run(options, cleaner, CancellationToken::new()).await {
+        // Its end would be that of the whole group that `dev` runs.
+        Err(error) if arguments.stop_with_stdin && error.reason() == Some("UNKNOWN_CLEANER") => {
+            say(output, format!("no longer cleans: {error}"));
+            std::future::pending().await
+        }
+        ended => ended,
+    }
 }
 
 fn build(

@@ -97,7 +97,9 @@ pub(super) async fn run(group: &mut Group) -> Result<(), Failure> {
     let mut redraw = interval(REDRAW_EVERY);
     redraw.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut events: VecDeque<String> = VecDeque::new();
-    let exports = group.secrets.iter().flat_map(|secrets| secrets.exports());
+    // A whole path may not fit on the screen.
+    let here = std::env::current_dir().unwrap_or_default();
+    let exports = group.secrets.iter().flat_map(|secrets| secrets.exports(&here));
     let addresses =
         exports.fold(group.addresses().join(","), |text, line| format!("{text}\n{line}"));
     loop {

@@ -76,11 +76,10 @@ impl Secrets {
         flags([("--ca-file", self.0.ca_file()), ("--token-file", self.token(WORKER))])
     }
 
-    /// What a second terminal needs, short enough for the live view.
-    pub(crate) fn exports(&self) -> [String; 2] {
-        let here = std::env::current_dir().unwrap_or_default();
+    /// What a second terminal needs, with paths as seen from `here`.
+    pub(crate) fn exports(&self, here: &Path) -> [String; 2] {
         [("CA", self.0.ca_file()), ("TOKEN", self.token(ADMIN))].map(|(name, path)| {
-            let path = path.strip_prefix(&here).unwrap_or(&path).to_string_lossy();
+            let path = path.strip_prefix(here).unwrap_or(&path).to_string_lossy();
             format!("export QUORATE_{name}_FILE='{}'", path.replace('\'', r"'\''"))
         })
     }

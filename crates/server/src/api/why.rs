@@ -285,7 +285,8 @@ fn leads_to(event: &Event, placed: &PlacedItem, collection: CollectionId) -> boo
 
 fn of_item(explained: ItemExplanation, because: Vec<v1::ExplainStep>) -> v1::ExplainResponse {
     let place = explained.place.map_or_else(|| String::from("served nowhere"), |p| p.to_string());
-    let cause = explained.cause.map(|cause| format!(", {cause}")).unwrap_or_default();
+    let cause =
+        explained.cause.map(|cause| format!(" (why it was placed: {cause})")).unwrap_or_default();
     let decided = match explained.decided.0 {
         0 => String::new(),
         _ => format!(" since revision {}{cause}", explained.decided.revision()),
