@@ -15,6 +15,12 @@ fn refusal(group: &Group, change: impl FnOnce(&mut crate::Options)) -> StartErro
     runtime.block_on(start(options, machine)).err().unwrap()
 }
 
+/// No process ends here, so the directory is free only once the member's last thread has ended.
+fn stop_and_unlock(group: &mut Group, member: u64) {
+    group.stop(member);
+    super::group::wait_for("the lock to be free", || list_snapshots(&group.node(member).dir).ok());
+}
+
 #[test]
 fn a_start_says_why_it_is_refused() {
     let mut group = Group::three(|_| {});
@@ -63,7 +69,7 @@ fn a_damaged_snapshot_is_passed_over_while_the_log_bridges_the_gap() {
     }
     let committed = group.propose(5);
     group.converge(committed.index);
-    group.stop(2);
+    stop_and_unlock(&mut group, 2);
     let mut bytes = fs::read(&files[1].path).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 4;
@@ -104,7 +110,7 @@ fn the_files_of_a_stopped_member_can_be_read() {
     assert!(matches!(inspect_log(&dir), Err(OfflineError::Locked { .. })));
     assert!(matches!(list_snapshots(&dir), Err(OfflineError::Locked { .. })));
     let taken = group.block(1, |handle| async move { handle.take_snapshot().await }).unwrap();
-    group.stop(1);
+    stop_and_unlock(&mut group, 1);
     let file = dir.join("journal/00000000000000000001.journal");
     let before = fs::read(&file).unwrap();
     let report = inspect_log(&dir).unwrap();

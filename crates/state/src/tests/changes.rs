@@ -140,7 +140,8 @@ fn variants<E: DeserializeOwned>() -> usize {
 
 /// Variants of all events; those that only hold events of a part do not count.
 pub(super) fn event_count() -> usize {
-    variants::<Event>() - 3
+    // What the events of users change is shown in access.rs.
+    variants::<Event>() - 4
         + variants::<QueryEvent>()
         + variants::<BalanceEvent>()
         + variants::<KeysEvent>()
