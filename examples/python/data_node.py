@@ -47,7 +47,7 @@ class DataNode:
         self.begin_anew()
 
     async def run(self):
-        while not self.goodbye:
+        while not (self.goodbye or self.stopping and self.node is None):
             try:
                 address = self.coordinators.leader
                 async with open_channel(grpc.aio, address, self.options) as channel:

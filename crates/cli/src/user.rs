@@ -184,7 +184,12 @@ fn save(path: &Path, token: &str) -> Result<(), Failure> {
     let written =
         file.and_then(|mut file| writeln!(file, "{token}").and_then(|()| file.sync_all()));
     written.map_err(|error| {
-        let code = if path.exists() { Code::Conflict } else { Code::Failed };
-        Failure::new(code, format!("--token-out {}: {error}", path.display()))
+        let (code, hint) = match error.kind() {
+            std::io::ErrorKind::AlreadyExists => {
+                (Code::Conflict, "; delete it if a failed try left it")
+            }
+            _ => (Code::Failed, ""),
+        };
+        Failure::new(code, format!("--token-out {}: {error}{hint}", path.display()))
     })
 }

@@ -35,6 +35,9 @@ pub(super) async fn bootstrap(
         operator.list_members(ListMembersRequest::default()).await?;
     }
     drop(progress);
+    if shown.created && !output.json() {
+        output.note("the group was formed");
+    }
     warn_if_fragile(members.len(), output);
     let already = if shown.created { "" } else { " already" };
     output.show(&shown, |shown| format!("group {} exists{already}", shown.cluster_id))
