@@ -40,8 +40,7 @@ impl Credentials {
     /// A channel that connects when it is used. The scheme of the endpoint is `http`, with TLS too.
     pub fn channel(&self, endpoint: &Endpoint) -> Result<AuthorizedChannel, EndpointError> {
         self.check(endpoint.uri().authority().map_or("", |authority| authority.as_str()))?;
-        let secured = self.connector.as_ref().map(|connector| connector.channel(endpoint));
-        let channel = secured.unwrap_or_else(|| endpoint.connect_lazy());
+        let channel = tls::client_channel(endpoint, self.connector.clone());
         Ok(InterceptedService::new(channel, self.clone()))
     }
 

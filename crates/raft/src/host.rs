@@ -12,7 +12,7 @@ use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
-use tls::{MemberTls, Protocol, Remote, Stream};
+use tls::{Coalescing, MemberTls, Protocol, Remote, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinHandle;
@@ -21,7 +21,6 @@ use tonic::transport::server::{Connected, TcpIncoming};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::arrivals;
-pub use crate::coalesce::Coalescing;
 use crate::machine::Machine;
 use crate::options::Options;
 
@@ -229,7 +228,7 @@ impl Connected for Connection {
 
     fn connect_info(&self) -> Remote {
         match self {
-            Self::Tcp(tcp) => Remote::of(&tcp.stream),
+            Self::Tcp(tcp) => Remote::of(tcp.get_ref()),
             Self::Simulated(_) => Remote::UNKNOWN,
         }
     }

@@ -7,7 +7,6 @@ mod arrivals;
 mod ask;
 mod background;
 mod bootstrap;
-mod coalesce;
 mod compare;
 mod counters;
 mod data_dir;

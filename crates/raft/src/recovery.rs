@@ -94,7 +94,7 @@ impl Survivor {
     pub async fn compare(&self, tls: Option<tls::Connector>) -> Result<Vec<u64>, OfflineError> {
         let refused = |why: String| Err(OfflineError::Refused(why));
         let peers = Peers::new(Arc::clone(&self.dir), Faults::default());
-        let peers = peers.secured(tls, tls::Connector::channel);
+        let peers = peers.secured(tls, |tls, to| tls::client_channel(to, Some(tls.clone())));
         // A member that refuses us is not lost.
         for other in &self.others {
             if tls::speaks_tls(&other.peer_address).await

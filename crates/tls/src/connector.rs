@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper_util::rt::TokioIo;
 use tokio::io::AsyncBufReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -13,9 +12,11 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ClientConfig, Error, RootCertStore};
-use tonic::transport::{Channel, Endpoint, Uri};
+use tonic::transport::{Channel, Endpoint};
 
 use crate::certificate::{Authorities, KeyPairFiles, explain, provider};
+use crate::coalesce::Coalescing;
+use crate::dialer::channel;
 use crate::files::FileError;
 use crate::remote::Stream;
 use crate::watched::Watched;
@@ -54,15 +55,21 @@ impl Connector {
     pub async fn handshake(&self, address: &str, socket: TcpStream) -> io::Result<Stream> {
         handshake(self.0.get(), address, socket).await
     }
+}
 
-    /// A channel that connects when it is used, and again after a break.
-    pub fn channel(&self, endpoint: &Endpoint) -> Channel {
-        let connector = self.clone();
-        channel(endpoint, move |address, wait| {
-            let connector = connector.clone();
-            async move { connector.handshake(&address, dial(&address, wait).await?).await }
-        })
-    }
+/// A client's channel, plain if there is no connector. It connects when it is used, and again after
+/// a break. Requests that are ready at the same time are sent together.
+pub fn client_channel(endpoint: &Endpoint, connector: Option<Connector>) -> Channel {
+    channel(endpoint, move |dialer| {
+        let connector = connector.clone();
+        async move {
+            let socket = dialer.dial().await?;
+            Ok(Coalescing::new(match connector {
+                Some(connector) => connector.handshake(dialer.address(), socket).await?,
+                None => Stream::Left(socket),
+            }))
+        }
+    })
 }
 
 pub(crate) fn client_config(
@@ -78,27 +85,6 @@ pub(crate) fn client_config(
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(config)
-}
-
-pub(crate) fn channel<F: Future<Output = io::Result<Stream>> + Send + 'static>(
-    endpoint: &Endpoint,
-    connect: impl Fn(String, Duration) -> F + Send + 'static,
-) -> Channel {
-    let wait = endpoint.get_connect_timeout().unwrap_or(HANDSHAKE_WAIT);
-    let connector = tower::service_fn(move |uri: Uri| {
-        let connecting =
-            connect(uri.authority().map(ToString::to_string).unwrap_or_default(), wait);
-        async move { connecting.await.map(TokioIo::new) }
-    });
-    // Ours must run out first: tonic's own would not tell a caller that nothing was sent.
-    let later = wait.saturating_add(HANDSHAKE_WAIT).saturating_mul(2);
-    endpoint.clone().connect_timeout(later).connect_with_connector_lazy(connector)
-}
-
-pub(crate) async fn dial(address: &str, wait: Duration) -> io::Result<TcpStream> {
-    let socket = timeout(wait, TcpStream::connect(address)).await??;
-    socket.set_nodelay(true)?;
-    Ok(socket)
 }
 
 pub(crate) fn server_name(address: &str) -> io::Result<ServerName<'static>> {
@@ -140,7 +126,8 @@ pub(crate) async fn handshake(
 pub async fn speaks_tls(address: &str) -> bool {
     let nobody = Authorities { roots: Arc::new(RootCertStore::empty()), ends_s: 0 };
     let Ok(config) = client_config(&nobody, None) else { return false };
-    let Ok(socket) = dial(address, Duration::from_secs(1)).await else { return false };
+    let connected = timeout(Duration::from_secs(1), TcpStream::connect(address)).await;
+    let Ok(Ok(socket)) = connected else { return false };
     let secured = handshake(Arc::new(config), address, socket).await;
     secured.is_err_and(|error| error.kind() == ErrorKind::InvalidData)
 }

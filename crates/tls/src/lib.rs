@@ -2,7 +2,9 @@
 //! Knows whose certificate a connection has, not what its owner may do.
 
 mod certificate;
+mod coalesce;
 mod connector;
+mod dialer;
 mod files;
 mod member;
 mod remote;
@@ -10,7 +12,8 @@ mod token;
 mod watched;
 
 pub use certificate::{Identity, KeyPairFiles};
-pub use connector::{Connector, speaks_tls};
+pub use coalesce::Coalescing;
+pub use connector::{Connector, client_channel, speaks_tls};
 pub use files::{FileError, read_text};
 pub use member::{MEMBER_NAME, MemberOptions, MemberTls, Protocol};
 pub use remote::{Remote, Stream};

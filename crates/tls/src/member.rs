@@ -17,7 +17,8 @@ use tonic::transport::{Channel, Endpoint};
 use tracing::warn;
 
 use crate::certificate::{Authorities, Identity, KeyPairFiles, explain, provider};
-use crate::connector::{channel, client_config, dial, handshake, server_name};
+use crate::connector::{client_config, handshake, server_name};
+use crate::dialer::{Dialer, channel};
 use crate::files::FileError;
 use crate::remote::{Remote, Stream};
 use crate::watched::Watched;
@@ -116,10 +117,10 @@ impl MemberTls {
     /// A channel to another member that connects when it is used.
     pub fn channel(self: &Arc<Self>, endpoint: &Endpoint) -> Channel {
         let tls = Arc::clone(self);
-        channel(endpoint, move |address, wait| {
+        channel(endpoint, move |dialer| {
             let tls = Arc::clone(&tls);
             async move {
-                tls.connect(&address, wait).await.inspect_err(|error| tls.warn(&address, error))
+                tls.connect(&dialer).await.inspect_err(|error| tls.warn(dialer.address(), error))
             }
         })
     }
@@ -140,12 +141,12 @@ impl MemberTls {
         if protocol == Protocol::Raft { self.of_member(stream) } else { Ok(stream) }
     }
 
-    async fn connect(&self, address: &str, wait: Duration) -> io::Result<Stream> {
+    async fn connect(&self, dialer: &Dialer) -> io::Result<Stream> {
         let config = Arc::clone(&self.configs.get().client);
-        match handshake(config, address, dial(address, wait).await?).await {
+        match handshake(config, dialer.address(), dialer.dial().await?).await {
             // Not after a bad certificate: that would come to light only once `insecure` is gone.
             Err(error) if self.options.allows_plain && error.kind() == ErrorKind::Unsupported => {
-                dial(address, wait).await.map(Stream::Left)
+                dialer.dial().await.map(Stream::Left)
             }
             secured => self.of_member(secured?),
         }

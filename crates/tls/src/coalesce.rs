@@ -1,5 +1,5 @@
-//! Sends the answers that are ready at the same time in one write. One entry answers hundreds of
-//! calls, and HTTP/2 would hand each to the kernel by itself. Used for every TCP connection.
+//! Sends the messages that are ready at the same time in one write, and so in one TLS record. One
+//! entry answers hundreds of calls, and HTTP/2 would hand each to the kernel by itself.
 
 use std::io;
 use std::pin::{Pin, pin};
@@ -16,7 +16,7 @@ const YIELDS_MAX: u8 = 16;
 /// A stream whose flush first lets the tasks run that are ready. It never waits for a timer.
 #[derive(Debug)]
 pub struct Coalescing<S> {
-    pub(crate) stream: S,
+    stream: S,
     held: BytesMut,
     /// More was written since the last flush gave way.
     has_grown: bool,
@@ -24,8 +24,12 @@ pub struct Coalescing<S> {
 }
 
 impl<S: AsyncWrite + Unpin> Coalescing<S> {
-    pub(crate) fn new(stream: S) -> Self {
+    pub fn new(stream: S) -> Self {
         Self { stream, held: BytesMut::new(), has_grown: false, yields: 0 }
+    }
+
+    pub fn get_ref(&self) -> &S {
+        &self.stream
     }
 
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -88,13 +92,13 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
-    use crate::tests::noise::Noise;
 
     #[tokio::test]
     async fn every_byte_arrives_in_order_at_a_slow_reader() {
         let (near, mut far) = tokio::io::duplex(1_000);
-        let (mut near, mut noise) = (Coalescing::new(near), Noise::new(1));
-        let pieces = [1, 100_000, 0, 32 << 10, 7, 999, 5].map(|size| noise.bytes(size));
+        let (mut near, mut bytes) = (Coalescing::new(near), (0..251_u8).cycle());
+        let sizes = [1, 100_000, 0, 32 << 10, 7, 999, 5];
+        let pieces = sizes.map(|size| bytes.by_ref().take(size).collect::<Vec<_>>());
         let write = async {
             for pair in pieces.chunks(2) {
                 near.flush().await.unwrap();
