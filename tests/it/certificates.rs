@@ -2,6 +2,7 @@
 //! with a file is told. Method: real processes under writers that count every error.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -159,6 +160,11 @@ fn a_secured_group_is_mended_and_restored() {
     group.start(&MEMBERS);
     group.must(&format!("snapshot restore backup {} {AS_MEMBER}", group.listed(&MEMBERS)));
     assert_eq!(group.must("user whoami")["name"], "root");
+    group.wait_in_audit("member-certificate", "CallAllowed Restore");
+    for private in ["backup", "1"] {
+        let mode = fs::metadata(group.file(private)).unwrap().permissions().mode();
+        assert_eq!(mode & 0o077, 0, "{private} has the hashes of users");
+    }
 }
 
 #[test]
@@ -180,7 +186,14 @@ fn what_is_wrong_with_a_certificate_is_named() {
         ("other/member.pem", "other/member.key", "not issued by an authority"),
         ("certs/member.pem", "certs/member.key", "not valid for name \"127.0.0.1\""),
     ] {
-        group.says(&format!("{serve} --tls-cert {cert} --tls-key {key}"), 2, cause);
+        let serve = format!("{serve} --tls-cert {cert} --tls-key {key}");
+        group.says(&serve, 2, cause);
+        // A file that is missing here may be there on the machine that the configuration is for.
+        group.says(
+            &serve.replacen("serve", "config show", 1),
+            2 * i32::from(cert != "none"),
+            cause,
+        );
     }
     let (at, foreign) = (&group.members[0].addresses, group.certificate("other/member"));
     for address in [&at.client, &at.peer, &at.etcd] {
@@ -189,7 +202,12 @@ fn what_is_wrong_with_a_certificate_is_named() {
     let told = group.says("user whoami --ca-file other/ca.pem", 5, "not issued by an authority");
     assert!(!String::from_utf8_lossy(&told.stderr).contains("no answer within"), "it is final");
     group.says("status --token-file certs/anna.key", 2, "holds no token");
-    group.says("status --cert-file other/member.pem --key-file other/member.key", 5, "UnknownCA");
+    let foreign = "user whoami --cert-file other/member.pem --key-file other/member.key";
+    group.says(
+        foreign,
+        8,
+        "refuses our certificate, which is not from an authority that it trusts",
+    );
     group.says("user add cli --role read", 2, "uses this name itself");
     for (flags, file) in [
         ("status --token-file", "root"),
@@ -202,12 +220,41 @@ fn what_is_wrong_with_a_certificate_is_named() {
         let said = group.ask(&words.split(' ').chain([&*flag]).collect::<Vec<_>>()).stderr;
         assert!(String::from_utf8_lossy(&said).contains("(not shown)"), "{flags}");
     }
-    group.says("cert init", 4, "holds an authority already");
-    group.says("cert client quorate-member", 2, "is for members");
     group.reconfigure("tls.require_client_cert = true");
     group.says("status", 8, "tls.require_client_cert");
     let both = group.must("user whoami --cert-file certs/anna.pem --key-file certs/anna.key");
     assert_eq!(both["name"], "root");
+}
+
+#[test]
+fn the_authority_issues_nothing_useless_and_overwrites_nobody_else() {
+    let mut group = Group::default();
+    group.add(None);
+    group.must("cert init --valid-for 1d");
+    group.says("cert init", 4, "holds an authority already");
+    group.says("cert client quorate-member", 2, "is for members");
+    group.says("cert member --host 0.0.0.0", 2, "the address that others call");
+    group.says("cert member --host a --name first", 0, "the authority ends sooner");
+    group.must("cert client anna");
+    let key = fs::read(group.file("certs/anna.key")).unwrap();
+    group.says("cert member --host a --name anna", 4, "is the certificate of \"anna\"");
+    group.says("cert client first", 4, "is the certificate of \"quorate-member\"");
+    assert_eq!(fs::read(group.file("certs/anna.key")).unwrap(), key);
+    assert_eq!(group.must("cert client anna")["replaced"], true);
+}
+
+#[test]
+fn a_certificate_that_has_ended_is_named_on_both_sides_and_replaced_without_a_restart() {
+    let group = Group::secured(&[1], |_| {});
+    let member = &group.members[0];
+    group.renew("--valid-for 8s");
+    member.signal(Signal::HUP);
+    for line in ["its authority ends soon", "its authority has ended"] {
+        wait_for(line, || member.log().contains(line));
+    }
+    group.says("user whoami", 5, "its certificate ended at");
+    group.renew("");
+    wait_for("the new certificate", || group.run("user whoami").status.success());
 }
 
 #[test]

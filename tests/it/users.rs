@@ -1,6 +1,10 @@
 //! Goal: a secured group knows who calls, says so in its audit, and keeps one caller from taking
 //! all of it. Method: real processes, and the commands of an operator.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
 use client::proto::{GetStatusRequest, WatchRequest, event_service_client::EventServiceClient};
 use proto::etcdserverpb::auth_client::AuthClient;
 use proto::etcdserverpb::kv_client::KvClient;
@@ -8,13 +12,6 @@ use proto::etcdserverpb::{AuthenticateRequest, PutRequest};
 use tests::members::{AS_MEMBER, Group, MEMBERS, others};
 use tests::processes::wait_for;
 use tonic::Code;
-
-fn wait_in_audit(group: &Group, actor: &str, text: &str) {
-    wait_for(&format!("{text} of {actor} in the audit"), || {
-        let audit = group.run(&format!("events --audit --actor {actor}"));
-        String::from_utf8_lossy(&audit.stdout).contains(text)
-    });
-}
 
 #[test]
 fn the_audit_names_who_it_was_and_what_was_refused() {
@@ -34,10 +31,10 @@ fn the_audit_names_who_it_was_and_what_was_refused() {
     std::fs::write(group.file("forged"), client::new_token("root").unwrap()).unwrap();
     group.says(&format!("{list} forged"), 8, "is wrong, or was revoked");
     for text in ["first", "hidden", "actor root", "CallAllowed Backup", "CallRefused ListUsers"] {
-        wait_in_audit(&group, "anna", text);
+        group.wait_in_audit("anna", text);
     }
-    wait_in_audit(&group, "anonymous", "CallRefused ListUsers from 127.");
-    wait_in_audit(&group, "member-certificate", "AddUser root");
+    group.wait_in_audit("anonymous", "CallRefused ListUsers from 127.");
+    group.wait_in_audit("member-certificate", "AddUser root");
 }
 
 #[test]
@@ -49,6 +46,8 @@ fn a_revoked_token_ends_its_streams_and_a_member_can_let_an_administrator_in_aga
     let mut watch = watch.unwrap().into_inner();
     group.says("user add ben --role read --token-out spare", 4, "exists already");
     assert!(!group.file("spare").exists());
+    let away = "--coordinators 127.0.0.1:1 --timeout 100ms";
+    group.says(&format!("user update ben --token-out spare {away}"), 5, "127.0.0.1:1");
     group.must("user update ben --token-out spare");
     group.must("rg create secret");
     let ended = loop {
@@ -86,7 +85,8 @@ fn a_client_of_etcd_logs_in_at_one_member_and_writes_at_another() {
         answer.map(|answer| answer.into_inner().token)
     };
     let root = std::fs::read_to_string(group.file("root")).unwrap();
-    for (name, password) in [("app", "wrong"), ("app", root.trim()), ("nobody", ""), ("", "")] {
+    let swapped = ("hunter2", "app");
+    for (name, password) in [("app", "wrong"), ("app", root.trim()), swapped, ("", "")] {
         assert!(log_in(name, password).unwrap_err().message().contains("authentication failed"));
     }
     for (name, password) in [("app", "grüne Soße"), ("root", root.trim())] {
@@ -94,7 +94,41 @@ fn a_client_of_etcd_logs_in_at_one_member_and_writes_at_another() {
         put.metadata_mut().insert("token", log_in(name, password).unwrap().parse().unwrap());
         group.runtime.block_on(KvClient::new(at(1)).put(put)).unwrap();
     }
-    wait_in_audit(&group, "anonymous", "CallRefused Authenticate");
+    group.wait_in_audit("anonymous", "CallRefused Authenticate");
+    group.wait_in_audit("anonymous", "(unknown)");
+    let audit = String::from_utf8(group.run("events --audit").stdout).unwrap();
+    assert!(!(audit + &group.members[0].log()).contains(swapped.0), "it may be a password");
+}
+
+#[test]
+fn users_without_tls_are_a_warning() {
+    let group = Group::found(None, |_| {});
+    let warns = || group.must("health").to_string().contains("lets everybody in");
+    assert!(!warns());
+    group.must("user add anna --role read");
+    wait_for("the warning", warns);
+}
+
+#[test]
+fn connections_over_the_limit_are_told_its_name_and_closed() {
+    const VERSION: &str = "/quorate.v1.AdminService/GetVersion";
+    let group = Group::secured(&[1], |_| {});
+    let (at, root) = (group.coordinators(), group.token("root"));
+    let call = |channel: &_| group.call(channel, VERSION).unwrap().0;
+    let early = group.channel(&at, &root);
+    assert_eq!(call(&early).code(), Code::Ok);
+    group.reconfigure("limits.connections = 8");
+    // They say nothing, as those of a client that leaks them.
+    let leaked: Vec<_> = (0..8).map(|_| TcpStream::connect(&at).unwrap()).collect();
+    let refused = call(&group.channel(&at, &root));
+    assert_eq!(refused.message(), "this caller is over limits.connections = 8");
+    assert_eq!(call(&early).code(), Code::Ok);
+    let mut surplus = TcpStream::connect(&at).unwrap();
+    surplus.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").unwrap();
+    surplus.set_read_timeout(Some(Duration::from_secs(8))).unwrap();
+    surplus.read_to_end(&mut Vec::new()).unwrap();
+    drop(leaked);
+    group.must("user whoami");
 }
 
 #[test]

@@ -52,8 +52,15 @@ pub(crate) fn run(Cert { dir, valid_for, kind }: Cert, output: &Output) -> Resul
         Kind::Member { host, name } => authority.member(name, host, lasts),
         Kind::Client { name } => authority.client(name, lasts),
     }?;
+    let [ends_s, authority_ends_s] = [&files.cert, &authority.ca_file()]
+        .map(|path| tls::Identity::read(path).map_or(0, |shown| shown.ends_s));
+    if authority_ends_s < ends_s {
+        output.note(&format!("the authority ends sooner, at {}", tls::date(authority_ends_s)));
+    }
+    let ends = tls::date(ends_s);
     let [cert, key] = [files.cert, files.key].map(|path| path.display().to_string());
-    output.show(&json!({ "cert": cert, "key": key, "replaced": replaced }), |_| {
-        format!("{} {cert} and {key}", if replaced { "replaced" } else { "wrote" })
+    output.show(&json!({ "cert": cert, "key": key, "replaced": replaced, "ends": ends }), |_| {
+        let did = if replaced { "replaced" } else { "wrote" };
+        format!("{did} {cert} and {key}, valid until {ends}")
     })
 }

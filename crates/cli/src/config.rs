@@ -1,5 +1,7 @@
 //! `config show`: the configuration a coordinator would run with, and where each value comes from.
 
+use std::fs::File;
+
 use clap::Subcommand;
 use console::{Failure, Output, table};
 use serde::Serialize;
@@ -51,6 +53,14 @@ pub(crate) fn run(command: Config, output: &Output) -> Result<(), Failure> {
         }
         table.to_string()
     })?;
-    ServerConfig::from_layers(&layers).map_err(refused)?;
+    let config = ServerConfig::from_layers(&layers).map_err(refused)?;
+    let files = config.tls.iter().flat_map(|tls| [&tls.ca, &tls.own.cert, &tls.own.key]);
+    // A configuration is often checked on another machine, or by another user, than it is for.
+    let is_readable = files.map(File::open).all(|opened| opened.is_ok());
+    match config.open_tls() {
+        Ok(_) => {}
+        Err(error) if is_readable => return Err(Failure::usage(format!("TLS: {error}"))),
+        Err(error) => output.note(&format!("warning: the certificate is not checked: {error}")),
+    }
     Ok(())
 }

@@ -79,6 +79,9 @@ pub(crate) struct KeyFlags {
     /// Open calls of one caller.
     #[arg(long, value_name = "N")]
     limits_streams: Option<String>,
+    /// Open connections from one IP address.
+    #[arg(long, value_name = "N")]
+    limits_connections: Option<String>,
     /// Bytes from and to one caller in a second.
     #[arg(long, value_name = "BYTES")]
     limits_bytes_per_second: Option<String>,
@@ -162,6 +165,7 @@ impl KeyFlags {
             ("auth.public_paths", &self.auth_public_paths),
             ("limits.requests_per_second", &self.limits_requests_per_second),
             ("limits.streams", &self.limits_streams),
+            ("limits.connections", &self.limits_connections),
             ("limits.bytes_per_second", &self.limits_bytes_per_second),
             ("insecure", &self.insecure),
             ("port_file", &self.port_file),

@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand, ValueEnum};
 use client::Operator;
 use client::proto::put_user_request::Credential;
-use client::proto::{ListUsersRequest, PutUserRequest, RemoveUserRequest, UserRole};
+use client::proto::{
+    GetSettingsRequest, ListUsersRequest, PutUserRequest, RemoveUserRequest, UserRole,
+};
 use console::{Code, Failure, Global, Output, columns, connect, render};
 use serde::Serialize;
 use serde_json::json;
@@ -159,7 +161,11 @@ async fn put(
         let new = client::new_token(&request.name)?;
         match &proof.token_out {
             // First, so that the group never has a token that nobody holds.
-            Some(path) => save(path, &new)?,
+            Some(path) => {
+                // But not for a group that is out of reach: the file would bar the next try.
+                operator.get_settings(GetSettingsRequest::default()).await?;
+                save(path, &new)?;
+            }
             None => token = Some(new.clone()),
         }
         request.credential = Some(Credential::Token(new));

@@ -48,7 +48,11 @@ impl CredentialFiles {
             (None, Some(_)) => return Err(String::from("--cert-file needs --ca-file")),
         };
         let Some(path) = &self.token_file else { return Ok(credentials) };
-        credentials.with_token_file(path).map_err(|error| format!("token file {error}"))
+        let hint = match self.cert_file {
+            Some(_) => "; to use the certificate alone, unset QUORATE_TOKEN_FILE",
+            None => "",
+        };
+        credentials.with_token_file(path).map_err(|error| format!("token file {error}{hint}"))
     }
 }
 

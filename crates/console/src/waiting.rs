@@ -12,8 +12,7 @@ pub const ADDRESS_HINT: &str =
 /// Says on standard error, once in a process, why a call is not answered.
 pub fn aloud(operator: Operator) -> Operator {
     static SAID: Once = Once::new();
-    // With this, a certificate that one side does not accept is final, too.
-    let operator = not_for("UNAUTHENTICATED", operator);
+    let operator = not_for("CERTIFICATE_REFUSED", not_for("CERTIFICATE_UNTRUSTED", operator));
     operator.on_delay(Listener::new(|delay| SAID.call_once(|| say(&advised(delay)))))
 }
 

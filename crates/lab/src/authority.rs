@@ -39,7 +39,7 @@ impl Authority {
             let reason = format!("{} holds an authority already", self.0.display());
             return Err(Failure::new(Code::Conflict, reason));
         }
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = new_key()?;
         // Two authorities are trusted side by side while one replaces the other.
         let name = format!("Quorate authority {:.8}", blake3::hash(key.public_key_raw()).to_hex());
         let mut params = params(&name, Vec::new(), valid_for)?;
@@ -58,7 +58,7 @@ impl Authority {
         let hosts = hosts.iter().map(|text| host(text)).collect::<Result<_, _>>()?;
         let mut params = params(tls::MEMBER_NAME, hosts, valid_for)?;
         params.extended_key_usages = vec![ServerAuth, ClientAuth];
-        self.issue(name, params)
+        self.issue(name, tls::MEMBER_NAME, params)
     }
 
     /// For the user of this name.
@@ -68,13 +68,24 @@ impl Authority {
         }
         let mut params = params(user, Vec::new(), valid_for)?;
         params.extended_key_usages = vec![ClientAuth];
-        self.issue(user, params)
+        self.issue(user, user, params)
     }
 
-    fn issue(&self, name: &str, mut params: CertificateParams) -> Result<KeyPairFiles, Failure> {
+    fn issue(
+        &self,
+        name: &str,
+        owner: &str,
+        mut params: CertificateParams,
+    ) -> Result<KeyPairFiles, Failure> {
         if name == OWN || name.len() > 64 || !is_made_of(name, "._@-") {
             let allowed = "up to 64 of a-z, A-Z, 0-9 and ._@- are allowed, but not ca";
             return Err(Failure::usage(format!("the name {name:?}: {allowed}")));
+        }
+        let files = self.files(name);
+        if let Some(held) = tls::Identity::read(&files.cert).filter(|it| it.common_name != owner) {
+            let (path, other) = (files.cert.display(), held.common_name);
+            let reason = format!("{path} is the certificate of {other:?}: choose another name");
+            return Err(Failure::new(Code::Conflict, reason));
         }
         let own = self.files(OWN);
         let read = |path| {
@@ -89,9 +100,15 @@ impl Authority {
         })?;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate().map_err(failed)?;
-        save(self.files(name), &params.signed_by(&key, &issuer).map_err(failed)?.pem(), &key)
+        let key = new_key()?;
+        save(files, &params.signed_by(&key, &issuer).map_err(failed)?.pem(), &key)
     }
+}
+
+/// Not the library's default, P-384: its handshakes take many times as long, and every worker makes
+/// one when the leader changes.
+fn new_key() -> Result<KeyPair, Failure> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed)
 }
 
 fn is_made_of(text: &str, others: &str) -> bool {

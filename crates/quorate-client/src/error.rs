@@ -7,6 +7,7 @@ use std::error::Error as StdError;
 use std::fmt;
 use std::time::Duration;
 
+use tls::Distrust;
 use tonic::{Code, ConnectError, Status};
 use tonic_types::StatusExt;
 
@@ -15,7 +16,7 @@ use crate::endpoints::{self, EndpointError};
 /// A failed call.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    /// A coordinator answered with an error.
+    /// A coordinator answered with an error, or one side did not accept the other's certificate.
     #[error("{0}")]
     Refused(Box<Refused>),
     /// No answer came from this coordinator.
@@ -160,12 +161,6 @@ impl Error {
         }
     }
 
-    /// Whether one side did not accept the certificate of the other.
-    pub(crate) fn is_distrust(&self) -> bool {
-        let Self::Unreachable { detail, .. } = self else { return false };
-        detail.contains("TLS: ") || detail.contains("fatal alert")
-    }
-
     /// Whether the coordinator is of a version that does not have the call.
     pub(crate) fn is_unimplemented(&self) -> bool {
         self.refused().is_some_and(|refused| refused.code == Code::Unimplemented)
@@ -177,6 +172,14 @@ impl Error {
 
     pub(crate) fn from_status(address: &str, status: &Status) -> Self {
         let refused = Refused::from_status(address, status);
+        if let Some(distrust) = Distrust::behind(status).filter(|_| never_connected(status)) {
+            let (code, reason) = match distrust {
+                Distrust::OfTheirs(_) => (Code::Unavailable, "CERTIFICATE_UNTRUSTED"),
+                Distrust::OfOurs(_) => (Code::Unauthenticated, "CERTIFICATE_REFUSED"),
+            };
+            let (message, reason) = (format!("coordinator {address}: {distrust}"), reason.into());
+            return Self::Refused(Box::new(Refused { code, message, reason, ..refused }));
+        }
         let lost = matches!(
             status.code(),
             Code::Unavailable | Code::Unknown | Code::Internal | Code::Cancelled
@@ -253,6 +256,10 @@ impl Refused {
                 None => NextStep::Elsewhere { unknown: false },
             },
             ("NO_LEADER" | "NOT_BOOTSTRAPPED", _) => NextStep::Elsewhere { unknown: false },
+            // Members get new certificates and authorities one at a time.
+            ("CERTIFICATE_UNTRUSTED" | "CERTIFICATE_REFUSED", _) => {
+                NextStep::Elsewhere { unknown: false }
+            }
             ("OVERLOADED", _) => NextStep::Later,
             ("UNKNOWN_OUTCOME", _) => NextStep::Elsewhere { unknown: true },
             (_, Code::Unavailable) => NextStep::Elsewhere { unknown: true },

@@ -77,7 +77,7 @@ pub struct Operator {
 pub(crate) struct Extras {
     pub(crate) reason: Option<BinaryMetadataValue>,
     pub(crate) on_delay: Option<Listener<Delay>>,
-    pub(crate) final_refusal: Option<&'static str>,
+    pub(crate) final_refusals: Vec<&'static str>,
 }
 
 impl Operator {
@@ -123,9 +123,9 @@ impl Operator {
     }
 
     /// It does not wait for this refusal, such as `NOT_BOOTSTRAPPED`, to pass: a call fails once
-    /// all coordinators were asked and those that answered gave no other.
+    /// all coordinators were asked and those that answered gave no other. May be given several.
     pub fn giving_up_on(mut self, refusal: &'static str) -> Self {
-        self.extras.final_refusal = Some(refusal);
+        self.extras.final_refusals.push(refusal);
         self
     }
 

@@ -38,7 +38,7 @@ pub(crate) struct Search<'a> {
     last: Option<Error>,
     /// What a coordinator said last: it tells more than that another one is down.
     refusal: Option<Error>,
-    /// Nothing was said but the refusal that the caller takes for final.
+    /// Nothing was said but refusals that the caller takes for final.
     is_final: bool,
     /// Who was asked and has not answered.
     silent: Vec<String>,
@@ -208,14 +208,12 @@ impl<'a> Search<'a> {
             }
         }
         tracing::debug!(address, %error, "asking again");
-        if error.reason().is_some() {
-            self.is_final &= error.reason() == self.operator.extras.final_refusal;
+        if let Some(reason) = error.reason() {
+            self.is_final &= self.operator.extras.final_refusals.contains(&reason);
             // To be sent on to the leader is no reason to wait.
             if !matches!(error.next_step(), NextStep::Leader(_)) {
                 self.refusal = Some(error.clone());
             }
-        } else if self.operator.extras.final_refusal.is_some() && error.is_distrust() {
-            self.refusal.get_or_insert_with(|| error.clone());
         }
         self.failed.insert(address.to_owned());
         self.last = Some(error);

@@ -9,9 +9,10 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
-use futures::future::BoxFuture;
-use futures::stream::{BoxStream, StreamExt, TryStreamExt};
+use futures::future::{BoxFuture, ready};
+use futures::stream::{BoxStream, StreamExt};
 use tls::{Coalescing, MemberTls, Protocol, Remote, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -21,11 +22,14 @@ use tonic::transport::server::{Connected, TcpIncoming};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::arrivals;
+pub use crate::connection_limit::{ConnectionLimit, Permit};
 use crate::machine::Machine;
 use crate::options::Options;
 
 /// Connections that may wait to be accepted.
 const BACKLOG: u32 = 1_024;
+/// A machine that vanishes before its first request must not count towards its limit for ever.
+const KEEP_ALIVE: Duration = Duration::from_secs(60);
 
 /// Connections that come in.
 pub type Incoming = BoxStream<'static, io::Result<Connection>>;
@@ -175,23 +179,34 @@ impl fmt::Debug for Listener {
 impl Listener {
     /// The connections, which send small messages at once.
     #[must_use]
-    pub fn incoming(self, tls: Option<Arc<MemberTls>>, protocol: Protocol) -> Incoming {
+    pub fn incoming(
+        self,
+        tls: Option<Arc<MemberTls>>,
+        protocol: Protocol,
+        limit: ConnectionLimit,
+    ) -> Incoming {
         let listener = match self {
             Self::Tcp(listener) => listener,
             Self::Simulated(incoming) => return incoming,
         };
-        let sockets = arrivals::patient(TcpIncoming::from(listener).with_nodelay(Some(true)));
-        let Some(tls) = tls else {
-            return sockets.map_ok(Stream::Left).map_ok(Connection::from).boxed();
+        let sockets = TcpIncoming::from(listener).with_nodelay(Some(true));
+        let sockets = arrivals::patient(sockets.with_keepalive(Some(KEEP_ALIVE)));
+        let admit = move |socket: TcpStream| {
+            Some((limit.admit(socket.peer_addr().ok()?.ip().to_canonical())?, socket))
         };
-        let handshakes = sockets.map(move |socket| {
+        let sockets = sockets.filter_map(move |socket| ready(socket.ok().and_then(&admit)));
+        let counted = |stream, permit| Ok(Connection::Tcp(Coalescing::new(stream), Some(permit)));
+        let Some(tls) = tls else {
+            return sockets.map(move |(permit, tcp)| counted(Stream::Left(tcp), permit)).boxed();
+        };
+        let handshakes = sockets.map(move |(permit, tcp)| {
             let tls = Arc::clone(&tls);
-            let accepted = async move { tls.accept(socket.ok()?, protocol).await };
+            let accepted = async move { Some(counted(tls.accept(tcp, protocol).await?, permit)) };
             AbortOnDropHandle::new(tokio::spawn(accepted))
         });
         // With any bound, so many silent connections would keep all others out.
         let accepted = handshakes.buffer_unordered(usize::MAX);
-        accepted.filter_map(|stream| async { Some(Ok(stream.ok()??.into())) }).boxed()
+        accepted.filter_map(|connection| ready(connection.ok().flatten())).boxed()
     }
 }
 
@@ -202,22 +217,22 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 /// One end of a connection.
 pub enum Connection {
-    /// Over TCP, with or without TLS.
-    Tcp(Coalescing<Stream>),
+    /// Over TCP, with or without TLS. One that was accepted has a permit.
+    Tcp(Coalescing<Stream>, Option<Permit>),
     /// In a simulation.
     Simulated(Box<dyn Duplex>),
 }
 
 impl From<Stream> for Connection {
     fn from(stream: Stream) -> Self {
-        Self::Tcp(Coalescing::new(stream))
+        Self::Tcp(Coalescing::new(stream), None)
     }
 }
 
 impl fmt::Debug for Connection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Tcp(stream) => stream.fmt(f),
+            Self::Tcp(stream, _) => stream.fmt(f),
             Self::Simulated(_) => f.write_str("Simulated"),
         }
     }
@@ -228,7 +243,10 @@ impl Connected for Connection {
 
     fn connect_info(&self) -> Remote {
         match self {
-            Self::Tcp(tcp) => Remote::of(tcp.get_ref()),
+            Self::Tcp(tcp, permit) => Remote {
+                is_over_limit: permit.as_ref().is_some_and(Permit::is_surplus),
+                ..Remote::of(tcp.get_ref())
+            },
             Self::Simulated(_) => Remote::UNKNOWN,
         }
     }
@@ -241,7 +259,12 @@ impl AsyncRead for Connection {
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_read(cx, into),
+            Self::Tcp(stream, permit) => {
+                if permit.as_mut().is_some_and(|permit| permit.has_ended(cx)) {
+                    return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+                }
+                Pin::new(stream).poll_read(cx, into)
+            }
             Self::Simulated(stream) => Pin::new(stream).poll_read(cx, into),
         }
     }
@@ -254,7 +277,7 @@ impl AsyncWrite for Connection {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_write(cx, bytes),
+            Self::Tcp(stream, _) => Pin::new(stream).poll_write(cx, bytes),
             Self::Simulated(stream) => Pin::new(stream).poll_write(cx, bytes),
         }
     }
@@ -265,28 +288,28 @@ impl AsyncWrite for Connection {
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_write_vectored(cx, pieces),
+            Self::Tcp(stream, _) => Pin::new(stream).poll_write_vectored(cx, pieces),
             Self::Simulated(stream) => Pin::new(stream).poll_write_vectored(cx, pieces),
         }
     }
 
     fn is_write_vectored(&self) -> bool {
         match self {
-            Self::Tcp(stream) => stream.is_write_vectored(),
+            Self::Tcp(stream, _) => stream.is_write_vectored(),
             Self::Simulated(stream) => stream.is_write_vectored(),
         }
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_flush(cx),
+            Self::Tcp(stream, _) => Pin::new(stream).poll_flush(cx),
             Self::Simulated(stream) => Pin::new(stream).poll_flush(cx),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
+            Self::Tcp(stream, _) => Pin::new(stream).poll_shutdown(cx),
             Self::Simulated(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }

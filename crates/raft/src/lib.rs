@@ -8,6 +8,7 @@ mod ask;
 mod background;
 mod bootstrap;
 mod compare;
+mod connection_limit;
 mod counters;
 mod data_dir;
 mod debt;

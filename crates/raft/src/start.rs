@@ -397,7 +397,9 @@ fn serve(replica: &Arc<Replica>, listener: Listener) {
     let service = RaftServiceServer::new(Service { replica: Arc::clone(replica) })
         .max_decoding_message_size(MESSAGE_MAX)
         .max_encoding_message_size(MESSAGE_MAX);
-    let incoming = listener.incoming(replica.options.tls.clone(), tls::Protocol::Raft);
+    // No client may keep out the member with which it shares an address.
+    let unlimited = host::ConnectionLimit::new(u64::MAX);
+    let incoming = listener.incoming(replica.options.tls.clone(), tls::Protocol::Raft, unlimited);
     let ended = Arc::clone(replica);
     tokio::spawn(async move {
         let served = Server::builder()

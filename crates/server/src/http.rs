@@ -57,7 +57,7 @@ pub(crate) async fn serve(
     }
     let gate = Arc::clone(&pages.api.gate);
     // Tapping a listener is what makes its addresses known to the handlers.
-    let listener = Connections(listener.incoming(gate.tls.clone(), Protocol::Http)).tap_io(|_| {});
+    let listener = Connections(gate.incoming(listener, Protocol::Http)).tap_io(|_| {});
     let router = Router::new()
         .route("/metrics", get(metrics))
         .route("/livez", get(|| async { "ok\n" }))

@@ -1,7 +1,9 @@
 //! The composition root: builds one coordinator, owns its tasks, stops them in order.
 //! No rule lives here. Called by `run`, by the tests and by nothing else.
 
+use std::fs::DirBuilder;
 use std::net::SocketAddr;
+use std::os::unix::fs::DirBuilderExt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -11,17 +13,17 @@ use raft::host::{self, Listener};
 use raft::{BackendKind, Fault, MemoryDisk, Options, StartError, Timers};
 use state::State;
 use state::ids::MemberId;
-use tls::{MemberOptions, MemberTls};
+use tls::MemberTls;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::access::Gate;
+use crate::access::{Gate, expiry};
 use crate::api::issued::Past;
 use crate::api::{ApiContext, port, read, write};
 use crate::clock::{self, Clock};
-use crate::config::{AccessConfig, Backend, Config, TlsConfig};
+use crate::config::{AccessConfig, Backend, Config};
 use crate::error::Error;
 use crate::history::History;
 use crate::history_files::HistoryFiles;
@@ -74,14 +76,15 @@ fn options(config: &Config, client: SocketAddr, backend: BackendKind) -> Options
     options
 }
 
-fn open_tls(config: &Config, options: &Options) -> Result<Option<Arc<MemberTls>>, Error> {
-    let Some(TlsConfig { ca, own, member_names }) = config.tls.clone() else { return Ok(None) };
+/// With TLS the data has users in it, so a new directory is made for its owner alone.
+fn secure(config: &Config) -> Result<Option<Arc<MemberTls>>, Error> {
+    let Some(tls) = config.open_tls()? else { return Ok(None) };
     if config.insecure {
         warn!("insecure is set: callers without TLS or a token may still do everything");
     }
-    let peer = config.advertise_peer.clone().unwrap_or_else(|| config.peer_listen.to_string());
-    let (addresses, allows_plain) = (vec![peer, options.client_address.clone()], config.insecure);
-    Ok(Some(MemberTls::open(MemberOptions { ca, own, member_names, addresses, allows_plain })?))
+    // Opening the directory names the cause of a failure.
+    let _told_later = DirBuilder::new().recursive(true).mode(0o700).create(&config.data_dir);
+    Ok(Some(tls))
 }
 
 /// An address that is taken and not listened on yet. Reading a large state takes seconds: whoever
@@ -140,7 +143,7 @@ impl Coordinator {
             let told = config.advertise_etcd.clone().unwrap_or_else(|| etcd.address.to_string());
             options.service_addresses.insert(etcd::SERVICE.to_owned(), told);
         }
-        let tls = open_tls(config, &options)?;
+        let tls = secure(config)?;
         options.tls.clone_from(&tls);
         let raft = raft::start(options, Box::new(machine)).await?;
         let gate = Arc::new(Gate::new(config, tls, raft.clone(), views.clone()));
@@ -266,6 +269,8 @@ impl Started<'_> {
         let audited = Arc::clone(&api);
         let record = async move { audited.gate.attempts.record(&audited).await };
         tasks.spawn(stop.clone().run_until_cancelled_owned(record).map(drop));
+        let expiry = expiry::log(Arc::clone(self.gate));
+        tasks.spawn(stop.clone().run_until_cancelled_owned(expiry).map(drop));
         tasks.spawn(port::serve(listeners.client, Arc::clone(&api), stop.clone()));
         if let Some(taken) = listeners.etcd {
             tasks.spawn(serve_etcd(taken, Arc::clone(&api), stop.child_token()));

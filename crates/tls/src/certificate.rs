@@ -2,14 +2,16 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::CertifiedKey;
-use tokio_rustls::rustls::{CertificateError, Error, RootCertStore};
+use tokio_rustls::rustls::{Error, RootCertStore};
 use x509_parser::extensions::GeneralName;
 
+use crate::distrust::explain;
 use crate::files::{FileError, read_text};
 
 /// Whose a certificate is.
@@ -23,6 +25,11 @@ pub struct Identity {
 }
 
 impl Identity {
+    /// Of the first certificate in a PEM file, if there is one.
+    pub fn read(path: &Path) -> Option<Self> {
+        Self::of(certificates(path).ok()?.first()?)
+    }
+
     pub(crate) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
         let common = parsed.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
@@ -91,26 +98,11 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-pub(crate) fn explain(error: &Error) -> String {
-    match error {
-        Error::InvalidCertificate(
-            CertificateError::UnknownIssuer | CertificateError::BadSignature,
-        ) => String::from(
-            "the certificate was not issued by an authority in the CA file, or lacks \
-                           an intermediate",
-        ),
-        Error::InvalidCertificate(CertificateError::ExpiredContext { .. }) => {
-            String::from("the certificate has ended")
-        }
-        Error::AlertReceived(alert) => {
-            format!("the other end refused the handshake or our certificate: {alert:?}")
-        }
-        Error::InvalidCertificate(CertificateError::Other(why)) => {
-            format!("unusable certificate ({why}); is it of version 3, and no authority?")
-        }
-        Error::InvalidCertificate(problem) => format!("invalid certificate: {problem}"),
-        other => other.to_string(),
-    }
+/// Seconds since 1970 as a time in UTC.
+pub fn date(seconds: u64) -> String {
+    const END_OF_9999: u64 = 253_402_300_799;
+    let time = UNIX_EPOCH + Duration::from_secs(seconds.min(END_OF_9999));
+    humantime::format_rfc3339_seconds(time).to_string()
 }
 
 /// Without the indentation that it may have had in a YAML file.

@@ -14,9 +14,10 @@ use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ClientConfig, Error, RootCertStore};
 use tonic::transport::{Channel, Endpoint};
 
-use crate::certificate::{Authorities, KeyPairFiles, explain, provider};
+use crate::certificate::{Authorities, KeyPairFiles, provider};
 use crate::coalesce::Coalescing;
 use crate::dialer::channel;
+use crate::distrust::Distrust;
 use crate::files::FileError;
 use crate::remote::Stream;
 use crate::watched::Watched;
@@ -116,9 +117,12 @@ pub(crate) async fn handshake(
         Ok(stream) => return Ok(Stream::Right(Box::new(stream.into()))),
         Err(error) => error,
     };
+    if let Some(distrust) = Distrust::behind(&error) {
+        return Err(io::Error::new(ErrorKind::InvalidData, distrust));
+    }
     Err(match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
         Some(Error::InvalidMessage(_)) | None => io::Error::new(ErrorKind::Unsupported, NO_TLS),
-        Some(error) => io::Error::new(ErrorKind::InvalidData, format!("TLS: {}", explain(error))),
+        Some(error) => io::Error::new(ErrorKind::InvalidData, format!("TLS: {error}")),
     })
 }
 

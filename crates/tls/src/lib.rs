@@ -5,15 +5,17 @@ mod certificate;
 mod coalesce;
 mod connector;
 mod dialer;
+mod distrust;
 mod files;
 mod member;
 mod remote;
 mod token;
 mod watched;
 
-pub use certificate::{Identity, KeyPairFiles};
+pub use certificate::{Identity, KeyPairFiles, date};
 pub use coalesce::Coalescing;
 pub use connector::{Connector, client_channel, speaks_tls};
+pub use distrust::Distrust;
 pub use files::{FileError, read_text};
 pub use member::{MEMBER_NAME, MemberOptions, MemberTls, Protocol};
 pub use remote::{Remote, Stream};

@@ -16,9 +16,10 @@ use tokio_rustls::rustls::{ClientConfig, Error, ServerConfig};
 use tonic::transport::{Channel, Endpoint};
 use tracing::warn;
 
-use crate::certificate::{Authorities, Identity, KeyPairFiles, explain, provider};
+use crate::certificate::{Authorities, Identity, KeyPairFiles, provider};
 use crate::connector::{client_config, handshake, server_name};
 use crate::dialer::{Dialer, channel};
+use crate::distrust::{Distrust, explain};
 use crate::files::FileError;
 use crate::remote::{Remote, Stream};
 use crate::watched::Watched;
@@ -169,6 +170,7 @@ impl MemberTls {
             && warned.is_none_or(|warned| warned.elapsed() >= WARN_EVERY)
         {
             *warned = Some(Instant::now());
+            let error = Distrust::behind(error).map_or(error.to_string(), |why| why.to_string());
             warn!(other, %error, "a connection could not be secured");
         }
     }

@@ -18,14 +18,20 @@ pub struct Remote {
     /// Unspecified if it is not known.
     pub address: IpAddr,
     pub is_encrypted: bool,
+    /// Its address had too many connections already; set by whoever counts them.
+    pub is_over_limit: bool,
     /// Only of a certificate that a trusted authority issued.
     pub identity: Option<Arc<Identity>>,
 }
 
 impl Remote {
     /// Nothing is known of it.
-    pub const UNKNOWN: Self =
-        Self { address: IpAddr::V4(Ipv4Addr::UNSPECIFIED), is_encrypted: false, identity: None };
+    pub const UNKNOWN: Self = Self {
+        address: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+        is_encrypted: false,
+        is_over_limit: false,
+        identity: None,
+    };
 
     pub fn of(stream: &Stream) -> Self {
         let (socket, session) = match stream {
@@ -36,6 +42,7 @@ impl Remote {
         Self {
             address: socket.peer_addr().map_or(Self::UNKNOWN.address, |at| at.ip().to_canonical()),
             is_encrypted: session.is_some(),
+            is_over_limit: false,
             identity: certificate.and_then(Identity::of).map(Arc::new),
         }
     }

@@ -130,6 +130,14 @@ impl Group {
         (page.split(' ').nth(1).unwrap().parse().unwrap(), page)
     }
 
+    /// Waits until the audit of this actor has this text.
+    pub fn wait_in_audit(&self, actor: &str, text: &str) {
+        wait_for(&format!("{text} of {actor} in the audit"), || {
+            let audit = self.run(&format!("events --audit --actor {actor}"));
+            String::from_utf8_lossy(&audit.stdout).contains(text)
+        });
+    }
+
     /// Replaces `quorate.toml`, and waits until the first member has judged it.
     pub fn reconfigure(&self, text: &str) {
         let member = &self.members[0];

@@ -3,6 +3,7 @@
 
 mod attempts;
 pub(crate) mod caller;
+pub(crate) mod expiry;
 pub(crate) mod layer;
 pub(crate) mod password;
 mod quota;
@@ -13,9 +14,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use raft::host::{ConnectionLimit, Incoming, Listener};
 use state::access::UserRole;
 use state::ids::{Text, UserName};
-use tls::{MemberTls, Remote};
+use tls::{MemberTls, Protocol, Remote};
 use tokio::sync::Semaphore;
 use tonic::Status;
 use tonic::codegen::http::{HeaderMap, header};
@@ -42,6 +44,7 @@ pub(crate) struct Gate {
     raft: raft::Handle,
     views: Views,
     quotas: Mutex<Quotas>,
+    pub(crate) connections: ConnectionLimit,
     logins: Arc<Semaphore>,
     pub(crate) attempts: Attempts,
     /// By the reasons in [`refusal::REASONS`].
@@ -74,6 +77,7 @@ impl Gate {
             raft,
             views,
             quotas: Mutex::default(),
+            connections: ConnectionLimit::new(config.access.connections),
             logins: Arc::new(Semaphore::new(1)),
             attempts: Attempts::default(),
             refused: Default::default(),
@@ -87,10 +91,15 @@ impl Gate {
 
     /// Holds for calls that begin from now on.
     pub(crate) fn reload(&self, config: AccessConfig) {
+        self.connections.set(config.connections);
         *lock(&self.config) = Arc::new(config);
         if let Some(tls) = &self.tls {
             tls.refresh();
         }
+    }
+
+    pub(crate) fn incoming(&self, listener: Listener, protocol: Protocol) -> Incoming {
+        listener.incoming(self.tls.clone(), protocol, self.connections.clone())
     }
 
     pub(crate) async fn admit(
@@ -109,6 +118,9 @@ impl Gate {
             Caller { proof: Proof::None, role: UserRole::Administer, address, call: rule.call };
         let mut lacks = None;
         let judged = match rule.needs {
+            _ if remote.is_over_limit => {
+                Err(Refusal::Limit { name: "limits.connections", max: config.connections })
+            }
             Needs::Network if config.milvus_networks.iter().any(|net| net.contains(&address)) => {
                 Ok(())
             }
@@ -153,6 +165,13 @@ impl Gate {
     pub(crate) fn require(&self, needs: UserRole) -> Result<(), Status> {
         let Some(caller) = Caller::current() else { return Ok(()) };
         check_role(&caller, needs).map_err(|refusal| self.refuse(&caller, refusal).status())
+    }
+
+    /// Puts the call that is being served in the audit, if its caller has a name.
+    pub(crate) fn audit_current(&self) {
+        if let Some(caller) = Caller::current().filter(|caller| caller.name().is_some()) {
+            self.attempts.note(&caller, None);
+        }
     }
 
     /// The actor that the history gets for a write that claims this one.

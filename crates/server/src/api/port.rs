@@ -47,7 +47,7 @@ pub(crate) async fn serve(listener: Listener, api: Arc<ApiContext>, stop: Cancel
     let collections = CollectionServiceServer::new(collections::Collections(Arc::clone(&api)));
     let groups = ResourceGroupServiceServer::new(resource_groups::ResourceGroups(Arc::clone(&api)));
     let placement = PlacementServiceServer::new(placement::Placement(Arc::clone(&api)));
-    let incoming = listener.incoming(api.gate.tls.clone(), tls::Protocol::Grpc);
+    let incoming = api.gate.incoming(listener, tls::Protocol::Grpc);
     let served = Server::builder()
         .layer(unserved::plainly())
         .layer(Guard(Arc::clone(&api.gate), Port::Client))

@@ -2,11 +2,12 @@
 
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use ipnet::IpNet;
-use tls::KeyPairFiles;
+use tls::{FileError, KeyPairFiles, MemberOptions, MemberTls};
 
-use super::{ConfigError, Layers};
+use super::{Config, ConfigError, Layers};
 
 /// What `auth.public_paths` may list.
 pub(super) const PUBLIC_PATHS: [&str; 4] = ["/livez", "/readyz", "/metrics", "grpc.health"];
@@ -35,6 +36,8 @@ pub struct AccessConfig {
     pub public_paths: Vec<String>,
     pub milvus_networks: Vec<IpNet>,
     pub limits: CallerLimits,
+    /// Of one IP address.
+    pub connections: u64,
 }
 
 impl TlsConfig {
@@ -47,6 +50,22 @@ impl TlsConfig {
         }
         let member_names = items(&layers.text("tls.member_names")?).map(str::to_owned).collect();
         Ok(Some(Self { ca: ca?, own: KeyPairFiles { cert: cert?, key: key? }, member_names }))
+    }
+}
+
+impl Config {
+    /// Reads the files of TLS, if there are any.
+    ///
+    /// # Errors
+    /// When they cannot be used, or the other members would refuse the certificate.
+    pub fn open_tls(&self) -> Result<Option<Arc<MemberTls>>, FileError> {
+        let Some(TlsConfig { ca, own, member_names }) = self.tls.clone() else { return Ok(None) };
+        let addresses = vec![
+            self.advertise_peer.clone().unwrap_or_else(|| self.peer_listen.to_string()),
+            self.advertise_client.clone().unwrap_or_else(|| self.client_listen.to_string()),
+        ];
+        let allows_plain = self.insecure;
+        MemberTls::open(MemberOptions { ca, own, member_names, addresses, allows_plain }).map(Some)
     }
 }
 
@@ -63,6 +82,7 @@ impl AccessConfig {
                 .map(str::to_lowercase)
                 .collect(),
             milvus_networks: items(&layers.text("milvus.allow")?).filter_map(network).collect(),
+            connections: layers.number("limits.connections")?,
             limits: CallerLimits {
                 requests_per_second: layers.number("limits.requests_per_second")?,
                 streams: layers.number("limits.streams")?,

@@ -100,6 +100,7 @@ pub const KEYS: &[Key] = &[
     ),
     key("limits.requests_per_second", LIMIT, "50000", "calls of one caller in a second"),
     key("limits.streams", LIMIT, "12288", "open calls of one caller"),
+    key("limits.connections", LIMIT, "12288", "open connections from one IP address"),
     key("limits.bytes_per_second", LIMIT, "134217728", "bytes from and to one caller in a second"),
     key("insecure", Kind::Switch, "false", "also serve callers without TLS or a token"),
     optional("port_file", Kind::Path, "file that gets the bound addresses as JSON"),

@@ -88,7 +88,7 @@ fn check_level(state: &State) -> Result<(), Status> {
 pub(crate) async fn serve(listener: Listener, api: Arc<ApiContext>, stop: CancellationToken) {
     let told = tokio::spawn(tell_level(Arc::clone(&api)));
     let guard = Guard(Arc::clone(&api.gate), Port::Etcd);
-    let incoming = listener.incoming(api.gate.tls.clone(), tls::Protocol::Grpc);
+    let incoming = api.gate.incoming(listener, tls::Protocol::Grpc);
     let etcd = Etcd { api, stop: stop.clone() };
     let auth = pb::auth_server::AuthServer::new(etcd.clone());
     let kv = pb::kv_server::KvServer::new(etcd.clone());

@@ -82,6 +82,7 @@ pub(crate) async fn serve(
     stop: CancellationToken,
 ) {
     let guard = Guard(Arc::clone(&api.gate), Port::Milvus);
+    let incoming = listener.incoming(None, tls::Protocol::Grpc, api.gate.connections.clone());
     let service = milvus::Service::new(Arc::new(Member { api }), root);
     let served = Server::builder()
         .layer(unserved::plainly())
@@ -90,10 +91,7 @@ pub(crate) async fn serve(
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
         .max_concurrent_streams(Some(limits::STREAMS_MAX))
         .add_service(QueryCoordServer::new(service))
-        .serve_with_incoming_shutdown(
-            listener.incoming(None, tls::Protocol::Grpc),
-            stop.cancelled_owned(),
-        )
+        .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
         .await;
     if let Err(error) = served {
         warn!(%error, "the port for Milvus failed");

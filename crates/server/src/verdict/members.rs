@@ -70,17 +70,20 @@ fn differing(found: &[MemberWitness], verdict: &mut Verdict) {
 }
 
 fn absent(answers: &Answers, verdict: &mut Verdict) {
-    let silent = answers.witnesses.iter().filter(|found| found.error.is_some());
-    for member in silent.map(|found| found.member) {
+    let silent = answers.witnesses.iter().filter_map(|it| Some((it.member, it.error.as_ref()?)));
+    let has_tls = !answers.tls.is_empty();
+    for (member, error) in silent {
         let text = match answers.strangers.get(&member) {
             Some(says) => {
                 format!("another member answers at the address of member {member}: {says}")
             }
+            None if has_tls => format!("member {member} does not answer: {error}"),
             None => format!("member {member} does not answer"),
         };
+        let or_tls = if has_tls { ", or check its tls.ca and tls.cert" } else { "" };
         let remedy = format!(
-            "start it; if it lost its data, run `quorate member replace {member}`; if it moved, \
-             `quorate member update {member}=PEER,CLIENT`"
+            "start it{or_tls}; if it lost its data, run `quorate member replace {member}`; if it \
+             moved, `quorate member update {member}=PEER,CLIENT`"
         );
         verdict.add(Reason::MemberAway, || (text, remedy));
     }

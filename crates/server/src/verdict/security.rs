@@ -3,23 +3,23 @@
 use super::findings::{Reason, Verdict};
 use super::members::Answers;
 use crate::access::Gate;
-use crate::clock::wall_ms;
-
-const DAY_MS: u64 = 86_400_000;
+use crate::access::expiry::{self, Expiry};
 
 pub(super) fn judge(gate: &Gate, has_users: bool, answers: &Answers, verdict: &mut Verdict) {
     let config = gate.config();
     for (member, report) in &answers.tls {
-        let (ends_ms, now_ms) = (report.ends_s.saturating_mul(1_000), wall_ms());
         let whose = format!("the certificate of member {member}, or its authority,");
-        let renew = "replace the files of tls.cert and tls.key, or tls.ca; no restart is needed";
-        if ends_ms <= now_ms {
-            let text = format!("{whose} has ended: new connections fail");
-            verdict.add(Reason::CertificateEnded, || (text, renew));
-        } else if ends_ms - now_ms < config.warn_days * DAY_MS {
-            let hours = (ends_ms - now_ms).div_ceil(3_600_000);
-            let text = format!("{whose} ends within {} d {} h", hours / 24, hours % 24);
-            verdict.add(Reason::CertificateEnds, || (text, renew));
+        let ends = tls::date(report.ends_s);
+        match Expiry::of(report.ends_s, config.warn_days) {
+            Expiry::Far => {}
+            Expiry::Near { .. } => {
+                let text = format!("{whose} ends at {ends}");
+                verdict.add(Reason::CertificateEnds, || (text, expiry::REMEDY));
+            }
+            Expiry::Past => {
+                let text = format!("{whose} ended at {ends}: new connections fail");
+                verdict.add(Reason::CertificateEnded, || (text, expiry::REMEDY));
+            }
         }
         if !report.problem.is_empty() {
             let text = format!("member {member} keeps its former certificate: {}", report.problem);

@@ -47,6 +47,8 @@ pub(super) async fn found(
     info!(%cluster, %backup, generation, "a group was restored from a backup");
     let led = api.views.wait_for(FIRST_LEADER, |view| view.state.leader().term.0 > term).await;
     let state = led.map_err(|error| status::wait(&error, "the start of a leader"))?.state;
+    // Only now is there a history to write it in.
+    api.gate.audit_current();
     Ok(v1::RestoreResponse {
         cluster_id: cluster.to_string(),
         revision: state.revision().0,

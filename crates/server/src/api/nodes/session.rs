@@ -422,7 +422,7 @@ fn tell_replaced(api: &ApiContext, outcome: Option<&Outcome>) {
         if let Event::NodeWentDown { node, cause: DownCause::Replaced } = event {
             api.replaced.fetch_add(1, Ordering::Relaxed);
             let by = &receipt.record.caused_by;
-            warn!(%node, %by, "a session ended: another process took its name or address");
+            warn!(%node, %by, "a session ended: its name or address was registered again");
         }
     }
 }
