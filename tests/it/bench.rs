@@ -7,8 +7,11 @@ use std::process::{Command, Output, Stdio};
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::kv_client::KvClient;
 use rustix::process::{Pid, Signal, kill_process};
-use tests::members::{Group, Writer, others};
+use serde_json::Value;
+use tests::members::{Group, Workers, Writer, others};
 use tests::processes::{json, quorate, wait_for};
+
+use crate::waiting::Talker;
 
 fn bench(arguments: &str) -> Output {
     let folder = tempfile::tempdir().unwrap();
@@ -113,8 +116,41 @@ fn no_etcd_outlives_a_comparison() {
 #[test]
 fn real_workers_do_not_get_the_channels_of_acknowledgements() {
     let group = Group::secured(&[1], |_| {});
-    let workers = tests::members::Workers::start(&group, &["data"]);
+    group.must("settings set settle_ms=0");
+    let workers = Workers::start(&group, &["data"]);
     wait_for("the worker", || workers.count("registered") == 1);
     group.says("bench --kind acks --clients 1", 4, "worker data-0 would get");
     assert_eq!(group.must("status")["channels"]["total"], 0);
+    // Of two empty workers, the older gets the only channel.
+    group.says("bench --kind writes --clients 1", 4, "other workers got all its channels");
+    assert_eq!(group.must("status")["channels"]["total"], 0);
+}
+
+#[test]
+fn a_running_group_is_left_as_it_was_however_a_run_ends() {
+    let group = Group::secured(&[1], |_| {});
+    group.must("settings set settle_ms=0");
+    // The benchmark's worker is the only one, so it gets these too.
+    group.must("channel watch --collection 7 a bench-of-another");
+    let rows = |line| group.must(line).as_array().unwrap().clone();
+    let is_committed = |channel: &Value| channel["committed_positions"] != "";
+    let is_as_before = |when: &str| {
+        let channels = rows("channel list");
+        assert!(channels.len() == 2 && !channels.iter().any(is_committed), "{when}: {channels:?}");
+        let nodes = rows("node list");
+        assert!(nodes.iter().all(|node| node["status"] == "down"), "{when}: {nodes:?}");
+    };
+    let mut command = Command::new(quorate());
+    command.args(["bench", "--clients", "4", "--duration", "60s"]);
+    command.env("QUORATE_COORDINATORS", group.coordinators());
+    command.envs(group.environment.clone()).current_dir(&group.folder);
+    let mut running = Talker::start(command);
+    wait_for("commits", || rows("channel list").iter().filter(|it| is_committed(it)).count() >= 4);
+    kill_process(Pid::from_child(&running.process), Signal::INT).unwrap();
+    assert!(running.process.wait().unwrap().success());
+    is_as_before("interrupted");
+    group.must("bench --clients 1 --batch 2 --warm-up 0s --duration 100ms");
+    is_as_before("after announcements");
+    let flood = "bench --clients 2 --batch 10000 --warm-up 0s --duration 300ms";
+    group.says(flood, 0, "too many to remove");
 }

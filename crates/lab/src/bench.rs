@@ -9,9 +9,11 @@ mod connection;
 mod etcd;
 mod failover;
 mod growth;
+mod leftovers;
 mod load;
 mod owner;
 mod quiet;
+mod rates;
 mod report;
 mod session;
 mod tls_cost;
@@ -21,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use client::proto::GetStatusRequest;
+use client::proto::{GetStatusRequest, ListNodesRequest};
 use client::{Endpoints, Operator};
 use console::{Failure, Global, Output, Progress, connect, parse::duration, stop};
 
@@ -32,10 +34,11 @@ use load::Work;
 use report::{Measured, Report};
 
 /// A log line for every event would be measured too, and one caller here stands for thousands.
-pub(crate) const SERVE_FLAGS: [(&str, &str); 4] = [
+pub(crate) const SERVE_FLAGS: [(&str, &str); 5] = [
     ("--log-filter", "warn"),
     ("--limits-requests-per-second", "1000000000"),
     ("--limits-streams", "1000000"),
+    ("--limits-connections", "1000000"),
     ("--limits-bytes-per-second", "1000000000000"),
 ];
 const ETCD: Service = Service { flag: "--etcd-listen", port: None };
@@ -176,6 +179,11 @@ impl Bench {
         given.map(|given| console::endpoints(given, global)).transpose()
     }
 
+    fn has_workers(&self) -> bool {
+        let has_channels = self.kind.iter().any(|kind| !matches!(kind, Kind::Puts | Kind::Gets));
+        (has_channels && !self.no_load) || self.quiet_sessions > 0
+    }
+
     /// Refuses loads that would go elsewhere than was meant.
     fn check(&self) -> Result<(), Failure> {
         let has_keys = self.kind.iter().any(|kind| matches!(kind, Kind::Puts | Kind::Gets));
@@ -205,7 +213,7 @@ fn length(text: &str) -> Result<Duration, String> {
 /// Runs it.
 pub async fn run(mut arguments: Bench, global: &Global, output: &Output) -> Result<(), Failure> {
     arguments.check()?;
-    arguments.key_prefix = format!("bench-{}", owner::run_name()?);
+    arguments.key_prefix = format!("bench-{}", leftovers::run_name()?);
     let global = &Global { spawns_with_tls: arguments.tls, ..global.clone() };
     arguments.etcd_endpoints = global.bare(&arguments.etcd_endpoints)?;
     if arguments.against_plain {
@@ -238,13 +246,18 @@ pub async fn run(mut arguments: Bench, global: &Global, output: &Output) -> Resu
     ended
 }
 
-/// Measures servers that somebody else started. However that ends, its keys are deleted.
+/// Measures servers that somebody else started. However that ends, its keys, channels and workers
+/// are removed, unless the channels are too many.
 async fn on_running(arguments: &Bench, global: &Global, output: &Output) -> Result<(), Failure> {
     let (addresses, etcd) =
         (console::endpoints(&global.coordinators, global)?, arguments.etcd(global)?);
+    let operator = arguments.has_workers().then(|| connect(global)).transpose()?;
+    // Where nothing can be written, nothing has to be removed.
     if let Some(endpoints) = &etcd {
-        // Where nothing can be written, nothing has to be deleted.
         etcd::leader(endpoints).await?;
+    }
+    if let Some(operator) = &operator {
+        operator.list_nodes(ListNodesRequest { page_size: 1, ..Default::default() }).await?;
     }
     let ended = tokio::select! {
         ended = measure(arguments, None, &addresses, global, output) => ended,
@@ -253,6 +266,14 @@ async fn on_running(arguments: &Bench, global: &Global, output: &Output) -> Resu
     if let Some(endpoints) = &etcd
         && let Err(failure) = etcd::delete_keys(arguments.key_space(), endpoints).await
     {
+        output.note(failure.reason().unwrap_or_default());
+    }
+    let Some(operator) = &operator else { return ended };
+    let removed = tokio::select! {
+        removed = leftovers::remove_all(operator, output) => removed,
+        stopped = stop::requested(false) => stopped,
+    };
+    if let Err(failure) = removed {
         output.note(failure.reason().unwrap_or_default());
     }
     ended

@@ -9,19 +9,15 @@ use std::time::Duration;
 
 use client::AuthorizedChannel as Channel;
 use client::Operator;
-use client::proto::{
-    GetStatusRequest, NodeStatus, RemoveChannelRequest, Role, SetSettingsRequest,
-    WatchChannelsRequest,
-};
+use client::proto::{GetStatusRequest, NodeStatus, Role, SetSettingsRequest, WatchChannelsRequest};
 use console::{Code, Failure, Global};
-use futures::StreamExt;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::transport::Endpoint;
 
 use super::closed_loop::{Shape, Tally};
+use super::leftovers::{remove, run_name};
 use super::load::{first, spec};
-use super::owner::run_name;
 use super::report::{Measured, histogram};
 use super::session::Session;
 
@@ -39,8 +35,6 @@ const ROUNDS_MAX: usize = 2;
 /// Unread bytes of one session, and of one connection with all its sessions.
 const STREAM_WINDOW: u32 = 4 << 20;
 const CONNECTION_WINDOW: u32 = 64 << 20;
-/// Removals under way at a time.
-const REMOVALS: usize = 64;
 
 /// Measures with one session for each client, and leaves no channel behind. `is_ours`: the group
 /// was started for it, so its settings may be changed.
@@ -69,7 +63,8 @@ pub(super) async fn run(
     for _ in 0..ROUNDS_MAX {
         let names = announce(operator, &mut sessions, CHANNELS).await?;
         sessions = total.send(sessions, shape.batch).await?;
-        remove(operators, names).await;
+        // What stays is removed at the end, or goes with the group.
+        let _left = remove(operators, names).await;
         if total.took >= shape.duration {
             break;
         }
@@ -188,14 +183,6 @@ async fn announce(
 
 fn broken(error: tokio::task::JoinError) -> Failure {
     Failure::failed(format!("a session of the benchmark: {error}"))
-}
-
-/// Removes what a round announced. What cannot be removed stays under a name that tells its origin.
-async fn remove(operators: &[Operator], names: Vec<String>) {
-    let removals = names.into_iter().zip(operators.iter().cycle()).map(|(name, operator)| {
-        operator.remove_channel(RemoveChannelRequest { write: None, name })
-    });
-    futures::stream::iter(removals).buffer_unordered(REMOVALS).for_each(|_| async {}).await;
 }
 
 /// Connections to the leader, which alone keeps sessions.

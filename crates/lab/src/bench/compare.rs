@@ -10,7 +10,6 @@ use client::Endpoints;
 use client::proto::TakeSnapshotRequest;
 use console::{Failure, Global, Output, Progress, stop};
 
-pub(super) use self::table::median;
 use self::table::{Comparison, Long, Pair, Ratio};
 use super::closed_loop::Shape;
 use super::etcd::cluster::{self, Cluster};

@@ -8,8 +8,8 @@ use client::proto::WatchChannelsRequest;
 use console::{Failure, Progress};
 use tokio::time::{Instant, sleep};
 
+use super::leftovers::run_name;
 use super::load::spec;
-use super::owner::run_name;
 use super::report::Failovers;
 use crate::group::{Group, wait};
 

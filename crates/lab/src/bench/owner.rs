@@ -7,15 +7,17 @@ use std::time::Duration;
 
 use client::agent::{AgentOptions, SessionHandle};
 use client::proto::{
-    FindOwnerRequest, OwnerClaim, RemoveChannelRequest, Role, WatchChannelsRequest,
+    DescribeNodeRequest, FindOwnerRequest, OwnerClaim, Role, WatchChannelsRequest,
 };
 use client::{
-    Assignment, CancellationToken, Endpoints, Operator, ReleaseFailure, WatchFailure, Worker,
+    Assignment, CancellationToken, Endpoints, ErrorKind, Operator, ReleaseFailure, WatchFailure,
+    Worker, node_named,
 };
-use console::{Failure, render};
-use tokio::task::JoinHandle;
+use console::Failure;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::leftovers::{remove, run_name};
 use super::load::{Claim, spec};
 use crate::group::wait;
 
@@ -32,7 +34,8 @@ pub(super) struct Owner {
     run: String,
     claims: Claims,
     stop: CancellationToken,
-    agent: JoinHandle<Result<(), client::Error>>,
+    /// Ends when this is dropped: it would register again after it was revoked.
+    agent: JoinSet<Result<(), client::Error>>,
 }
 
 /// Accepts every channel, and does nothing with it.
@@ -85,14 +88,6 @@ pub(super) fn agent(addresses: &Endpoints, name: String) -> AgentOptions {
     options
 }
 
-/// Eight hex digits that no other run has.
-pub(super) fn run_name() -> Result<String, Failure> {
-    let mut bytes = [0_u8; 4];
-    getrandom::fill(&mut bytes)
-        .map_err(|error| Failure::failed(format!("no random numbers from the system: {error}")))?;
-    Ok(render::hex(&bytes))
-}
-
 impl Owner {
     /// Registers it, announces one channel for each client, and waits until all are owned: by this
     /// worker, or in a group with other workers by those too.
@@ -105,10 +100,12 @@ impl Owner {
         let (idle, claims) = Idle::new();
         let stop = CancellationToken::new();
         let options = agent(addresses, format!("bench-{run}"));
-        let agent = tokio::spawn(client::agent::run(options, idle, stop.clone()));
+        let mut agent = JoinSet::new();
+        agent.spawn(client::agent::run(options, idle, stop.clone()));
         let names: Vec<String> =
             (0..clients.min(CHANNELS_MAX)).map(|number| format!("bench-{run}-{number}")).collect();
         let owner = Self { operator: operator.clone(), names, run, claims, stop, agent };
+        owner.registered().await?;
         owner.acquire().await?;
         Ok(owner)
     }
@@ -117,23 +114,33 @@ impl Owner {
         &self.run
     }
 
-    /// The channels it owns now.
+    /// Those of its own channels that it has now. It may be given others, whose positions are real.
     pub(super) fn claims(&self) -> Vec<Claim> {
         let claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
-        let claim =
-            |(name, claim): (&String, &OwnerClaim)| Claim { name: name.clone(), claim: *claim };
-        claims.iter().map(claim).collect()
+        let claim = |name: &String| Some(Claim { name: name.clone(), claim: *claims.get(name)? });
+        self.names.iter().filter_map(claim).collect()
     }
 
     /// Removes its channels and ends its session.
     pub(super) async fn stop(self) {
-        for name in self.names {
-            let request = RemoveChannelRequest { write: None, name };
-            // What cannot be removed now stays behind under a name that tells where it is from.
-            let _left = self.operator.remove_channel(request).await;
-        }
+        // What stays is removed at the end, or goes with the group.
+        let _left = remove(&[self.operator], self.names).await;
         self.stop.cancel();
-        let _ended = self.agent.await;
+        let _ended = self.agent.join_all().await;
+    }
+
+    /// Channels that are announced earlier all go to other workers.
+    async fn registered(&self) -> Result<(), Failure> {
+        let until = Instant::now() + PATIENCE;
+        loop {
+            let node = Some(node_named(format!("bench-{}", self.run)));
+            match self.operator.describe_node(DescribeNodeRequest { read: None, node }).await {
+                Ok(_) => return Ok(()),
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => return Err(error.into()),
+            }
+            wait(until, "the benchmark's worker to register").await?;
+        }
     }
 
     async fn all_are_elsewhere(&self) -> bool {

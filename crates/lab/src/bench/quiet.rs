@@ -9,7 +9,8 @@ use console::Failure;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::owner::{Idle, agent, run_name};
+use super::leftovers::run_name;
+use super::owner::{Idle, agent};
 use super::report::Quiet;
 use super::{load, usage};
 use crate::group::{Group, wait};

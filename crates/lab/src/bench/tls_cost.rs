@@ -4,9 +4,10 @@ use console::{Failure, Global, Output, Progress, stop, table};
 use serde::Serialize;
 
 use super::closed_loop::Shape;
-use super::compare::{median, settle};
+use super::compare::settle;
 use super::etcd::{self, Access};
 use super::load::{self, Work};
+use super::rates::Rates;
 use super::report::Measured;
 use super::{Bench, Kind, spawn};
 use crate::group::Group;
@@ -79,23 +80,17 @@ async fn measure(bench: &Bench, group: &Group, load: (Kind, u32)) -> Result<Meas
 
 impl Cost {
     fn of(rounds: &[(Measured, Measured)]) -> Option<Self> {
-        let sorted = |figure: fn(f64, f64) -> f64| {
-            let rates = rounds
-                .iter()
-                .map(|(tls, plain)| figure(tls.operations_per_second, plain.operations_per_second));
-            let mut figures: Vec<f64> = rates.collect();
-            figures.sort_by(f64::total_cmp);
-            figures
-        };
-        let (ratios, first) = (sorted(|tls, plain| tls / plain), &rounds.first()?.0);
+        let Rates { first, second, ratio, ratio_min, ratio_max } =
+            Rates::of(rounds.iter().map(|(tls, plain)| [tls, plain]))?;
+        let Measured { kind, clients, .. } = rounds.first()?.0;
         Some(Self {
-            kind: first.kind,
-            clients: first.clients,
-            tls_per_second: median(&sorted(|tls, _| tls))?,
-            plain_per_second: median(&sorted(|_, plain| plain))?,
-            ratio: median(&ratios)?,
-            ratio_min: *ratios.first()?,
-            ratio_max: *ratios.last()?,
+            kind,
+            clients,
+            tls_per_second: first,
+            plain_per_second: second,
+            ratio,
+            ratio_min,
+            ratio_max,
             errors: rounds.iter().map(|(tls, plain)| tls.errors + plain.errors).sum(),
         })
     }

@@ -3,6 +3,7 @@
 use console::table;
 use serde::Serialize;
 
+use crate::bench::rates::Rates;
 use crate::bench::report::{Measured, Quiet, milliseconds};
 
 /// Everything one comparison found.
@@ -45,28 +46,11 @@ pub(super) struct Long {
 impl Ratio {
     /// None without any round.
     pub(super) fn of(rounds: Vec<Pair<Measured>>) -> Option<Self> {
-        let sorted = |figure: fn(f64, f64) -> f64| {
-            let of = |Pair { quorate, etcd }: &Pair<Measured>| {
-                figure(quorate.operations_per_second, etcd.operations_per_second)
-            };
-            let mut figures: Vec<f64> = rounds.iter().map(of).collect();
-            figures.sort_by(f64::total_cmp);
-            figures
-        };
-        let ratios = sorted(|quorate, etcd| quorate / etcd);
+        let Rates { first, second, ratio, ratio_min, ratio_max } =
+            Rates::of(rounds.iter().map(|round| [&round.quorate, &round.etcd]))?;
         let Measured { kind, clients, .. } = rounds.first()?.quorate;
-        Some(Self {
-            kind,
-            clients,
-            operations_per_second: Pair {
-                quorate: median(&sorted(|quorate, _| quorate))?,
-                etcd: median(&sorted(|_, etcd| etcd))?,
-            },
-            ratio: median(&ratios)?,
-            ratio_min: *ratios.first()?,
-            ratio_max: *ratios.last()?,
-            rounds,
-        })
+        let operations_per_second = Pair { quorate: first, etcd: second };
+        Some(Self { kind, clients, operations_per_second, ratio, ratio_min, ratio_max, rounds })
     }
 
     fn row(&self) -> [String; 5] {
@@ -117,11 +101,6 @@ pub(super) fn text(comparison: &Comparison) -> String {
     let own = rounds().filter(|pair| pair.etcd.kind == pair.quorate.kind);
     let theirs = long.etcd.puts.errors + own.map(|pair| pair.etcd.errors).sum::<u64>();
     format!("{table}\n\nfailed requests: Quorate {ours}, etcd {theirs}")
-}
-
-pub(in crate::bench) fn median(sorted: &[f64]) -> Option<f64> {
-    let (lower, upper) = (sorted.len().checked_sub(1)? / 2, sorted.len() / 2);
-    Some(f64::midpoint(*sorted.get(lower)?, *sorted.get(upper)?))
 }
 
 #[cfg(test)]
