@@ -1,7 +1,16 @@
 //! Goal: a word means the same thing in every command, and nothing is replaced in silence.
 //! Method: the binary against one coordinator.
 
+use std::convert::Infallible;
+
 use tests::harness::Group;
+use tests::processes::{json, wait_for};
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::Request;
+use tonic::transport::server::TcpIncoming;
+use tonic::transport::{Endpoint, Server};
+use tower::{ServiceExt, service_fn};
 
 use crate::cluster::{all_watched, worker};
 use crate::query_codes::{empty, end, loaded};
@@ -75,6 +84,45 @@ async fn names_are_taken_wherever_ids_are() {
     end(group).await;
 }
 
+/// The address of a way to the group that refuses to list nodes.
+fn without_node_list(group: &Group) -> String {
+    let endpoint = Endpoint::from_shared(format!("http://{}", group.client_address(0))).unwrap();
+    let channel = endpoint.connect_lazy();
+    let pass_on = service_fn(move |request: Request<Body>| {
+        let channel = channel.clone();
+        async move {
+            if request.uri().path().ends_with("/ListNodes") {
+                return Ok(Status::permission_denied("no list").into_http());
+            }
+            Ok::<_, Infallible>(channel.oneshot(request).await.unwrap())
+        }
+    });
+    let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = incoming.local_addr().unwrap().to_string();
+    tokio::spawn(Server::builder().serve_with_incoming(pass_on, incoming));
+    address
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_explanation_says_who_its_nodes_are_or_were() {
+    let (group, _query, a) = loaded().await;
+    let _b = QueryNode::start(&group, "b").await;
+    let segment = "explain segment 11 --collection c1";
+    says(&group, segment, 0, "\n\nn1 is a\n");
+    says(&group, "explain replica 1", 0, "\n\nn1 is a");
+    let then = json(&ask(&group, &format!("{segment} -o json")))["revision"].clone();
+
+    let hindered = format!("explain replica 1 --coordinators {}", without_node_list(&group));
+    let told = says(&group, &hindered, 0, "n1 has 3 of its items");
+    assert!(told.contains("the names of the nodes are missing"), "{told}");
+
+    drop(a);
+    says(&group, "node revoke a", 0, "");
+    wait_for("a to be forgotten", || !says(&group, "node list -o json", 0, "").contains(r#""a""#));
+    says(&group, &format!("explain replica 1 --at {then}"), 0, "\n\nn1 is a");
+    end(group).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replaced_pin_or_pause_and_a_lowered_limit_are_told() {
     let (group, _query, _a) = loaded().await;
@@ -85,9 +133,7 @@ async fn a_replaced_pin_or_pause_and_a_lowered_limit_are_told() {
     assert!(!says(&group, "balance pause --reason night", 0, "").contains("replaces"));
     says(&group, "balance pause --reason lunch --for 1h", 0, r#"until resumed: "night""#);
     says(&group, "rg create gold --requests 1 --limits 5", 0, "");
-    tests::processes::wait_for("gold has a node", || {
-        says(&group, "rg describe gold", 0, "").contains(":1")
-    });
+    wait_for("gold has a node", || says(&group, "rg describe gold", 0, "").contains(":1"));
     let transfer = "rg transfer-node gold __default_resource_group";
     says(&group, transfer, 0, "limits of gold lowered from 5 to 0");
     end(group).await;

@@ -1,9 +1,12 @@
 //! `explain segment|shard|collection|replica|node`: why the query side is as it is, now or at an
 //! earlier moment.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use clap::Args;
+use client::Operator;
 use client::proto::explain_request::What;
-use client::proto::{ExplainItem, ExplainRequest, ExplainResponse};
+use client::proto::{ExplainItem, ExplainRequest, ExplainResponse, ListNodesRequest};
 use console::{Failure, Global, Moment, Output, connect, pairs, render, table};
 use serde_json::{Value, json};
 
@@ -135,7 +138,43 @@ pub(crate) async fn run(
     };
     let request = ExplainRequest { read: global.read(), revision, what: Some(what) };
     let answer = operator.explain(request).await?;
-    output.show(&shown(&answer), |_| text(&answer))
+    output.show(&shown(&answer), |_| text(&answer))?;
+    if output.json() {
+        return Ok(());
+    }
+    match legend(&answer, &operator, global).await {
+        Ok(legend) if legend.is_empty() => {}
+        Ok(legend) => output.text(&format!("\n{legend}"))?,
+        Err(error) => output.note(&format!("the names of the nodes are missing: {error}")),
+    }
+    Ok(())
+}
+
+/// Who the nodes are that the text calls `n2`. No id is given twice, so today's names hold for any
+/// moment; a session that the group no longer remembers stays without one.
+async fn legend(
+    answer: &ExplainResponse,
+    operator: &Operator,
+    global: &Global,
+) -> Result<String, client::Error> {
+    let text = text(answer);
+    let words = text.split(|char: char| !char.is_alphanumeric() && char != '_');
+    let node_ids: BTreeSet<u64> =
+        words.filter_map(|word| word.strip_prefix('n')?.parse().ok()).collect();
+    let candidates = answer.candidates.iter().map(|one| (one.node_id, one.node_name.clone()));
+    let mut names: BTreeMap<u64, String> = candidates.collect();
+    let mut request = ListNodesRequest { read: global.read(), ..Default::default() };
+    while node_ids.iter().any(|node_id| !names.contains_key(node_id)) {
+        let page = operator.list_nodes(request.clone()).await?;
+        names.extend(page.nodes.into_iter().map(|node| (node.node_id, node.name)));
+        names.extend(page.ended.into_iter().map(|node| (node.node_id, node.name)));
+        if page.next_page_token.is_empty() {
+            break;
+        }
+        request.page_token = page.next_page_token;
+    }
+    let named = |node_id| Some(format!("n{node_id} is {}", names.get(node_id)?));
+    Ok(node_ids.iter().filter_map(named).collect::<Vec<_>>().join(", "))
 }
 
 fn shown(answer: &ExplainResponse) -> Value {
