@@ -9,6 +9,8 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde_json::Value;
 use tests::processes::{Dev, json, quorate, wait_for};
 
+use crate::waiting::Talker;
+
 fn run(arguments: &[&str]) -> Output {
     Command::new(quorate()).args(arguments).output().expect("the binary starts")
 }
@@ -160,6 +162,24 @@ fn a_running_group_answers_every_question() {
     assert!(reason.contains("ttl_ms"), "{reason}");
     let reason = refused(&dev.ask(&["channel", "watch", name, "--collection", "7"]), 4);
     assert!(reason.contains("CONFLICT"), "{reason}");
+}
+
+#[test]
+fn what_dev_exports_is_all_that_a_shell_needs() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut dev = Command::new(quorate());
+    dev.args(["dev", "--tls", "--port", "0", "--workers", "1", "--data-dir"]);
+    dev.arg(directory.path().join("ann's group"));
+    let mut dev = Talker::start(dev);
+    let lines = std::iter::repeat_with(|| dev.line_with("QUORATE_"));
+    let pasted: Vec<String> = lines.take_while(|line| line.starts_with("export ")).collect();
+    // Without it the command would ask whoever has the default port.
+    let script =
+        format!("{}\nprintenv QUORATE_COORDINATORS && \"$0\" node list", pasted.join("\n"));
+    let mut shell = Command::new("/bin/sh");
+    shell.env_remove("QUORATE_COORDINATORS").args(["-c", &script]).arg(quorate());
+    let output = shell.output().expect("a shell");
+    assert!(output.status.success(), "{script}: {output:?}");
 }
 
 #[test]

@@ -24,7 +24,12 @@ pub(super) async fn run(group: &mut Group, output: &Output) -> Result<(), Failur
     for line in group.secrets.iter().flat_map(|secrets| secrets.exports("".as_ref())) {
         say(output, &line)?;
     }
-    say(output, &format!("QUORATE_COORDINATORS={}", group.addresses().join(",")))?;
+    let coordinators = format!("QUORATE_COORDINATORS={}", group.addresses().join(","));
+    if group.secrets.is_some() {
+        say(output, &format!("export {coordinators}"))?;
+    }
+    // Scripts wait for this line.
+    say(output, &coordinators)?;
     loop {
         tokio::select! {
             item = watch.next() => match item? {
