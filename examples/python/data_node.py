@@ -18,7 +18,7 @@ from commits import claim_of, commit_all
 from connection import open_channel, parse_arguments
 from leader import Coordinators, described, reason_of
 
-ANSWER_WITHIN = 2.0  # seconds for a registration
+ANSWER_WITHIN = 2.0  # seconds for a registration, or to send anything
 HOPELESS = ("INVALID_ARGUMENT", "UNAUTHENTICATED", "PERMISSION_DENIED")  # at any coordinator
 
 
@@ -52,15 +52,15 @@ class DataNode:
                 address = self.coordinators.leader
                 async with open_channel(grpc.aio, address, self.options) as channel:
                     await self.session(channel)
-            except ConnectionError:
-                self.coordinators.failed()
+            except ConnectionError as error:
+                await asyncio.sleep(self.coordinators.failed(error))
             except grpc.RpcError as error:
                 if error.code().name in HOPELESS:
                     raise
                 if reason_of(error)[0] == "STALE_NODE" and self.node:
                     self.fence("the session is over")
-                elif not self.coordinators.failed(error):
-                    await asyncio.sleep(0.05)
+                else:
+                    await asyncio.sleep(self.coordinators.failed(error))
             if self.node and not self.may_commit():
                 self.fence("no renewal was acknowledged in time")
 
@@ -102,7 +102,12 @@ class DataNode:
     async def send(self, call, **body):
         self.seq += 1
         self.sent[self.seq] = time.monotonic()
-        await call.write(node_pb2.SessionRequest(seq=self.seq, **body))
+        writing = call.write(node_pb2.SessionRequest(seq=self.seq, **body))
+        try:
+            # A coordinator that hangs takes the connection, and the first write waits for it.
+            await asyncio.wait_for(writing, ANSWER_WITHIN)
+        except asyncio.TimeoutError:
+            raise ConnectionError("no answer") from None
 
     async def report(self, call):
         who = {"node_id": self.node[0], "node_epoch": self.node[1]}
@@ -131,6 +136,7 @@ class DataNode:
             self.due = 0.0 if self.assignments.acks else self.due
 
     def take_registered(self, answer, sent_at):
+        self.coordinators.answered()
         node = (answer.node_id, answer.node_epoch)
         self.lifetime = (answer.ttl_ms - answer.margin_ms) / 1000
         self.renew_every, self.registered, self.due = answer.renew_every_ms / 1000, True, 0.0

@@ -25,6 +25,7 @@ class Operator:
     def call(self, stub, method, request):
         """Asks until somebody answers. The request, and so its id, is the same each time."""
         until = time.monotonic() + DEADLINE
+        self.coordinators.answered()
         while True:
             with open_channel(grpc, self.coordinators.leader, self.options) as channel:
                 try:
@@ -32,8 +33,7 @@ class Operator:
                 except grpc.RpcError as error:
                     if error.code() not in LATER or time.monotonic() > until:
                         raise
-                    if not self.coordinators.failed(error):
-                        time.sleep(0.05)
+                    time.sleep(self.coordinators.failed(error))
 
     def channels(self, method, request):
         return self.call(channel_pb2_grpc.ChannelServiceStub, method, request)

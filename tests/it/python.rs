@@ -11,10 +11,12 @@ use client::agent::AgentOptions;
 use client::demo::{DemoOptions, DemoWorker};
 use client::{CancellationToken, agent, node_named, proto as v1};
 use rustix::process::{Pid, Signal, kill_process};
-use tests::harness::{Group, wait_for};
+use tests::harness::{Group, PATIENCE, wait_for};
 use tests::processes::Dev;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
+
+use crate::waiting::Talker;
 
 const CHANNELS: [&str; 2] = ["orders_0", "orders_1"];
 
@@ -65,6 +67,16 @@ impl Python {
         let done = command.args(arguments).output().await.expect("python runs");
         let text = |bytes| String::from_utf8(bytes).expect("utf-8");
         if done.status.success() { Ok(text(done.stdout)) } else { Err(text(done.stderr)) }
+    }
+
+    /// Runs a program that imports the examples; its standard output and error.
+    async fn evaluate(&self, program: &str) -> (String, String) {
+        let mut command = Command::new(&self.interpreter);
+        command.args(["-c", program]).env("PYTHONDONTWRITEBYTECODE", "1");
+        let path = format!("{}:{}", self.stubs, self.examples.display());
+        let done = command.env("PYTHONPATH", path).output().await.expect("python runs");
+        let text = |bytes| String::from_utf8(bytes).expect("utf-8");
+        (text(done.stdout), text(done.stderr))
     }
 
     fn data_node(&self, coordinators: &str, name: &str) -> DataNode {
@@ -172,7 +184,7 @@ async fn a_python_data_node_lives_through_a_drain_and_a_stop() {
     let mut order = group.running();
     order.sort_by_key(|at| *at == leader);
     let order: Vec<String> = order.into_iter().map(|at| group.client_address(at)).collect();
-    let coordinators = order.join(",");
+    let coordinators = order.join(" , ");
 
     let node = python.data_node(&coordinators, "py");
     node.says(0, "registered n").await;
@@ -232,7 +244,7 @@ async fn the_python_examples_use_tokens_and_certificates() {
     let authority = ("QUORATE_CA_FILE", tls.join("ca.pem"));
 
     python.credentials = vec![authority.clone(), ("QUORATE_TOKEN_FILE", tls.join("worker.token"))];
-    let node = python.data_node(coordinators, "py");
+    let mut node = python.data_node(coordinators, "py");
     node.says(0, "registered n").await;
     dev.settled();
     python.credentials = dev.environment();
@@ -252,6 +264,64 @@ async fn the_python_examples_use_tokens_and_certificates() {
     python.credentials.push(("QUORATE_KEY_FILE", tls.join("milvus.key")));
     let said = python.operate(coordinators, &["list"]).await.unwrap();
     assert!(said.contains("orders_0\twatched\tpy\tt"), "{said}");
+
+    // Asked to end, it hands its channel over first, and says goodbye.
+    assert!(dev.ask(&["node", "undrain", "worker-1"]).status.success());
+    node.signal(Signal::TERM);
+    let released = node.says(0, &format!("released {} t", CHANNELS[0])).await;
+    node.says(released, "left").await;
+    let ended = tokio::time::timeout(PATIENCE, node.process.wait()).await.unwrap().unwrap();
+    assert!(ended.success(), "{ended}");
+    let gone = String::from_utf8(dev.ask(&["node", "list", "--ended"]).stdout).unwrap();
+    assert!(gone.contains("py") && gone.contains("it left"), "{gone}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_python_examples_say_why_they_get_no_answer() {
+    let python = Python::prepare().await;
+    // Both are ours: one refuses, the other takes connections and says nothing.
+    let refusing = tokio::net::TcpSocket::new_v4().unwrap();
+    refusing.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let [refusing, silent] =
+        [refusing.local_addr(), silent.local_addr()].map(|address| address.unwrap().to_string());
+    let cases = [
+        ("data_node.py", "--name=py", &silent, "no answer"),
+        ("operator_tool.py", "list", &refusing, "(UNAVAILABLE)"),
+        ("data_node.py", "--name=py", &refusing, "(UNAVAILABLE)"),
+    ];
+    let mut running = cases.map(|(script, argument, address, _)| {
+        let mut command = python.command(script, &format!(" {address} ,"));
+        command.arg(argument);
+        Talker::start(command.into_std())
+    });
+    for (one, (_, _, address, why)) in running.iter_mut().zip(cases) {
+        let line = one.line_with("still trying");
+        assert!(line.contains(&format!("trying: {address}: ")) && line.ends_with(why), "{line}");
+    }
+    let [.., node] = &mut running;
+    kill_process(Pid::from_child(&node.process), Signal::TERM).unwrap();
+    assert_eq!(node.line_with("left"), "left");
+}
+
+/// Fails at these seconds, and is answered before the last.
+const PAUSES: &str = r#"
+import time
+from leader import Coordinators
+
+coordinators = Coordinators("a:1")
+for now in (100, 100.9, 101, 102, 111, 112):
+    time.monotonic = lambda: now
+    if now == 112:
+        coordinators.answered()
+    print(coordinators.failed(ConnectionError(now)), end=" ")
+"#;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_python_examples_slow_down_until_they_are_answered() {
+    let (pauses, told) = Python::prepare().await.evaluate(PAUSES).await;
+    assert_eq!(pauses, "0.05 0.05 0.3 0.3 0.3 0.05 ", "{told}");
+    assert_eq!(told, "still trying: a:1: 101\nstill trying: a:1: 111\n");
 }
 
 /// Commits twice, of one channel that is refused for good and of one that cannot be reached now.
@@ -291,14 +361,8 @@ print({name: Stub.asked.count(name) for name in Stub.reasons})
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_python_data_node_does_not_repeat_what_is_refused_for_good() {
-    let python = Python::prepare().await;
-    let mut command = Command::new(&python.interpreter);
-    command.args(["-c", FINAL_AND_PASSING]).env("PYTHONDONTWRITEBYTECODE", "1");
-    let path = format!("{}:{}", python.stubs, python.examples.display());
-    let done = command.env("PYTHONPATH", path).output().await.expect("python runs");
-    let said = String::from_utf8(done.stdout).expect("utf-8");
+    let (said, errors) = Python::prepare().await.evaluate(FINAL_AND_PASSING).await;
     let last = said.lines().last();
-    let errors = String::from_utf8_lossy(&done.stderr);
     assert_eq!(last, Some("{'lost': 1, 'gone': 1, 'busy': 3}"), "{said}{errors}");
     assert_eq!(said.matches("commit refused").count(), 2, "{said}");
 }
