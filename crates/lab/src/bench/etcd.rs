@@ -71,6 +71,21 @@ pub(super) async fn run(
     shape: Shape,
     addresses: &Endpoints,
 ) -> Result<Measured, Failure> {
+    let kind = match access {
+        Access::Put => "puts",
+        Access::Get => "gets",
+    };
+    let clients = prepare(access, space, shape, addresses).await?;
+    closed_loop::run(kind, Shape { batch: 1, ..shape }, clients.into_iter()).await
+}
+
+/// The clients of a load, connected to the leader. What they are to read is written first.
+pub(super) async fn prepare(
+    access: Access,
+    space: KeySpace<'_>,
+    shape: Shape,
+    addresses: &Endpoints,
+) -> Result<Vec<impl Client + use<>>, Failure> {
     let (address, _) = leader(addresses).await?;
     let connections =
         (0..shape.connections).map(|_| Connection::open(&address, addresses.credentials()));
@@ -83,14 +98,10 @@ pub(super) async fn run(
             KeyClient { access, connection, data: Arc::clone(data), next, step }
         })
     };
-    let kind = match access {
-        Access::Put => "puts",
-        Access::Get => {
-            try_join_all(clients(Access::Put).map(KeyClient::fill)).await?;
-            "gets"
-        }
-    };
-    closed_loop::run(kind, Shape { batch: 1, ..shape }, clients(access)).await
+    if access == Access::Get {
+        try_join_all(clients(Access::Put).map(KeyClient::fill)).await?;
+    }
+    Ok(clients(access).collect())
 }
 
 /// Deletes the keys of a run. The leader that it talked to may be gone, so another is waited for.

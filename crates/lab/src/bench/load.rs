@@ -62,6 +62,24 @@ pub(super) async fn run(
     addresses: &Endpoints,
     operators: &[Operator],
 ) -> Result<Measured, Failure> {
+    let (owner, clients) = prepare(work, shape, addresses, operators).await?;
+    let (kind, batch) = match work {
+        Work::Commit { .. } => ("writes", 1),
+        Work::Announce { batch } => ("writes", batch),
+        Work::Find => ("reads", 1),
+    };
+    let measured = closed_loop::run(kind, Shape { batch, ..shape }, clients.into_iter()).await;
+    owner.stop().await;
+    measured
+}
+
+/// The clients of a load, and the owner of their channels, which is to be stopped afterwards.
+pub(super) async fn prepare(
+    work: Work,
+    shape: Shape,
+    addresses: &Endpoints,
+    operators: &[Operator],
+) -> Result<(Owner, Vec<impl Client + use<>>), Failure> {
     let owner = Owner::start(first(operators)?, addresses, shape.clients).await?;
     let claims = owner.claims();
     if claims.is_empty() {
@@ -71,11 +89,6 @@ pub(super) async fn run(
             "other workers got all its channels: use more --clients, or --spawn",
         ));
     }
-    let (kind, batch) = match work {
-        Work::Commit { .. } => ("writes", 1),
-        Work::Announce { batch } => ("writes", batch),
-        Work::Find => ("reads", 1),
-    };
     let shared = operators.iter().cloned().cycle().zip(claims.into_iter().cycle());
     let clients = (0..shape.clients).zip(shared).map(|(number, (operator, claim))| ChannelClient {
         work,
@@ -83,9 +96,8 @@ pub(super) async fn run(
         claim,
         prefix: format!("bench-{}-{number}", owner.run()),
     });
-    let measured = closed_loop::run(kind, Shape { batch, ..shape }, clients).await;
-    owner.stop().await;
-    measured
+    let clients = clients.collect();
+    Ok((owner, clients))
 }
 
 /// Measures commits the way that puts are measured: straight to the leader, without the client

@@ -3,7 +3,7 @@
 use console::{Failure, Global, Output, Progress, stop, table};
 use serde::Serialize;
 
-use super::closed_loop::Shape;
+use super::closed_loop::{Shape, in_turns};
 use super::compare::settle;
 use super::etcd::{self, Access};
 use super::load::{self, Work};
@@ -46,14 +46,7 @@ async fn compare(bench: &Bench, groups: [&Group; 2], output: &Output) -> Result<
     let mut lines = LOADS.map(|_| Vec::new());
     for round in 1..=bench.rounds {
         for (line, load) in lines.iter_mut().zip(LOADS) {
-            let [secured, plain] = groups.map(|group| measure(bench, group, load));
-            // Whoever comes second meets what the first has left to the disk.
-            line.push(if round % 2 == 0 {
-                (secured.await?, plain.await?)
-            } else {
-                let plain = plain.await?;
-                (secured.await?, plain)
-            });
+            line.push(measure(bench, groups, load).await?);
         }
         progress.set(u64::from(round));
     }
@@ -65,24 +58,38 @@ async fn compare(bench: &Bench, groups: [&Group; 2], output: &Output) -> Result<
     })
 }
 
-async fn measure(bench: &Bench, group: &Group, load: (Kind, u32)) -> Result<Measured, Failure> {
-    let shape = Shape { duration: bench.round_duration, ..bench.shape(load.1) };
-    let measured = if load.0 == Kind::Puts {
-        etcd::run(Access::Put, bench.key_space(), shape, &group.service_endpoints()?).await?
+async fn measure(
+    bench: &Bench,
+    [secured, plain]: [&Group; 2],
+    (kind, clients): (Kind, u32),
+) -> Result<[Measured; 2], Failure> {
+    let shape = Shape { duration: bench.round_duration, ..bench.shape(clients) };
+    let measured = if kind == Kind::Puts {
+        let prepare = async |group: &Group| {
+            etcd::prepare(Access::Put, bench.key_space(), shape, &group.service_endpoints()?).await
+        };
+        in_turns("puts", shape, [prepare(secured).await?, prepare(plain).await?]).await?
     } else {
         let work = Work::Commit { position_bytes: bench.position_bytes };
-        let endpoints = group.endpoints()?;
-        load::run(work, shape, &endpoints, &bench.connect(&endpoints, &group.operator)).await?
+        let prepare = async |group: &Group| {
+            let endpoints = group.endpoints()?;
+            let operators = bench.connect(&endpoints, &group.operator);
+            load::prepare(work, shape, &endpoints, &operators).await
+        };
+        let (first, second) = (prepare(secured).await?, prepare(plain).await?);
+        let measured = in_turns("writes", shape, [first.1, second.1]).await?;
+        tokio::join!(first.0.stop(), second.0.stop());
+        measured
     };
-    settle(group).await?;
+    tokio::try_join!(settle(secured), settle(plain))?;
     Ok(measured)
 }
 
 impl Cost {
-    fn of(rounds: &[(Measured, Measured)]) -> Option<Self> {
+    fn of(rounds: &[[Measured; 2]]) -> Option<Self> {
         let Rates { first, second, ratio, ratio_min, ratio_max } =
-            Rates::of(rounds.iter().map(|(tls, plain)| [tls, plain]))?;
-        let Measured { kind, clients, .. } = rounds.first()?.0;
+            Rates::of(rounds.iter().map(<[_; 2]>::each_ref))?;
+        let [Measured { kind, clients, .. }, _] = *rounds.first()?;
         Some(Self {
             kind,
             clients,
@@ -91,7 +98,7 @@ impl Cost {
             ratio,
             ratio_min,
             ratio_max,
-            errors: rounds.iter().map(|(tls, plain)| tls.errors + plain.errors).sum(),
+            errors: rounds.iter().map(|[tls, plain]| tls.errors + plain.errors).sum(),
         })
     }
 
