@@ -1,6 +1,6 @@
 """A data node of Quorate on grpcio: registers, renews, watches, acknowledges, fences itself.
 
-    python data_node.py --coordinators 127.0.0.1:7420 --name py1
+python data_node.py --coordinators 127.0.0.1:7420 --name py1
 """
 
 import argparse
@@ -32,11 +32,12 @@ class DataNode:
     def begin_anew(self):
         """A new session: another incarnation, and nothing runs."""
         self.incarnation = secrets.token_hex(16)
-        self.node, self.fence_at, self.leader_term = None, None, 0
+        self.node: tuple[int, ...] = ()  # id and epoch, once it is registered
+        self.fence_at, self.leader_term = 0.0, 0
         self.assignments.clear()
 
     def may_commit(self):
-        return self.fence_at is not None and time.monotonic() < self.fence_at
+        return time.monotonic() < self.fence_at
 
     def fence(self, why):
         stopped = len(self.assignments.running)
@@ -47,7 +48,7 @@ class DataNode:
         self.begin_anew()
 
     async def run(self):
-        while not (self.goodbye or self.stopping and self.node is None):
+        while not (self.goodbye or self.stopping and not self.node):
             try:
                 address = self.coordinators.leader
                 async with open_channel(grpc.aio, address, self.options) as channel:
@@ -67,16 +68,23 @@ class DataNode:
     async def session(self, channel):
         """One stream. Returns when the session is over, raises when only the stream is."""
         call = node_pb2_grpc.NodeServiceStub(channel).Session()
-        self.sent, self.registered = {}, False  # seq -> when it was sent
+        self.sent: dict[int, float] = {}  # seq -> when it was sent
+        self.registered = False
         self.assignments.pieces.clear()
-        await self.send(call, register=node_pb2.Register(
-            name=self.options.name, address=self.options.name, role=common_pb2.ROLE_DATA,
-            incarnation=self.incarnation, running=self.assignments.runs(),
-        ))
+        await self.send(
+            call,
+            register=node_pb2.Register(
+                name=self.options.name,
+                address=self.options.name,
+                role=common_pb2.ROLE_DATA,
+                incarnation=self.incarnation,
+                running=self.assignments.runs(),
+            ),
+        )
         self.due = time.monotonic() + ANSWER_WITHIN
         reading, committing = asyncio.ensure_future(call.read()), None
         while True:
-            wake_at = self.due if self.fence_at is None else min(self.due, self.fence_at)
+            wake_at = min(self.due, self.fence_at) if self.node else self.due
             await asyncio.wait({reading}, timeout=max(0, wake_at - time.monotonic()))
             # This process may have been stopped meanwhile: the clock comes first.
             if self.node and not self.may_commit():
@@ -86,7 +94,9 @@ class DataNode:
                 if message is grpc.aio.EOF or message.leader_term < self.leader_term:
                     raise ConnectionError("the stream ended, or a deposed leader speaks")
                 if message.WhichOneof("body") == "fence":
-                    return None if self.goodbye else self.fence(message.fence.reason)
+                    if not self.goodbye:
+                        self.fence(message.fence.reason)
+                    return
                 self.take(message)
                 reading = asyncio.ensure_future(call.read())
             if time.monotonic() >= self.due and not self.goodbye:
@@ -113,11 +123,18 @@ class DataNode:
         who = {"node_id": self.node[0], "node_epoch": self.node[1]}
         if self.stopping and self.assignments.drained():
             self.goodbye = True
-            return await self.send(call, goodbye=node_pb2.Goodbye(**who))
-        await self.send(call, report=node_pb2.Report(
-            **who, acks=self.assignments.acks.values(), running=self.assignments.runs(),
-            running_complete=True, stopping=self.stopping,
-        ))
+            await self.send(call, goodbye=node_pb2.Goodbye(**who))
+            return
+        await self.send(
+            call,
+            report=node_pb2.Report(
+                **who,
+                acks=self.assignments.acks.values(),
+                running=self.assignments.runs(),
+                running_complete=True,
+                stopping=self.stopping,
+            ),
+        )
 
     def take(self, message):
         self.leader_term = message.leader_term
@@ -140,7 +157,7 @@ class DataNode:
         node = (answer.node_id, answer.node_epoch)
         self.lifetime = (answer.ttl_ms - answer.margin_ms) / 1000
         self.renew_every, self.registered, self.due = answer.renew_every_ms / 1000, True, 0.0
-        if self.node is None:
+        if not self.node:
             self.node, self.fence_at = node, sent_at + self.lifetime
             print(f"registered n{node[0]} epoch {node[1]}", flush=True)
         elif self.node != node:

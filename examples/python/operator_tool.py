@@ -1,6 +1,6 @@
 """An operator of Quorate on grpcio: announce channels, list them, explain one, drain a worker.
 
-    python operator_tool.py --coordinators 127.0.0.1:7420 watch by-dev_0_1v0 --collection 1
+python operator_tool.py --coordinators 127.0.0.1:7420 watch by-dev_0_1v0 --collection 1
 """
 
 import argparse
