@@ -124,6 +124,23 @@ async fn an_explanation_says_who_its_nodes_are_or_were() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tables_have_names_beside_their_ids() {
+    let (group, _query, _a) = loaded().await;
+    says(&group, "move segment 11 --collection c1 --stay --to a", 0, "");
+    for line in ["collection progress", "collection describe c1", "replica list", "pin list"] {
+        says(&group, line, 0, " 1 (c1) ");
+    }
+    says(&group, "pin list", 0, " 1 (a) ");
+    says(&group, "segment list c1", 0, "serving on 1 (a)");
+    for line in ["explain collection c1", "explain replica r1"] {
+        says(&group, line, 0, "collection 1 is c1");
+    }
+    says(&group, "pin remove segment 11 --collection c1 --replica r1", 0, "accepted");
+    says(&group, "explain replica one", 2, "quorate replica list");
+    end(group).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replaced_pin_or_pause_and_a_lowered_limit_are_told() {
     let (group, _query, _a) = loaded().await;
     let _b = QueryNode::start(&group, "b").await;

@@ -15,6 +15,7 @@ use console::{Failure, Global, Output, columns, connect, pairs, render, table};
 use serde_json::{Value, json};
 
 use crate::database;
+use crate::labels::Labels;
 use crate::names::Names;
 use crate::operator::show_receipt;
 use crate::put::{Put, put};
@@ -258,7 +259,8 @@ async fn describe(
         if found.replicas.is_empty() {
             return head;
         }
-        format!("{head}\n\n{}", replica::text(&found.replicas, |_| loading))
+        let name = Labels::one(spec.collection_id, &spec.name);
+        format!("{head}\n\n{}", replica::text(&found.replicas, &name, |_| loading))
     })
 }
 
@@ -301,12 +303,13 @@ async fn progress(
         output.note(&format!("only the first {LOADS_LISTED_MAX}: `collection list` has all"));
     }
     let shown: Vec<Value> = loads.iter().map(progress_json).collect();
+    let names = Labels::collections(operator, global, output).await;
     output.show(&shown, |_| {
         let mut table = table(["collection", "status", "percent", "readable", "waits for"]);
         for load in &loads {
             let waits = if load.waiting_for.is_empty() { &load.failure } else { &load.waiting_for };
             table.add_row([
-                load.collection_id.to_string(),
+                names.of(load.collection_id),
                 status(load.status()).to_owned(),
                 load.percent.to_string(),
                 yes(load.readable),

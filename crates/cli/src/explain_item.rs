@@ -7,10 +7,11 @@ use clap::Args;
 use client::Operator;
 use client::proto::explain_request::What;
 use client::proto::{ExplainItem, ExplainRequest, ExplainResponse, ListNodesRequest};
-use console::{Failure, Global, Moment, Output, connect, pairs, render, table};
+use console::{Failure, Global, Moment, Output, connect, pairs, parse, render, table};
 use serde_json::{Value, json};
 
 use crate::collection::collection_ref;
+use crate::labels::Labels;
 use crate::names::Names;
 use crate::timeline::Timeline;
 
@@ -23,7 +24,7 @@ pub(crate) struct Segment {
     #[arg(long)]
     collection: String,
     /// Replica to look at; default: the first.
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
+    #[arg(long, default_value_t = 0, hide_default_value = true, value_parser = parse::replica)]
     replica: u64,
     #[command(flatten)]
     past: Past,
@@ -38,7 +39,7 @@ pub(crate) struct Shard {
     #[arg(long)]
     collection: String,
     /// Replica to look at; default: the first.
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
+    #[arg(long, default_value_t = 0, hide_default_value = true, value_parser = parse::replica)]
     replica: u64,
     #[command(flatten)]
     past: Past,
@@ -47,7 +48,8 @@ pub(crate) struct Shard {
 /// Arguments of `explain replica`.
 #[derive(Debug, Args)]
 pub(crate) struct Replica {
-    /// Id of the replica.
+    /// Id of the replica, as in `1` or `r1`.
+    #[arg(value_parser = parse::replica)]
     replica: u64,
     #[command(flatten)]
     past: Past,
@@ -146,6 +148,12 @@ pub(crate) async fn run(
         Ok(legend) if legend.is_empty() => {}
         Ok(legend) => output.text(&format!("\n{legend}"))?,
         Err(error) => output.note(&format!("the names of the nodes are missing: {error}")),
+    }
+    let mut words = answer.summary.split(' ').skip_while(|word| *word != "collection");
+    if let Some(collection_id) = words.nth(1).and_then(|word| word.parse().ok())
+        && let Some(name) = Labels::collections(&operator, global, output).await.name(collection_id)
+    {
+        output.text(&format!("collection {collection_id} is {name}"))?;
     }
     Ok(())
 }

@@ -17,6 +17,7 @@ mod explain_item;
 mod generation;
 mod health;
 mod key_flags;
+mod labels;
 mod last_line;
 mod level;
 mod log;

@@ -196,8 +196,9 @@ fn list(rows: &[Row]) -> String {
             row.voter.to_string(),
             row.client_address.clone(),
             row.peer_address.clone(),
-            row.applied_index.to_string(),
-            row.matched_index.to_string(),
+            render::number(row.applied_index),
+            // Only the leader knows it.
+            render::number(row.matched_index),
         ]);
     }
     table.to_string()

@@ -9,9 +9,10 @@ use client::proto::{
     TransferChannelsRequest, TransferSegmentsRequest, UnpinItemsRequest,
 };
 use client::{Operator, proto};
-use console::{Code, Failure, Global, Output, connect, parse::span, render, table};
+use console::{Code, Failure, Global, Output, connect, parse, render, table};
 use serde_json::{Value, json};
 
+use crate::labels::Labels;
 use crate::names::Names;
 use crate::operator::show_receipt;
 
@@ -53,7 +54,7 @@ pub(crate) struct Named {
     #[arg(long, value_name = "COLLECTION")]
     collection: String,
     /// Only in this replica.
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
+    #[arg(long, default_value_t = 0, hide_default_value = true, value_parser = parse::replica)]
     replica: u64,
 }
 
@@ -83,7 +84,7 @@ struct Pinned {
     #[arg(long, requires = "to")]
     stay: bool,
     /// How long they are wanted there; default: 24h with --stay, else 1h.
-    #[arg(long = "for", requires = "to", value_name = "DURATION", value_parser = span)]
+    #[arg(long = "for", requires = "to", value_name = "DURATION", value_parser = parse::span)]
     duration_ms: Option<u64>,
     /// Reason, for the history.
     #[arg(long, requires = "to", default_value = "", hide_default_value = true)]
@@ -301,8 +302,11 @@ async fn all_pins(
 async fn list(operator: &Operator, global: &Global, output: &Output) -> Result<(), Failure> {
     let pins = all_pins(operator, global.read()).await?;
     let shown: Vec<Value> = pins.iter().map(pin_json).collect();
+    let collections = Labels::collections(operator, global, output).await;
+    let nodes = Labels::nodes(operator, global, output).await;
     output.show(&shown, |_| {
-        let mut table = table(["item", "replica", "worker", "now on", "until", "owner", "why"]);
+        let mut table =
+            table(["item", "collection", "replica", "worker", "now on", "until", "owner", "why"]);
         for pin in &pins {
             let waits = match pin.waiting_for.as_str() {
                 "" => String::new(),
@@ -310,9 +314,10 @@ async fn list(operator: &Operator, global: &Global, output: &Output) -> Result<(
             };
             table.add_row([
                 item(pin),
+                collections.of(pin.collection_id),
                 pin.replica_id.to_string(),
                 format!("{}{}", pin.worker, if pin.stay { ", stays" } else { "" }),
-                render::number(pin.node_id),
+                if pin.node_id == 0 { render::number(0) } else { nodes.of(pin.node_id) },
                 render::time(pin.until_ms),
                 pin.owner.clone(),
                 format!("{}{waits}", pin.reason),

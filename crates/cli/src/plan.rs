@@ -11,6 +11,7 @@ use console::{
 };
 use serde_json::{Value, json};
 
+use crate::labels::Labels;
 use crate::names::Names;
 use crate::operator::show_receipt;
 use crate::settings::each_once;
@@ -102,7 +103,13 @@ pub(crate) async fn run(ask: Ask, global: &Global, output: &Output) -> Result<()
         }
         answer => answer?,
     };
-    output.show(&shown(&plan), |_| text(&plan))?;
+    let collections = if plan.moves.is_empty() || plan.plan.is_empty() {
+        // A plan that was not kept may come from a group without a leader.
+        Labels::default()
+    } else {
+        Labels::collections(&operator, global, output).await
+    };
+    output.show(&shown(&plan), |_| text(&plan, &collections))?;
     // Drains and settings of a kept plan are changes, too.
     if ask.detailed_exitcode && (plan.moves_total > 0 || !plan.plan.is_empty()) {
         let moves = plan.moves_total;
@@ -152,7 +159,7 @@ fn shown(plan: &PlanBalanceResponse) -> Value {
     })
 }
 
-fn text(plan: &PlanBalanceResponse) -> String {
+fn text(plan: &PlanBalanceResponse, collections: &Labels) -> String {
     let kept = if plan.plan.is_empty() {
         format!("not kept: {}", plan.not_kept_because)
     } else {
@@ -182,7 +189,7 @@ fn text(plan: &PlanBalanceResponse) -> String {
         for one in plan.moves.iter().take(SHOWN) {
             let segment = || format!("segment {}", one.segment_id);
             moves.add_row([
-                one.collection_id.to_string(),
+                collections.of(one.collection_id),
                 one.replica_id.to_string(),
                 if one.channel.is_empty() { segment() } else { one.channel.clone() },
                 one.from_node.clone(),
@@ -198,13 +205,15 @@ fn text(plan: &PlanBalanceResponse) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{PlanBalanceResponse, assumed, text};
+    use super::{Labels, PlanBalanceResponse, assumed, text};
 
     #[test]
     fn moves_that_are_not_shown_are_counted() {
         let plan = |count: u8| {
             let moves = vec![Default::default(); count.into()];
-            text(&PlanBalanceResponse { moves, moves_total: count.into(), ..Default::default() })
+            let plan =
+                PlanBalanceResponse { moves, moves_total: count.into(), ..Default::default() };
+            text(&plan, &Labels::default())
         };
         assert!(plan(74).ends_with("and 24 more"), "{}", plan(74));
         assert!(!plan(50).contains("more"));

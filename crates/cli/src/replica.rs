@@ -10,6 +10,7 @@ use console::{Failure, Global, Output, connect, table};
 use serde_json::{Value, json};
 
 use crate::collection::collection_ref;
+use crate::labels::Labels;
 use crate::segments::segments;
 
 /// Commands about replicas.
@@ -55,7 +56,8 @@ pub(crate) async fn run(command: Replica, global: &Global, output: &Output) -> R
     }
     let is_loading = |replica: &Wire| loading.contains(&replica.collection_id);
     let shown: Vec<Value> = replicas.iter().map(|one| json(one, is_loading(one))).collect();
-    output.show(&shown, |_| text(&replicas, is_loading))
+    let collections = Labels::collections(&operator, global, output).await;
+    output.show(&shown, |_| text(&replicas, &collections, is_loading))
 }
 
 /// Runs one about segments.
@@ -120,7 +122,11 @@ pub(crate) fn json(replica: &Wire, loading: bool) -> Value {
 }
 
 /// Replicas for people.
-pub(crate) fn text(replicas: &[Wire], is_loading: impl Fn(&Wire) -> bool) -> String {
+pub(crate) fn text(
+    replicas: &[Wire],
+    collections: &Labels,
+    is_loading: impl Fn(&Wire) -> bool,
+) -> String {
     let mut table = table([
         "replica",
         "collection",
@@ -138,7 +144,7 @@ pub(crate) fn text(replicas: &[Wire], is_loading: impl Fn(&Wire) -> bool) -> Str
         let whole = shards.iter().filter(|shard| shard.serviceable).count();
         table.add_row([
             replica.replica_id.to_string(),
-            replica.collection_id.to_string(),
+            collections.of(replica.collection_id),
             replica.resource_group.clone(),
             replica.phase.clone(),
             replica.rw_nodes.len().to_string(),

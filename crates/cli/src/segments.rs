@@ -7,6 +7,7 @@ use console::{Failure, Global, Output, table};
 use serde_json::{Value, json};
 
 use crate::collection::collection_ref;
+use crate::labels::Labels;
 
 /// Shows them.
 pub(crate) async fn segments(
@@ -24,12 +25,14 @@ pub(crate) async fn segments(
     };
     let found = operator.all_segments(request).await?;
     let shown: Vec<Value> = found.iter().map(segment_json).collect();
+    let nodes = Labels::nodes(operator, global, output).await;
     output.show(&shown, |_| {
         let mut table = table(["segment", "channel", "rows", "bytes", "level", "target", "served"]);
         for segment in &found {
             let spec = segment.spec.clone().unwrap_or_default();
-            let copy =
-                |copy: &client::proto::SegmentCopy| format!("{} {}", copy.node_id, copy.state);
+            let copy = |copy: &client::proto::SegmentCopy| {
+                format!("{} on {}", copy.state, nodes.of(copy.node_id))
+            };
             table.add_row([
                 spec.segment_id.to_string(),
                 spec.channel.clone(),

@@ -46,6 +46,12 @@ pub fn bytes(text: &str) -> Result<u64, String> {
         .map_err(|_error| "must be a number of bytes such as 512MiB or 16GiB".to_owned())
 }
 
+/// Accepts the id of a replica, also as events write it: `r1`.
+pub fn replica(text: &str) -> Result<u64, String> {
+    let number = text.strip_prefix(['r', 'R']).unwrap_or(text);
+    number.parse().map_err(|_error| "must be an id that `quorate replica list` shows".to_owned())
+}
+
 pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
     let value = duration(text)?;
     let longest = Duration::from_secs(3600);

@@ -119,6 +119,11 @@ const CONFIGURATION_EDITS: &[Edit] = &[
     ("[log]", "member = 8\n[log]", &["line 5", "duplicate"]),
     ("[log]", "ttl_ms = 5000\n[log]", &["`ttl_ms`", "settings set"]),
     ("[log]", "", &["`format`", "did you mean `log.format`"]),
+    (
+        "[raft]",
+        "[raft]\netcd_listen = \"127.0.0.1:8\"",
+        &["`etcd_listen`", "above the first section"],
+    ),
     ("data_dir", "DATA-DIR", &["`DATA-DIR`", "did you mean `data_dir`"]),
 ];
 
@@ -204,5 +209,5 @@ async fn a_configuration_reads_the_same_or_is_refused_with_cause_and_place() {
         let config = layers.file(file.path()).and_then(|()| Config::from_layers(&layers));
         config.map_err(|error| error.to_string())
     };
-    assert_eq!(judge(CONFIGURATION, CONFIGURATION_EDITS, read).await, 42);
+    assert_eq!(judge(CONFIGURATION, CONFIGURATION_EDITS, read).await, 43);
 }

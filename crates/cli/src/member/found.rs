@@ -35,12 +35,9 @@ pub(super) async fn bootstrap(
         operator.list_members(ListMembersRequest::default()).await?;
     }
     drop(progress);
-    if shown.created && !output.json() {
-        output.note("the group was formed");
-    }
     warn_if_fragile(members.len(), output);
-    let already = if shown.created { "" } else { " already" };
-    output.show(&shown, |shown| format!("group {} exists{already}", shown.cluster_id))
+    let state = if shown.created { "exists now" } else { "exists already" };
+    output.show(&shown, |shown| format!("group {} {state}", shown.cluster_id))
 }
 
 /// Whom to ask: the listed members, then `--coordinators`, which may reach them by a tunnel.

@@ -99,7 +99,11 @@ pub(super) async fn run(group: &mut Group) -> Result<(), Failure> {
     let mut events: VecDeque<String> = VecDeque::new();
     // A whole path may not fit on the screen.
     let here = std::env::current_dir().unwrap_or_default();
-    let exports = group.secrets.iter().flat_map(|secrets| secrets.exports(&here));
+    let width = ratatui::crossterm::terminal::size().map_or(0, |(width, _)| usize::from(width));
+    let exports = group.secrets.iter().flat_map(|secrets| {
+        let whole = secrets.exports("".as_ref());
+        if whole.iter().all(|line| line.len() <= width) { whole } else { secrets.exports(&here) }
+    });
     let addresses =
         exports.fold(group.addresses().join(","), |text, line| format!("{text}\n{line}"));
     loop {
@@ -156,7 +160,7 @@ fn draw(
     };
     let title = format!(
         "quorate dev   {leader}   term {}   revision {}   Ctrl-C ends it\n\
-         QUORATE_COORDINATORS={addresses}",
+         export QUORATE_COORDINATORS={addresses}",
         picture.term, picture.revision
     );
     frame.render_widget(Paragraph::new(title), head);

@@ -243,6 +243,11 @@ fn hint(name: &str, origin: &Origin) -> String {
     if state::State::new(0).settings().iter().any(|setting| setting.name == last(name)) {
         return "; it is a setting of the whole group: use `quorate settings set`".to_owned();
     }
+    if let Some((section, key)) = name.split_once('.')
+        && Key::named(key).is_some_and(|key| !key.name.contains('.'))
+    {
+        return format!("; `{key}` is not part of [{section}]: move it above the first section");
+    }
     // A right name in the wrong section is as near as a misspelt one.
     let likeness = |key: &Key| {
         let whole = strsim::jaro_winkler(name, key.name);

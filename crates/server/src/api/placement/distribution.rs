@@ -42,10 +42,12 @@ pub fn find(state: &State, meant: Option<&v1::NodeRef>) -> Result<NodeId, Status
     }
     let name = convert::node_name("node.name", &meant.name)?;
     let found = state.node_by_name(&name).filter(|node| node.status != NodeStatus::Down);
-    let found = found.filter(|node| node.registration.role == Role::Query);
-    found
-        .map(|node| node.node)
-        .ok_or_else(|| query::refuse(NODE_NOT_FOUND, format!("no query node {name} is up")))
+    let why = match found {
+        Some(node) if node.registration.role == Role::Query => return Ok(node.node),
+        Some(_) => format!("{name} is not a query node; `quorate node describe` shows what it has"),
+        None => format!("no query node {name} is up"),
+    };
+    Err(query::refuse(NODE_NOT_FOUND, why))
 }
 
 /// Everything a node serves, loads, or has not released.
