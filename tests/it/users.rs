@@ -13,6 +13,8 @@ use tests::members::{AS_MEMBER, Group, MEMBERS, others};
 use tests::processes::wait_for;
 use tonic::Code;
 
+const VERSION: &str = "/quorate.v1.AdminService/GetVersion";
+
 #[test]
 fn the_audit_names_who_it_was_and_what_was_refused() {
     let mut group = Group::secured(&MEMBERS, |_| {});
@@ -57,6 +59,7 @@ fn a_revoked_token_ends_its_streams_and_a_member_can_let_an_administrator_in_aga
         }
     };
     assert_eq!(ended.code(), Code::Unauthenticated, "{ended}");
+    group.says("user update root --token-out root", 4, "choose another name");
     assert_eq!(group.must("user whoami --token-file spare")["role"], "read");
 
     group.must("user remove root");
@@ -111,7 +114,6 @@ fn users_without_tls_are_a_warning() {
 
 #[test]
 fn connections_over_the_limit_are_told_its_name_and_closed() {
-    const VERSION: &str = "/quorate.v1.AdminService/GetVersion";
     let group = Group::secured(&[1], |_| {});
     let (at, root) = (group.coordinators(), group.token("root"));
     let call = |channel: &_| group.call(channel, VERSION).unwrap().0;
@@ -132,11 +134,33 @@ fn connections_over_the_limit_are_told_its_name_and_closed() {
 }
 
 #[test]
+fn a_limit_that_was_too_low_ends_when_it_is_corrected() {
+    let group = Group::secured(&[1], |_| {});
+    group.reconfigure("limits.bytes_per_second = 1");
+    let channel = group.channel(&group.coordinators(), &group.token("root"));
+    let mut events = EventServiceClient::new(channel.clone());
+    let from_start = WatchRequest { from_revision: Some(0), ..Default::default() };
+    let mut watch = group.runtime.block_on(events.watch(from_start)).unwrap().into_inner();
+    let mut next = || {
+        let next = async { tokio::time::timeout(Duration::from_secs(5), watch.message()).await };
+        format!("{:?}", group.runtime.block_on(next).expect("the stream goes on").unwrap())
+    };
+    next();
+    let call = || group.call(&channel, VERSION).unwrap().0.code();
+    assert_eq!(call(), Code::ResourceExhausted);
+    group.reconfigure("");
+    assert_eq!(call(), Code::Ok);
+    group.must("rg create afterwards");
+    while !next().contains("afterwards") {}
+    assert_eq!(call(), Code::Ok, "the open stream counts by the new limit");
+}
+
+#[test]
 fn a_caller_over_a_limit_is_told_its_name_and_others_go_on() {
     let group = Group::secured(&[1], |_| {});
     for (limit, max, path) in [
         ("streams", 3, "/quorate.v1.EventService/Watch"),
-        ("requests_per_second", 3, "/quorate.v1.AdminService/GetVersion"),
+        ("requests_per_second", 3, VERSION),
         ("bytes_per_second", 4_000, "/quorate.v1.AdminService/GetSettings"),
     ] {
         let [broken, other] = ["a", "b"].map(|who| group.user(&format!("{who}{limit}"), "read"));

@@ -192,7 +192,7 @@ fn save(path: &Path, token: &str) -> Result<(), Failure> {
     written.map_err(|error| {
         let (code, hint) = match error.kind() {
             std::io::ErrorKind::AlreadyExists => {
-                (Code::Conflict, "; delete it if a failed try left it")
+                (Code::Conflict, "; choose another name: it may hold a token that is in use")
             }
             _ => (Code::Failed, ""),
         };

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, FutureExt};
 use http_body::{Frame, SizeHint};
 use tls::Remote;
-use tokio::time::{Sleep, sleep_until};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Request, Response};
@@ -96,7 +95,7 @@ struct Metered {
     body: Body,
     call: Arc<(Guard, Pass)>,
     is_answer: bool,
-    pause: Option<Pin<Box<Sleep>>>,
+    pause: Option<BoxFuture<'static, ()>>,
     seen: usize,
 }
 
@@ -109,8 +108,9 @@ impl http_body::Body for Metered {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let Self { body, call, is_answer, pause, seen } = self.get_mut();
-        if let Some(pause) = pause {
-            ready!(pause.as_mut().poll(cx));
+        if let Some(waiting) = pause {
+            ready!(waiting.as_mut().poll(cx));
+            *pause = None;
         }
         let frame = ready!(Pin::new(&mut *body).poll_frame(cx));
         let data = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref());
@@ -120,11 +120,11 @@ impl http_body::Body for Metered {
         if pass.rule.needs == Needs::Nothing && !*is_answer && *seen > PUBLIC_BYTES_MAX {
             return Poll::Ready(Some(Err(Status::out_of_range("this call takes at most 4 KiB"))));
         }
-        let until = pass.ticket.charge(usize::from(pass.rule.is_stream && !*is_answer), bytes);
+        let wait = pass.ticket.charge(usize::from(pass.rule.is_stream && !*is_answer), bytes);
         if !pass.rule.is_stream {
             return Poll::Ready(frame);
         }
-        *pause = until.map(|until| Box::pin(sleep_until(until)));
+        *pause = wait.map(|wait| wait.pass().boxed());
         let Err(refusal) = guard.0.check_again(pass) else { return Poll::Ready(frame) };
         *body = Body::empty();
         let (status, mut trailers) = (guard.status(&refusal), HeaderMap::new());

@@ -76,7 +76,7 @@ impl Gate {
             config: Mutex::new(Arc::new(config.access.clone())),
             raft,
             views,
-            quotas: Mutex::default(),
+            quotas: Mutex::new(Quotas::new(config.access.limits)),
             connections: ConnectionLimit::new(config.access.connections),
             logins: Arc::new(Semaphore::new(1)),
             attempts: Attempts::default(),
@@ -89,9 +89,10 @@ impl Gate {
         Arc::clone(&lock(&self.config))
     }
 
-    /// Holds for calls that begin from now on.
+    /// Limits hold for open calls as well; the rest for calls that begin from now on.
     pub(crate) fn reload(&self, config: AccessConfig) {
         self.connections.set(config.connections);
+        lock(&self.quotas).set(config.limits);
         *lock(&self.config) = Arc::new(config);
         if let Some(tls) = &self.tls {
             tls.refresh();
@@ -138,7 +139,7 @@ impl Gate {
                 }
             },
         };
-        let ticket = judged.and_then(|()| self.ticket(&caller, &config));
+        let ticket = judged.and_then(|()| self.ticket(&caller));
         let ticket = ticket.map_err(|refusal| self.refuse(&caller, refusal))?;
         if rule.is_audited && caller.name().is_some() {
             self.attempts.note(&caller, None);
@@ -218,7 +219,7 @@ impl Gate {
         let mut role = proof.role(&self.views.now().state);
         if role.is_none() {
             // The user may have been added a moment ago. Asking costs, so it counts for the limits.
-            let _ticket = self.ticket(caller, &self.config())?;
+            let _ticket = self.ticket(caller)?;
             if !Box::pin(self.catch_up()).await {
                 return Err(Refusal::Undecided);
             }
@@ -238,8 +239,8 @@ impl Gate {
         matches!(tokio::time::timeout(CATCH_UP_WAIT, fresh).await, Ok(Some(_)))
     }
 
-    fn ticket(&self, caller: &Caller, config: &AccessConfig) -> Result<Ticket, Refusal> {
-        lock(&self.quotas).open((caller.address, caller.proof.user().cloned()), config.limits)
+    fn ticket(&self, caller: &Caller) -> Result<Ticket, Refusal> {
+        lock(&self.quotas).open((caller.address, caller.proof.user().cloned()))
     }
 
     fn refuse(&self, caller: &Caller, refusal: Refusal) -> Refusal {

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use state::ids::UserName;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use super::refusal::Refusal;
 use crate::config::CallerLimits;
@@ -20,8 +20,9 @@ const SWEEP_FROM: usize = 1_024;
 
 type Key = (IpAddr, Option<UserName>);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Quotas {
+    limits: CallerLimits,
     accounts: BTreeMap<Key, Arc<Mutex<Account>>>,
     /// How many were left by the last sweep.
     swept: usize,
@@ -30,6 +31,7 @@ pub(super) struct Quotas {
 /// Each rate is kept as the time at which what was used so far is paid off.
 #[derive(Debug)]
 struct Account {
+    limits: CallerLimits,
     open: u64,
     requests_paid: Instant,
     bytes_paid: Instant,
@@ -39,13 +41,36 @@ struct Account {
 #[derive(Debug)]
 pub(crate) struct Ticket {
     account: Arc<Mutex<Account>>,
+}
+
+/// How long a stream has to pause, and under which limits.
+#[derive(Debug)]
+pub(crate) struct Wait {
+    until: Instant,
     limits: CallerLimits,
+    account: Arc<Mutex<Account>>,
 }
 
 impl Quotas {
-    /// A call that is refused costs nothing, so a caller that keeps asking still gets its share.
-    pub(super) fn open(&mut self, key: Key, limits: CallerLimits) -> Result<Ticket, Refusal> {
+    pub(super) const fn new(limits: CallerLimits) -> Self {
+        Self { limits, accounts: BTreeMap::new(), swept: 0 }
+    }
+
+    /// Debts are forgiven: those made under a limit that was far too low would last for hours.
+    pub(super) fn set(&mut self, limits: CallerLimits) {
+        if std::mem::replace(&mut self.limits, limits) == limits {
+            return;
+        }
         let now = Instant::now();
+        for account in self.accounts.values() {
+            let mut account = lock(account);
+            *account = Account { open: account.open, ..Account::new(limits, now) };
+        }
+    }
+
+    /// A call that is refused costs nothing, so a caller that keeps asking still gets its share.
+    pub(super) fn open(&mut self, key: Key) -> Result<Ticket, Refusal> {
+        let (now, limits) = (Instant::now(), self.limits);
         if self.accounts.len() > SWEEP_FROM.max(self.swept * 2) {
             self.accounts.retain(|_, account| {
                 let account = lock(account);
@@ -53,7 +78,7 @@ impl Quotas {
             });
             self.swept = self.accounts.len();
         }
-        let fresh = || Mutex::new(Account { open: 0, requests_paid: now, bytes_paid: now }).into();
+        let fresh = || Mutex::new(Account::new(limits, now)).into();
         let shared = self.accounts.entry(key).or_insert_with(fresh);
         let mut account = lock(shared);
         let over = |name, max| Err(Refusal::Limit { name, max });
@@ -68,20 +93,37 @@ impl Quotas {
         }
         account.open += 1;
         charge(&mut account.requests_paid, now, 1, limits.requests_per_second);
-        Ok(Ticket { account: Arc::clone(shared), limits })
+        Ok(Ticket { account: Arc::clone(shared) })
+    }
+}
+
+impl Account {
+    const fn new(limits: CallerLimits, now: Instant) -> Self {
+        Self { limits, open: 0, requests_paid: now, bytes_paid: now }
     }
 }
 
 impl Ticket {
-    /// Returns until when a stream has to wait, if it has to. Streams leave half of the burst
-    /// unused: a backup at full speed must not get the other calls of its caller refused.
-    pub(crate) fn charge(&self, requests: usize, bytes: usize) -> Option<Instant> {
-        let (now, mut account) = (Instant::now(), lock(&self.account));
+    /// Returns the wait of a stream, if it has to wait. Streams leave half of the burst unused: a
+    /// backup at full speed must not get the other calls of its caller refused.
+    pub(crate) fn charge(&self, requests: usize, bytes: usize) -> Option<Wait> {
+        let now = Instant::now();
+        let Account { limits, requests_paid, bytes_paid, .. } = &mut *lock(&self.account);
         let paid = [
-            charge(&mut account.requests_paid, now, requests, self.limits.requests_per_second),
-            charge(&mut account.bytes_paid, now, bytes, self.limits.bytes_per_second),
+            charge(requests_paid, now, requests, limits.requests_per_second),
+            charge(bytes_paid, now, bytes, limits.bytes_per_second),
         ];
-        paid.into_iter().max()??.checked_sub(BURST / 2).filter(|until| *until > now)
+        let until = paid.into_iter().max()??.checked_sub(BURST / 2).filter(|until| *until > now)?;
+        Some(Wait { until, limits: *limits, account: Arc::clone(&self.account) })
+    }
+}
+
+impl Wait {
+    /// Ends early if the limits change.
+    pub(super) async fn pass(self) {
+        while Instant::now() < self.until && lock(&self.account).limits == self.limits {
+            sleep_until(self.until.min(Instant::now() + BURST)).await;
+        }
     }
 }
 
@@ -111,10 +153,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_caller_gets_its_rate_however_often_it_is_refused() {
-        let (mut quotas, mut served) = (Quotas::default(), 0);
+        let (mut quotas, mut served) = (Quotas::new(LIMITS), 0);
         for _ in 0..5 {
-            served += (0..1_000).filter(|_| quotas.open(key(1), LIMITS).is_ok()).count();
-            assert!(quotas.open(key(2), LIMITS).is_ok());
+            served += (0..1_000).filter(|_| quotas.open(key(1)).is_ok()).count();
+            assert!(quotas.open(key(2)).is_ok());
             tokio::time::advance(BURST).await;
         }
         assert_eq!(served, 50);
@@ -122,25 +164,25 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_stream_waits_until_other_calls_have_room() {
-        let mut quotas = Quotas::default();
-        let stream = quotas.open(key(1), LIMITS).unwrap();
-        assert_eq!(stream.charge(0, 400), None);
-        let wait = stream.charge(0, 2_600).unwrap() - Instant::now();
+        let mut quotas = Quotas::new(LIMITS);
+        let stream = quotas.open(key(1)).unwrap();
+        assert!(stream.charge(0, 400).is_none());
+        let wait = stream.charge(0, 2_600).unwrap().until - Instant::now();
         assert_eq!(wait, Duration::from_millis(2_500));
-        assert!(quotas.open(key(1), LIMITS).is_err());
+        assert!(quotas.open(key(1)).is_err());
         tokio::time::advance(wait).await;
-        assert!(quotas.open(key(1), LIMITS).is_ok());
+        assert!(quotas.open(key(1)).is_ok());
     }
 
     #[tokio::test(start_paused = true)]
     async fn idle_callers_are_forgotten_and_busy_ones_are_not() {
-        let mut quotas = Quotas::default();
-        let _open = [(); 2].map(|()| quotas.open(key(0), LIMITS).unwrap());
+        let mut quotas = Quotas::new(LIMITS);
+        let _open = [(); 2].map(|()| quotas.open(key(0)).unwrap());
         for host in 1..5_000 {
-            quotas.open(key(host), LIMITS).unwrap();
+            quotas.open(key(host)).unwrap();
             tokio::time::advance(BURST).await;
         }
         assert!(quotas.accounts.len() <= SWEEP_FROM + 1);
-        assert!(quotas.open(key(0), LIMITS).is_err());
+        assert!(quotas.open(key(0)).is_err());
     }
 }
