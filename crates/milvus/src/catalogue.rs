@@ -20,6 +20,7 @@ use state::serving::command::QueryCommand;
 
 use crate::changes::{Listed, changes};
 use crate::cluster::Cluster;
+use crate::database;
 use crate::error::Error;
 use crate::found::id;
 use crate::host::Host;
@@ -115,11 +116,16 @@ impl<H: Host> Cluster<H> {
     }
 
     async fn fetch(&self, collection: CollectionId) -> Result<Current, Error> {
-        let (described, partitions, recovery) = tokio::try_join!(
+        let (mut described, partitions, recovery) = tokio::try_join!(
             self.describe(collection),
             self.partitions(collection),
             self.recovery(collection)
         )?;
+        if described.db_name.is_empty() {
+            // Otherwise namesakes in two databases would take the name from each other for ever.
+            let database = database::of(&self.host.state(), &self.root, collection);
+            described.db_name = database.unwrap_or_default();
+        }
         let mut channels = BTreeMap::new();
         for raw in recovery.channels {
             let info = VchannelInfo::decode(raw.clone())

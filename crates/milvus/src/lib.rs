@@ -10,6 +10,7 @@ mod calls;
 mod catalogue;
 mod changes;
 mod cluster;
+mod database;
 pub mod decide;
 mod driver;
 mod error;

@@ -61,7 +61,7 @@ def run(
     options: argparse.Namespace, processes: Processes, data: Path, found: dict[str, object]
 ) -> None:
     # Only now: outside the namespace these need packages that are not installed where help is read.
-    from lab import etcdctl
+    from lab import etcdctl, namesakes
     from lab.faults import Faults
     from lab.groups import Etcd, Quorate
     from lab.leases import Leases
@@ -105,6 +105,8 @@ def run(
         Restore(group, milvus, data, found).run()
     else:
         Story(found).run()
+        if foreign and isinstance(group, Quorate):
+            namesakes.check(group)
 
 
 class Interrupted(BaseException):
