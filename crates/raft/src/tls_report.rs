@@ -14,6 +14,7 @@ pub(crate) fn own(replica: &Replica) -> Option<TlsReport> {
         problem: tls.problem().map(|error| error.to_string()).unwrap_or_default(),
         ends_s: tls.ends_s(),
         allows_plain: tls.allows_plain(),
+        callers_ends_s: tls.expiring.connected().into_iter().collect(),
     })
 }
 

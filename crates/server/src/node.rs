@@ -140,7 +140,7 @@ impl Coordinator {
         let machine = StateMachine::new(State::new(0), publisher, Arc::clone(&history));
         let mut options = options(config, client.address, backend);
         if let Some(etcd) = &etcd {
-            let told = config.advertise_etcd.clone().unwrap_or_else(|| etcd.address.to_string());
+            let told = config.told_etcd(etcd.address);
             options.service_addresses.insert(etcd::SERVICE.to_owned(), told);
         }
         let tls = secure(config)?;

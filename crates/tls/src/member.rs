@@ -20,6 +20,7 @@ use crate::certificate::{Authorities, Identity, KeyPairFiles, provider};
 use crate::connector::{client_config, handshake, server_name};
 use crate::dialer::{Dialer, channel};
 use crate::distrust::{Distrust, explain};
+use crate::expiring::Expiring;
 use crate::files::FileError;
 use crate::remote::{Remote, Stream};
 use crate::watched::Watched;
@@ -59,6 +60,8 @@ pub struct MemberOptions {
 /// Shared by all listeners and connections of a member.
 #[derive(Debug)]
 pub struct MemberTls {
+    /// Filled by whoever serves callers.
+    pub expiring: Expiring,
     options: MemberOptions,
     configs: Watched<Configs>,
     warned: Mutex<Option<Instant>>,
@@ -80,7 +83,12 @@ impl MemberTls {
         let paths = [&options.ca, &options.own.cert, &options.own.key].map(PathBuf::clone);
         let files = options.clone();
         let configs = Watched::open(paths.into(), move || Configs::load(&files))?;
-        Ok(Arc::new(Self { options, configs, warned: Mutex::default() }))
+        Ok(Arc::new(Self {
+            expiring: Expiring::default(),
+            options,
+            configs,
+            warned: Mutex::default(),
+        }))
     }
 
     /// Why older files stay in use, if they do.

@@ -185,7 +185,7 @@ pub struct ProbeResponse {
     #[prost(message, optional, tag = "13")]
     pub tls: ::core::option::Option<TlsReport>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TlsReport {
     /// When its certificate or its authority ends, in seconds since 1970.
     #[prost(uint64, tag = "1")]
@@ -195,6 +195,9 @@ pub struct TlsReport {
     pub problem: ::prost::alloc::string::String,
     #[prost(bool, tag = "3")]
     pub allows_plain: bool,
+    /// Callers that are connected with a certificate that ends soon: when it does, by its name.
+    #[prost(map = "string, uint64", tag = "4")]
+    pub callers_ends_s: ::std::collections::HashMap<::prost::alloc::string::String, u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ServiceAddress {

@@ -19,11 +19,14 @@ use state::access::UserRole;
 use state::ids::{Text, UserName};
 use tls::{MemberTls, Protocol, Remote};
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 use tonic::Status;
 use tonic::codegen::http::{HeaderMap, header};
+use tracing::warn;
 
 use self::attempts::Attempts;
 use self::caller::{Caller, Proof};
+use self::expiry::Expiry;
 use self::quota::{Quotas, Ticket};
 use self::refusal::Refusal;
 use self::rules::{Needs, Rule};
@@ -32,6 +35,7 @@ use crate::leader::lock;
 use crate::view::Views;
 
 const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
+const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// See the head of the file.
 #[derive(Debug)]
@@ -51,6 +55,8 @@ pub(crate) struct Gate {
     pub(crate) refused: [AtomicU64; 3],
     /// Calls and messages that a strict member would have refused.
     pub(crate) insecure_calls: AtomicU64,
+    /// When one of those was last in the log.
+    warned: Mutex<Option<Instant>>,
 }
 
 /// A call that was let in.
@@ -82,6 +88,7 @@ impl Gate {
             attempts: Attempts::default(),
             refused: Default::default(),
             insecure_calls: AtomicU64::new(0),
+            warned: Mutex::default(),
         }
     }
 
@@ -141,17 +148,38 @@ impl Gate {
         };
         let ticket = judged.and_then(|()| self.ticket(&caller));
         let ticket = ticket.map_err(|refusal| self.refuse(&caller, refusal))?;
+        if let (Some(tls), Some(shown)) = (&self.tls, &remote.identity)
+            && Expiry::of(shown.ends_s, config.warn_days) != Expiry::Far
+            && !tls.is_member(remote)
+        {
+            tls.expiring.note(shown);
+        }
         if rule.is_audited && caller.name().is_some() {
             self.attempts.note(&caller, None);
         }
         let is_insecure = lacks.is_some() || !(remote.is_encrypted || rule.needs == Needs::Network);
-        self.insecure_calls.fetch_add(is_insecure.into(), Ordering::Relaxed);
-        Ok(Pass { caller, rule, is_insecure, ticket })
+        let pass = Pass { caller, rule, is_insecure, ticket };
+        self.count_if_insecure(&pass);
+        Ok(pass)
+    }
+
+    /// While a group is being secured, the log says whom taking `insecure` away would shut out.
+    fn count_if_insecure(&self, pass: &Pass) {
+        if !pass.is_insecure {
+            return;
+        }
+        self.insecure_calls.fetch_add(1, Ordering::Relaxed);
+        let Some(mut warned) = self.tls.as_ref().map(|_| lock(&self.warned)) else { return };
+        if warned.is_none_or(|warned| warned.elapsed() >= WARN_EVERY) {
+            *warned = Some(Instant::now());
+            let Caller { address, call, .. } = pass.caller;
+            warn!(from = %address, call, "a caller still comes without TLS or a name");
+        }
     }
 
     /// Whether the caller of a stream may still have it.
     fn check_again(&self, pass: &Pass) -> Result<(), Refusal> {
-        self.insecure_calls.fetch_add(pass.is_insecure.into(), Ordering::Relaxed);
+        self.count_if_insecure(pass);
         let (Some(_), Needs::Role(needs)) = (pass.caller.proof.user(), pass.rule.needs) else {
             return Ok(());
         };

@@ -1,6 +1,6 @@
 //! The keys about TLS, about who is let in, and about how much one caller may ask.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -54,16 +54,27 @@ impl TlsConfig {
 }
 
 impl Config {
+    /// The address in etcd's list of members. With TLS its host must be one of the certificate's,
+    /// as that of `advertise_client` is.
+    pub(crate) fn told_etcd(&self, bound: SocketAddr) -> String {
+        let client = self.advertise_client.as_ref().filter(|_| self.tls.is_some());
+        let host = client.and_then(|address| address.rsplit_once(':'));
+        let default =
+            host.map_or(bound.to_string(), |(host, _)| format!("{host}:{}", bound.port()));
+        self.advertise_etcd.clone().unwrap_or(default)
+    }
+
     /// Reads the files of TLS, if there are any.
     ///
     /// # Errors
     /// When they cannot be used, or the other members would refuse the certificate.
     pub fn open_tls(&self) -> Result<Option<Arc<MemberTls>>, FileError> {
         let Some(TlsConfig { ca, own, member_names }) = self.tls.clone() else { return Ok(None) };
-        let addresses = vec![
+        let mut addresses = vec![
             self.advertise_peer.clone().unwrap_or_else(|| self.peer_listen.to_string()),
             self.advertise_client.clone().unwrap_or_else(|| self.client_listen.to_string()),
         ];
+        addresses.extend(self.etcd_listen.and(self.advertise_etcd.clone()));
         let allows_plain = self.insecure;
         MemberTls::open(MemberOptions { ca, own, member_names, addresses, allows_plain }).map(Some)
     }

@@ -136,6 +136,22 @@ fn the_place_of_a_query_coordinator_needs_the_keys_that_lead_to_it() {
 }
 
 #[test]
+fn with_tls_clients_of_etcd_are_told_a_host_of_the_certificate() {
+    const TLS: &str = "tls = { ca = 'a', cert = 'b', key = 'c' }\n";
+    for (more, told) in [
+        (String::new(), "127.0.0.1:9"),
+        (TLS.to_owned(), "one.internal:9"),
+        (format!("{TLS}advertise_etcd = 'other:8'"), "other:8"),
+    ] {
+        let text = format!("{LEAST}advertise_client = 'one.internal:7420'\n{more}");
+        let (file, mut layers) = (file(&text), Layers::default());
+        layers.file(file.path()).expect("accepted");
+        let config = Config::from_layers(&layers).expect("accepted");
+        assert_eq!(config.told_etcd(([127, 0, 0, 1], 9).into()), told);
+    }
+}
+
+#[test]
 fn the_root_of_milvus_is_the_same_with_and_without_a_slash() {
     for written in ["by-dev/meta", "by-dev/meta/", "by-dev/meta//"] {
         let file = file(&format!("{LEAST}[milvus]\nroot = \"{written}\"\n"));

@@ -1,5 +1,7 @@
 //! Findings about certificates, and about ports that are not protected.
 
+use std::collections::BTreeSet;
+
 use super::findings::{Reason, Verdict};
 use super::members::Answers;
 use crate::access::Gate;
@@ -31,6 +33,13 @@ pub(super) fn judge(gate: &Gate, has_users: bool, answers: &Answers, verdict: &m
             let remedy = "once all clients have both, restart it without `insecure`";
             verdict.add(Reason::Insecure, || (text, remedy));
         }
+    }
+    let callers = answers.tls.values().flat_map(|report| &report.callers_ends_s);
+    for (name, ends_s) in callers.collect::<BTreeSet<_>>() {
+        let ends = tls::date(*ends_s);
+        let text = format!("{name:?} is connected with a certificate that is valid until {ends}");
+        let remedy = "give that client a new certificate, and restart it";
+        verdict.add(Reason::CertificateEnds, || (text, remedy));
     }
     if has_users && gate.tls.is_none() {
         let text = "there are users, but this member has no certificate and lets everybody in";
