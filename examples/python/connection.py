@@ -1,5 +1,6 @@
 """How to reach a coordinator: TLS, a token or a certificate, with the flags of `quorate`."""
 
+import codecs
 import os
 from pathlib import Path
 
@@ -49,7 +50,9 @@ def credentials(options):
     tls = grpc.ssl_channel_credentials(*(file and read_pem(file) for file in files))
     if not options.token_file:
         return tls
-    token = options.token_file.read_text("utf-8-sig", "replace").strip()
+    content = options.token_file.read_bytes()
+    is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))  # from PowerShell
+    token = content.decode("utf-16" if is_wide else "utf-8-sig", "replace").strip()
     if not (token and token.isascii() and token.isprintable()):
         raise ValueError(f"{options.token_file} does not hold a token")
     # Every call then has the header `authorization: Bearer TOKEN`.

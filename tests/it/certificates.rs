@@ -93,6 +93,7 @@ fn a_running_group_goes_from_plain_to_tls_and_tokens_without_a_failed_write() {
     group.renew("");
     restart_each(&mut group, &writers, Group::give_certificate);
     wait_for_findings(&group, "insecure", 3);
+    assert!(group.members[0].log().contains("without TLS or a name from=127."));
     let mut written = 0;
     for (writer, name) in writers.iter_mut().zip(["anna", "ben"]) {
         let secured = Announcer::with(&group, name, group.user(name, "operate"));
@@ -255,6 +256,40 @@ fn a_certificate_that_has_ended_is_named_on_both_sides_and_replaced_without_a_re
     group.says("user whoami", 5, "its certificate ended at");
     group.renew("");
     wait_for("the new certificate", || group.run("user whoami").status.success());
+}
+
+#[test]
+fn a_caller_whose_certificate_ends_soon_is_a_warning_while_it_is_connected() {
+    let group = Group::secured(&MEMBERS, |_| {});
+    let connect = |name: &str, valid_for: &str, member: usize| {
+        group.must(&format!("cert client {name} --valid-for {valid_for}"));
+        group.must(&format!("user add {name} --role read --certificate"));
+        let shown = group.certificate(&format!("certs/{name}"));
+        let channel = group.channel(&group.members[member].addresses.client, &shown);
+        group.call(&channel, "/quorate.v1.AdminService/GetVersion").unwrap();
+        channel
+    };
+    let (soon, _late) = (connect("soon", "2d", 2), connect("late", "30d", 1));
+    wait_for_findings(&group, "certificate_ends", 1);
+    assert!(group.must("health").to_string().contains("soon\\\" is connected"));
+    drop(soon);
+    wait_for_findings(&group, "certificate_ends", 0);
+}
+
+#[test]
+fn a_wrong_port_is_named_and_a_refused_worker_is_not_sent_elsewhere() {
+    let mut group = Group::secured(&[1], |_| {});
+    let at = group.members[0].addresses.clone();
+    for (address, hint) in [(at.peer, "is it the port for clients?"), (at.http, "but not gRPC")] {
+        let said = group.run(&format!("node list --coordinators {address} --timeout 1s")).stderr;
+        let said = String::from_utf8_lossy(&said);
+        assert!(said.contains(hint) && !said.contains("docs.rs"), "{said}");
+    }
+    group.user("reader", "read");
+    group.environment.push(("QUORATE_TOKEN_FILE", "reader"));
+    let workers = Workers::start(&group, &["data"]);
+    wait_for("the reason", || workers.count("needs the role worker") > 0);
+    assert_eq!(workers.count("QUORATE_COORDINATORS"), 0);
 }
 
 #[test]

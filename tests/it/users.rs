@@ -46,7 +46,7 @@ fn a_revoked_token_ends_its_streams_and_a_member_can_let_an_administrator_in_aga
     let mut events = EventServiceClient::new(channel);
     let watch = group.runtime.block_on(events.watch(WatchRequest::default()));
     let mut watch = watch.unwrap().into_inner();
-    group.says("user add ben --role read --token-out spare", 4, "exists already");
+    group.says("user add ben --role read --token-out spare", 4, "quorate user update");
     assert!(!group.file("spare").exists());
     let away = "--coordinators 127.0.0.1:1 --timeout 100ms";
     group.says(&format!("user update ben --token-out spare {away}"), 5, "127.0.0.1:1");

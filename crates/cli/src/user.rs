@@ -176,6 +176,13 @@ async fn put(
         }
         Some(path) => drop(std::fs::remove_file(path)),
         None => {}
+    });
+    let answer = answer.map_err(|error| match error.reason() {
+        Some("USER_EXISTS") => {
+            let hint = "`quorate user update` gives it another role or credential";
+            Failure::new(Code::Conflict, format!("{error}; {hint}"))
+        }
+        _ => error.into(),
     })?;
     if let Some(path) = &proof.token_out {
         output.note(&format!("the token is in {}", path.display()));

@@ -209,7 +209,11 @@ fn narrator(output: Output) -> Observer {
         let registers = matches!(event, AgentEvent::Registered { .. });
         let is_new = !was_registered.fetch_or(registers, Ordering::Relaxed);
         let line = match event {
-            AgentEvent::Disconnected { error, .. } if is_new => format!("{error}; {ADDRESS_HINT}"),
+            // Only the error of a coordinator that was not reached begins with its address.
+            AgentEvent::Disconnected { coordinator, error } if is_new => {
+                let is_unreached = error.contains(&format!("register: {coordinator}: "));
+                if is_unreached { format!("{error}; {ADDRESS_HINT}") } else { error.clone() }
+            }
             AgentEvent::Draining if is_new => return,
             AgentEvent::Left { .. } if is_new => String::from("left, never registered"),
             event => event.to_string(),

@@ -128,7 +128,7 @@ struct Growing {
 }
 
 fn wrong(place: &str, value: impl std::fmt::Display, allowed: &str) -> Failure {
-    Failure::usage(format!("{place} = {value}: {allowed}"))
+    Failure::usage(format!("{place} = {value}: expected: {allowed}"))
 }
 
 /// Reads and judges a file, or standard input for `-`.

@@ -166,6 +166,14 @@ impl Error {
         self.refused().is_some_and(|refused| refused.code == Code::Unimplemented)
     }
 
+    /// Whom the attempt went to.
+    pub(crate) fn address(&self) -> Option<&str> {
+        match self {
+            Self::Unreachable { address, .. } => Some(address),
+            other => other.refused().map(|refused| refused.address.as_str()),
+        }
+    }
+
     pub(crate) fn unreachable(address: &str, detail: impl Into<String>) -> Self {
         Self::Unreachable { address: address.to_owned(), detail: detail.into(), sent: true }
     }

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::call::Repeat;
 use crate::delay::Delay;
-use crate::error::{Error, NextStep};
+use crate::error::{Error, ErrorKind, NextStep};
 use crate::operator::Operator;
 use crate::route::{Step, Tour};
 
@@ -216,7 +216,11 @@ impl<'a> Search<'a> {
             }
         }
         self.failed.insert(address.to_owned());
-        self.last = Some(error);
+        // An attempt that the deadline cut short tells less than the one before at this address.
+        let is_cut = self.left().is_none() && error.kind() == ErrorKind::Timeout;
+        if !(is_cut && self.last.as_ref().and_then(Error::address) == Some(address)) {
+            self.last = Some(error);
+        }
         Ok(())
     }
 }
@@ -238,6 +242,21 @@ mod tests {
             tokio::time::advance(Duration::from_millis(300)).await;
             let next = search.next().expect("time is left");
             assert_eq!(next.is_some(), goes_on, "{repeat:?}: {next:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_attempt_that_the_deadline_cuts_short_does_not_hide_the_cause() {
+        let endpoints = "a:1,b:1".parse().expect("well formed");
+        let operator = Operator::connect(&endpoints, crate::Options::default());
+        for (cut_at, told) in [("a:1", "the cause"), ("b:1", "too late")] {
+            let mut search = Search::new(&operator, Repeat::Read, false);
+            search.failed("a:1", Error::unreachable("a:1", "the cause")).expect("not final");
+            tokio::time::advance(operator.options.deadline).await;
+            let cut = Error::from_status(cut_at, &tonic::Status::deadline_exceeded("too late"));
+            search.failed(cut_at, cut).expect("not final");
+            let ended = search.next().expect_err("the time is over").to_string();
+            assert!(ended.contains(told), "{ended}");
         }
     }
 

@@ -379,7 +379,7 @@ pub enum MembershipError {
     #[error("{0}")]
     Refused(String),
     /// A member that is needed does not answer.
-    #[error("member {member} does not answer, start it first: {detail}")]
+    #[error("member {member} does not answer: {detail}; it must run, at this address")]
     Unreachable {
         /// The member.
         member: Member,

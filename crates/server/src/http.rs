@@ -63,6 +63,7 @@ pub(crate) async fn serve(
         .route("/livez", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))
         .route_layer(from_fn_with_state(gate, guard))
+        .fallback(unknown)
         .with_state(pages)
         .into_make_service_with_connect_info::<Remote>();
     axum::serve(listener, router).with_graceful_shutdown(stop.cancelled_owned()).await
@@ -116,6 +117,15 @@ async fn guard(
             (refusal.http_code(), challenge, text + "\n").into_response()
         }
     }
+}
+
+async fn unknown(request: Request) -> Response {
+    let kind = request.headers().get(header::CONTENT_TYPE);
+    if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
+        let text = "this port serves metrics and probes, but not gRPC: use that of client_listen";
+        return tonic::Status::unimplemented(text).into_http();
+    }
+    StatusCode::NOT_FOUND.into_response()
 }
 
 fn is_verbose(query: Option<&str>) -> bool {

@@ -29,6 +29,7 @@ const HANDSHAKE_WAIT: Duration = Duration::from_secs(3);
 const GREETING_WAIT: Duration = Duration::from_millis(250);
 
 const NO_TLS: &str = "no answer in TLS; is it the right port, and its tls.cert set?";
+const HUNG_UP: &str = "it hung up after the handshake; is it the port for clients?";
 
 /// Opens TLS connections for a client. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -66,11 +67,23 @@ pub fn client_channel(endpoint: &Endpoint, connector: Option<Connector>) -> Chan
         async move {
             let socket = dialer.dial().await?;
             Ok(Coalescing::new(match connector {
-                Some(connector) => connector.handshake(dialer.address(), socket).await?,
+                Some(connector) => {
+                    greeted(connector.handshake(dialer.address(), socket).await?).await?
+                }
                 None => Stream::Left(socket),
             }))
         }
     })
+}
+
+/// The port of the members hangs up on clients without a word.
+async fn greeted(mut stream: Stream) -> io::Result<Stream> {
+    let Stream::Right(secured) = &mut stream else { return Ok(stream) };
+    match timeout(GREETING_WAIT, secured.fill_buf()).await {
+        Ok(Ok([_, ..])) | Err(_) => Ok(stream),
+        Ok(Err(error)) if error.kind() == ErrorKind::InvalidData => Err(error),
+        Ok(_) => Err(io::Error::new(ErrorKind::ConnectionAborted, HUNG_UP)),
+    }
 }
 
 pub(crate) fn client_config(

@@ -114,6 +114,7 @@ const CONFIGURATION_EDITS: &[Edit] = &[
     ("\"json\"", "json", &["line 6", "quoted"]),
     ("\"json\"", "“json”", &["line 6", "'“'"]),
     ("\"/var/café\"", "[\"/var\"]", &["data_dir", "one path"]),
+    ("/var/café", "~/data", &["data_dir", "only a shell"]),
     ("/var/café", " ", &["data_dir", "a path"]),
     ("[log]", "// note\n[log]", &["line 5", "begin with #"]),
     ("[log]", "member = 8\n[log]", &["line 5", "duplicate"]),
@@ -209,5 +210,5 @@ async fn a_configuration_reads_the_same_or_is_refused_with_cause_and_place() {
         let config = layers.file(file.path()).and_then(|()| Config::from_layers(&layers));
         config.map_err(|error| error.to_string())
     };
-    assert_eq!(judge(CONFIGURATION, CONFIGURATION_EDITS, read).await, 43);
+    assert_eq!(judge(CONFIGURATION, CONFIGURATION_EDITS, read).await, 44);
 }

@@ -103,7 +103,10 @@ async fn download(
     let progress = Progress::bar(output, "saving", 0);
     let request = BackupRequest { read: global.read(), revision: at.unwrap_or(0) };
     let mut stream = connect(global)?.backup(request).await.map_err(|error| {
-        if !error.is_passing() || global.consistency.is_some() {
+        if !error.is_passing()
+            || error.reason() == Some("OVERLOADED")
+            || global.consistency.is_some()
+        {
             return error.into();
         }
         let hint = "without a quorum, `--consistency stale` saves what one member has";

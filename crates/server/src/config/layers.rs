@@ -210,12 +210,16 @@ impl Layers {
         if !matches!(origin, Origin::File(_)) && is_quoted(&meant) {
             return Err(ConfigError::Quoted { place: place(&origin), value });
         }
-        if !key.accepts(&meant) {
+        // It would be a directory of that name. One that exists may hold a member's data.
+        let is_unexpanded =
+            key.kind == Kind::Path && meant.starts_with("~/") && !Path::new("~").exists();
+        if is_unexpanded || !key.accepts(&meant) {
+            let tilde = || String::from("a path without ~, which only a shell expands");
             return Err(ConfigError::BadValue {
                 place: place(&origin),
                 key: key.name.to_owned(),
                 value,
-                allowed: key.allowed(),
+                allowed: if is_unexpanded { tilde() } else { key.allowed() },
             });
         }
         self.values.insert(key.name, (meant, origin));

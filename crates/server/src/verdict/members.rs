@@ -75,7 +75,7 @@ fn absent(answers: &Answers, verdict: &mut Verdict) {
     for (member, error) in silent {
         let text = match answers.strangers.get(&member) {
             Some(says) => {
-                format!("another member answers at the address of member {member}: {says}")
+                format!("what answers at the address of member {member} is not that member: {says}")
             }
             None if has_tls => format!("member {member} does not answer: {error}"),
             None => format!("member {member} does not answer"),
