@@ -123,5 +123,11 @@ fn every_call_needs_the_role_that_the_table_names() {
         assert_eq!(outcome(&group.call(&milvus, path).unwrap().0), "denied", "{path}");
     }
     let health = group.must("health --strict").to_string();
-    assert!(health.contains("milvus.listen is unencrypted, and open to 10.0.0.0/8"), "{health}");
+    for note in [
+        "milvus.listen is unencrypted, and open to 10.0.0.0/8",
+        "is in none of the networks of milvus.allow",
+        "no Milvus has its keys under milvus.root = by-dev/meta",
+    ] {
+        assert!(health.contains(note), "{health}");
+    }
 }

@@ -153,6 +153,8 @@ fn a_limit_that_was_too_low_ends_when_it_is_corrected() {
     group.must("rg create afterwards");
     while !next().contains("afterwards") {}
     assert_eq!(call(), Code::Ok, "the open stream counts by the new limit");
+    let health = group.must("health").to_string();
+    assert!(health.contains("root at 127.") && health.contains("bytes_per_second = 1"), "{health}");
 }
 
 #[test]

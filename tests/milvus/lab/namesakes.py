@@ -26,6 +26,8 @@ def check(group: Quorate) -> None:
         collection.create_index("v", INDEX)
         collection.load()
         wanted[written] = collection.describe()["collection_id"]
+    if "milvus_absent" in group.ask("health", "-o", "json").stdout:
+        raise Failed("`health` does not find the keys of this Milvus")
     for written, collection_id in wanted.items():
         loads = json.loads(group.order("collection", "progress", written, "-o", "json"))
         if [load["collection_id"] for load in loads] != [collection_id]:

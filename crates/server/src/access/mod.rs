@@ -35,6 +35,7 @@ use crate::leader::lock;
 use crate::view::Views;
 
 const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
+const LATELY: Duration = Duration::from_secs(60);
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// See the head of the file.
@@ -43,7 +44,8 @@ pub(crate) struct Gate {
     pub(crate) tls: Option<Arc<MemberTls>>,
     /// Only callers with TLS and a name are served.
     is_strict: bool,
-    pub(crate) serves_milvus: bool,
+    /// None: this member has no port for Milvus.
+    pub(crate) milvus_root: Option<String>,
     config: Mutex<Arc<AccessConfig>>,
     raft: raft::Handle,
     views: Views,
@@ -53,6 +55,8 @@ pub(crate) struct Gate {
     pub(crate) attempts: Attempts,
     /// By the reasons in [`refusal::REASONS`].
     pub(crate) refused: [AtomicU64; 3],
+    /// The last refusal that this member's configuration caused.
+    turned_away: Mutex<Option<(Instant, Caller, Refusal)>>,
     /// Calls and messages that a strict member would have refused.
     pub(crate) insecure_calls: AtomicU64,
     /// When one of those was last in the log.
@@ -78,7 +82,7 @@ impl Gate {
         Self {
             is_strict: tls.is_some() && !config.insecure,
             tls,
-            serves_milvus: config.milvus.listen.is_some(),
+            milvus_root: config.milvus.listen.map(|_| config.milvus.root.clone()),
             config: Mutex::new(Arc::new(config.access.clone())),
             raft,
             views,
@@ -87,6 +91,7 @@ impl Gate {
             logins: Arc::new(Semaphore::new(1)),
             attempts: Attempts::default(),
             refused: Default::default(),
+            turned_away: Mutex::default(),
             insecure_calls: AtomicU64::new(0),
             warned: Mutex::default(),
         }
@@ -104,6 +109,13 @@ impl Gate {
         if let Some(tls) = &self.tls {
             tls.refresh();
         }
+    }
+
+    /// Who was last refused by a limit or for its network, if that was lately.
+    pub(crate) fn turned_away(&self) -> Option<String> {
+        let (at, caller, refusal) = lock(&self.turned_away).clone()?;
+        let (who, from) = (caller.shown(), caller.address);
+        (at.elapsed() < LATELY).then(|| format!("{who} at {from} was refused: {refusal}"))
     }
 
     pub(crate) fn incoming(&self, listener: Listener, protocol: Protocol) -> Incoming {
@@ -275,6 +287,9 @@ impl Gate {
         if let Some(count) = refusal.reason().and_then(|reason| self.refused.get(reason)) {
             count.fetch_add(1, Ordering::Relaxed);
             self.attempts.note(caller, Some(&refusal));
+        }
+        if matches!(refusal, Refusal::Limit { .. } | Refusal::Network(_)) {
+            *lock(&self.turned_away) = Some((Instant::now(), caller.clone(), refusal.clone()));
         }
         refusal
     }

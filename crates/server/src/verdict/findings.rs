@@ -80,6 +80,8 @@ reasons! {
     CertificateEnds "certificate_ends" Warning,
     CertificateUnusable "certificate_unusable" Warning,
     Insecure "insecure" Warning,
+    CallerTurnedAway "caller_turned_away" Note,
+    MilvusAbsent "milvus_absent" Note,
     MilvusUnencrypted "milvus_unencrypted" Note,
 }
 

@@ -46,7 +46,7 @@ pub(crate) async fn judge(
     let status = api.raft.status();
     this_member(api, &status, unconfirmed, &mut verdict);
     members::judge(&status.members, answers, &mut verdict);
-    security::judge(&api.gate, view.state.users().len() > 0, answers, &mut verdict);
+    security::judge(&api.gate, &view.state, answers, &mut verdict);
     serving::judge(&view.state, &api.history.ended, api.time(view), &mut verdict);
     for violation in api.invariants.violations(&view.state, check_age).await {
         let remedy = "keep copies of the data directories and report this; \

@@ -1,13 +1,15 @@
-//! Findings about certificates, and about ports that are not protected.
+//! Findings about certificates, callers that do not get in, and ports that are not protected.
 
 use std::collections::BTreeSet;
+
+use state::State;
 
 use super::findings::{Reason, Verdict};
 use super::members::Answers;
 use crate::access::Gate;
 use crate::access::expiry::{self, Expiry};
 
-pub(super) fn judge(gate: &Gate, has_users: bool, answers: &Answers, verdict: &mut Verdict) {
+pub(super) fn judge(gate: &Gate, state: &State, answers: &Answers, verdict: &mut Verdict) {
     let config = gate.config();
     for (member, report) in &answers.tls {
         let whose = format!("the certificate of member {member}, or its authority,");
@@ -41,11 +43,21 @@ pub(super) fn judge(gate: &Gate, has_users: bool, answers: &Answers, verdict: &m
         let remedy = "give that client a new certificate, and restart it";
         verdict.add(Reason::CertificateEnds, || (text, remedy));
     }
-    if has_users && gate.tls.is_none() {
+    if state.users().len() > 0 && gate.tls.is_none() {
         let text = "there are users, but this member has no certificate and lets everybody in";
         verdict.add(Reason::Insecure, || (text, "set tls.ca, tls.cert and tls.key"));
     }
-    if gate.serves_milvus {
+    if let Some(text) = gate.turned_away() {
+        let remedy = "mend that caller, or change the configuration and send SIGHUP";
+        verdict.add(Reason::CallerTurnedAway, || (text, remedy));
+    }
+    if let Some(root) = &gate.milvus_root {
+        // Under another root, Milvus works with its own query coordinator, and nothing fails.
+        if state.keys().with_prefix(format!("{root}/root-coord/").as_bytes()).next().is_none() {
+            let text = format!("no Milvus has its keys under milvus.root = {root}");
+            let remedy = "start it, or set milvus.root to its etcd.rootPath and etcd.metaSubPath";
+            verdict.add(Reason::MilvusAbsent, || (text, remedy));
+        }
         let networks: Vec<_> = config.milvus_networks.iter().map(ToString::to_string).collect();
         let text = format!("milvus.listen is unencrypted, and open to {}", networks.join(", "));
         let remedy = "keep milvus.allow to the networks that Milvus runs in";
