@@ -124,16 +124,25 @@ async fn an_explanation_says_who_its_nodes_are_or_were() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tables_have_names_beside_their_ids() {
+async fn tables_have_names_beside_their_ids_on_a_terminal() {
     let (group, _query, _a) = loaded().await;
     says(&group, "move segment 11 --collection c1 --stay --to a", 0, "");
-    for line in ["collection progress", "collection describe c1", "replica list", "pin list"] {
-        says(&group, line, 0, " 1 (c1) ");
-    }
-    says(&group, "pin list", 0, " 1 (a) ");
-    says(&group, "segment list c1", 0, "serving on 1 (a)");
-    for line in ["explain collection c1", "explain replica r1"] {
-        says(&group, line, 0, "collection 1 is c1");
+    for (line, name) in [
+        ("collection progress", "1 (c1)"),
+        ("collection describe c1", "1 (c1)"),
+        ("replica list", "1 (c1)"),
+        ("pin list", "11 of c1"),
+        ("pin list", "1 (a)"),
+        ("segment list c1", "1 (a) serving"),
+        ("explain collection c1", "collection 1 is c1"),
+        ("explain replica r1", "collection 1 is c1"),
+    ] {
+        let (plain, mut python) = (command(&group, line), std::process::Command::new("python3"));
+        python.args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])"]).arg(plain.get_program());
+        python.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        let shown = String::from_utf8(python.args(plain.get_args()).output().unwrap().stdout);
+        assert!(shown.as_ref().unwrap().contains(name), "{line} on a terminal: {shown:?}");
+        assert!(!says(&group, line, 0, "").contains(name), "{line} in a pipe");
     }
     says(&group, "pin remove segment 11 --collection c1 --replica r1", 0, "accepted");
     says(&group, "explain replica one", 2, "quorate replica list");

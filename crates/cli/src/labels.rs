@@ -1,6 +1,8 @@
-//! Names for the ids in a table. JSON has ids only; the way from a name to an id is in names.rs.
+//! Names for the ids in a table, on a terminal only: scripts count the columns of what is piped to
+//! them. The way from a name to an id is in names.rs.
 
 use std::collections::BTreeMap;
+use std::io::{IsTerminal, stdout};
 
 use client::Operator;
 use client::proto::ListCollectionsRequest;
@@ -29,7 +31,7 @@ impl Labels {
     }
 
     pub(crate) fn one(id: u64, name: &str) -> Self {
-        Self(BTreeMap::from([(id, name.to_owned())]))
+        Self(stdout().is_terminal().then(|| (id, name.to_owned())).into_iter().collect())
     }
 
     pub(crate) fn name(&self, id: u64) -> Option<&str> {
@@ -46,7 +48,7 @@ impl Labels {
         named: impl Future<Output = Result<BTreeMap<u64, String>, client::Error>>,
         output: &Output,
     ) -> Self {
-        if output.json() {
+        if output.json() || !stdout().is_terminal() {
             return Self::default();
         }
         named.await.map(Self).unwrap_or_else(|error| {

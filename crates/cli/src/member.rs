@@ -196,9 +196,9 @@ fn list(rows: &[Row]) -> String {
             row.voter.to_string(),
             row.client_address.clone(),
             row.peer_address.clone(),
-            render::number(row.applied_index),
+            render::index(row.applied_index),
             // Only the leader knows it.
-            render::number(row.matched_index),
+            render::index(row.matched_index),
         ]);
     }
     table.to_string()

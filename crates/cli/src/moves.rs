@@ -305,16 +305,15 @@ async fn list(operator: &Operator, global: &Global, output: &Output) -> Result<(
     let collections = Labels::collections(operator, global, output).await;
     let nodes = Labels::nodes(operator, global, output).await;
     output.show(&shown, |_| {
-        let mut table =
-            table(["item", "collection", "replica", "worker", "now on", "until", "owner", "why"]);
+        let mut table = table(["item", "replica", "worker", "now on", "until", "owner", "why"]);
         for pin in &pins {
             let waits = match pin.waiting_for.as_str() {
                 "" => String::new(),
                 why => format!("\nwaits: {}", render::moments(why)),
             };
+            let of = collections.name(pin.collection_id).map(|name| format!(" of {name}"));
             table.add_row([
-                item(pin),
-                collections.of(pin.collection_id),
+                item(pin) + &of.unwrap_or_default(),
                 pin.replica_id.to_string(),
                 format!("{}{}", pin.worker, if pin.stay { ", stays" } else { "" }),
                 if pin.node_id == 0 { render::number(0) } else { nodes.of(pin.node_id) },

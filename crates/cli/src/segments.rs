@@ -31,7 +31,7 @@ pub(crate) async fn segments(
         for segment in &found {
             let spec = segment.spec.clone().unwrap_or_default();
             let copy = |copy: &client::proto::SegmentCopy| {
-                format!("{} on {}", copy.state, nodes.of(copy.node_id))
+                format!("{} {}", nodes.of(copy.node_id), copy.state)
             };
             table.add_row([
                 spec.segment_id.to_string(),

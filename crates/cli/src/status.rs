@@ -206,7 +206,7 @@ fn text(shown: &Shown) -> String {
                 member.member.to_string(),
                 if member.reachable { member.state } else { "unreachable" }.to_owned(),
                 member.client_address.clone(),
-                render::number(member.applied_index),
+                render::index(member.applied_index),
                 member.witness.clone(),
                 member.witness_index.to_string(),
             ]);

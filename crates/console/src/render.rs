@@ -50,6 +50,11 @@ pub fn number(value: u64) -> String {
     if value == 0 { String::new() } else { value.to_string() }
 }
 
+/// A place in a member's log; 0 says that it is not known.
+pub fn index(value: u64) -> String {
+    if value == 0 { String::from("-") } else { value.to_string() }
+}
+
 /// A count of bytes for people.
 pub fn bytes(count: u64) -> String {
     indicatif::BinaryBytes(count).to_string()
