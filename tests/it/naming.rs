@@ -138,7 +138,9 @@ async fn tables_have_names_beside_their_ids_on_a_terminal() {
         ("explain replica r1", "collection 1 is c1"),
     ] {
         let (plain, mut python) = (command(&group, line), std::process::Command::new("python3"));
-        python.args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])"]).arg(plain.get_program());
+        python.args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])"]);
+        python.args(["sh", "-c", r#"stty cols 250 rows 50; exec "$@""#, "sh"]);
+        python.arg(plain.get_program());
         python.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
         let shown = String::from_utf8(python.args(plain.get_args()).output().unwrap().stdout);
         assert!(shown.as_ref().unwrap().contains(name), "{line} on a terminal: {shown:?}");
