@@ -14,24 +14,51 @@ from lab import network
 from lab.network import LEFT_OUT, LeftOut
 from lab.processes import Failed, Processes
 
+COORDINATORS = ["quorate", "milvus"]
 FAULTS = ["renewal", "node", "stop", "leader", "coordinators", "database", "all"]
+
+
+def seeds(text: str) -> list[int]:
+    """Such as `1-20` or `3,5,8-10`."""
+    ranges = [part.partition("-") for part in text.split(",")]
+    found = [n for first, _, last in ranges for n in range(int(first), int(last or first) + 1)]
+    if not found:
+        raise ValueError(text)
+    return list(dict.fromkeys(found))
+
+
+def story_flags(made: argparse.ArgumentParser) -> None:
+    flag = made.add_argument
+    flag("--seeds", type=seeds, default=[1, 2], help="such as 1-20 or 3,5,8-10")
+    flag("--steps", type=int, default=100, help="of each story")
+    flag("--jobs", type=int, default=2, help="how many clusters run side by side")
+    flag("--separate", action="store_true", help="a process for each role, three query nodes")
+    flag("--kills", action="store_true", help="the same; query nodes and the leader are killed")
+    flag("--compaction", choices=["even", "on", "off"], default="even", help="for which seeds")
+    flag("--replay", type=Path, metavar="FILE", help="a story.json or shortest.json that was kept")
+    flag("--reference", type=Path, metavar="FOLDER", help="keeps and reuses Milvus' own answers")
+    flag("--no-shrink", action="store_true", help="print a story that fails as it is")
+    flag("--shrink-for", type=float, default=180, metavar="SECONDS", help="for each story")
 
 
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="cargo xtask milvus")
     commands = parser.add_subparsers(dest="command", required=True)
 
-    def command(name: str, about: str) -> argparse.ArgumentParser:
+    def plain(name: str, about: str) -> argparse.ArgumentParser:
         made = commands.add_parser(name, help=about, description=about)
-        servers = ["quorate", "real"]
-        made.add_argument("--etcd", choices=servers, default="quorate", help="who serves as etcd")
         made.add_argument("--keep", type=Path, help="an absent folder for data and logs")
         return made
 
+    def command(name: str, about: str) -> argparse.ArgumentParser:
+        made, servers = plain(name, about), ["quorate", "real"]
+        made.add_argument("--etcd", choices=servers, default="quorate", help="who serves as etcd")
+        return made
+
     def with_milvus(name: str, about: str) -> argparse.ArgumentParser:
-        made, who = command(name, about), ["quorate", "milvus"]
+        made = command(name, about)
         about = "who is the query coordinator"
-        made.add_argument("--coordinator", choices=who, default="quorate", help=about)
+        made.add_argument("--coordinator", choices=COORDINATORS, default="quorate", help=about)
         made.add_argument("--tls", action="store_true", help="with TLS and authentication")
         return made
 
@@ -54,6 +81,12 @@ def arguments() -> argparse.Namespace:
     leases.add_argument("--ttl", type=int, default=30, help="their seconds")
     for judge in (faults, leases, members):
         judge.add_argument("--measure", action="store_true", help="do not judge what is found")
+    stories = plain("stories", "tells random stories, also to Milvus' own query coordinator")
+    story_flags(stories)
+    about = "milvus: only test the model against Milvus' own"
+    stories.add_argument("--coordinator", choices=COORDINATORS, default="quorate", help=about)
+    tell = with_milvus("tell", "tells one story to one coordinator, and prints every answer")
+    tell.add_argument("file", type=Path, help="a story.json that `stories` kept")
     return parser.parse_args()
 
 
@@ -69,9 +102,15 @@ def run(
     from lab.milvus import Separate, Standalone
     from lab.restore import Restore
     from lab.secured import Secured
+    from lab.stories import steps
+    from lab.stories.series import Series
+    from lab.stories.teller import Teller
     from lab.story import Story
     from lab.users import Users
 
+    if options.command == "stories":
+        Series(options, data).run(found)
+        return
     if options.command in ("members", "restore") and options.etcd == "real":
         raise Failed(f"`{options.command}` uses commands that only Quorate has")
     foreign = getattr(options, "coordinator", "") == "quorate"
@@ -91,6 +130,9 @@ def run(
         return
     if options.command == "leases":
         Leases(group, options.number, options.ttl, found).run(options.measure)
+        return
+    if options.command == "tell":
+        Teller(steps.Story.parse(options.file.read_text()), processes, group, data).run(found)
         return
     separate = options.command in ("faults", "members") or options.separate
     milvus = (Separate if separate else Standalone)(processes, data / "milvus", group)
@@ -123,7 +165,7 @@ def judged(options: argparse.Namespace) -> int:
     """Runs it, and prints what was found."""
     begin, found = time.monotonic(), dict[str, object]()
     with tempfile.TemporaryDirectory(prefix="quorate-lab-") as folder:
-        data = options.keep or Path(folder)
+        data = (options.keep or Path(folder)).absolute()
         try:
             with Processes(data / "logs") as processes:
                 run(options, processes, data, found)

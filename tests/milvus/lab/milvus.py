@@ -16,6 +16,22 @@ HOME = TOOLS / "milvus"
 ROLES = ("ROOTCOORD", "DATACOORD", "QUERYCOORD", "PROXY", "QUERYNODE", "INDEXNODE", "DATANODE")
 PORT = 19530
 QUERY_NODES, FIRST_QUERY_NODE = 3, 21123
+# Shorter waits inside Milvus. None changes what is asked of a query coordinator.
+BRISK = {
+    "PROXY_TIMETICKINTERVAL": "50",
+    "DATACOORD_SEGMENT_ASSIGNMENTEXPIRATION": "400",
+    "INDEXCOORD_SCHEDULER_INTERVAL": "100",
+    "ROOTCOORD_DMLCHANNELNUM": "4",
+    "kafka.consumer.fetch.wait.max.ms": "50",  # the mock broker always waits so long
+    "QUERYCOORD_CHECKSEGMENTINTERVAL": "100",
+    "QUERYCOORD_CHECKCHANNELINTERVAL": "100",
+    "QUERYCOORD_DISTPULLINTERVAL": "100",
+    "QUERYCOORD_UPDATENEXTTARGETINTERVAL": "1",
+}
+
+
+def query_node_port(number: int) -> int:
+    return FIRST_QUERY_NODE + 100 * (number - 1)
 
 
 def configuration(folder: Path, data: Path) -> None:
@@ -114,16 +130,33 @@ class Separate(Milvus):
         address = next(iter(self.broker.list_topics(timeout=10).brokers.values()))
         self.settings |= {"MQ_TYPE": "kafka", "KAFKA_BROKERLIST": f"127.0.0.1:{address.port}"}
 
-    def start(self) -> None:
-        coordinators = "mixture -rootcoord -datacoord -indexcoord"
-        self.start_role("coordinators", coordinators + " -querycoord" * (not self.foreign), 19091)
+    def start(self, query_nodes: int = QUERY_NODES, index_node: bool = True) -> None:
+        self.start_coordinators()
         self.start_role("datanode", "datanode", 19092)
-        self.start_role("indexnode", "indexnode", 19093)
-        for number in range(1, QUERY_NODES + 1):
+        if index_node:
+            self.start_index_node()
+        for number in range(1, query_nodes + 1):
             self.start_query_node(number)
         self.start_role("proxy", "proxy", 19094)
         self.healthy("proxy", 19094)
 
-    def start_query_node(self, number: int) -> None:
-        port = str(FIRST_QUERY_NODE + 100 * (number - 1))
-        self.start_role(f"querynode-{number}", "querynode", 19100 + number, QUERYNODE_PORT=port)
+    def start_coordinators(self) -> None:
+        coordinators = "mixture -rootcoord -datacoord -indexcoord"
+        self.start_role("coordinators", coordinators + " -querycoord" * (not self.foreign), 19091)
+
+    def start_index_node(self) -> None:
+        self.start_role("indexnode", "indexnode", 19093)
+
+    def start_query_node(self, number: int, **settings: str) -> None:
+        settings["QUERYNODE_PORT"] = str(query_node_port(number))
+        self.start_role(f"querynode-{number}", "querynode", 19100 + number, **settings)
+
+
+class Apart(Separate):
+    """The root coordinator and the data coordinator have a process each."""
+
+    def start_coordinators(self) -> None:
+        self.start_role("rootcoord", "mixture -rootcoord", 19091)
+        self.start_role("datacoord", "mixture -datacoord -indexcoord", 19095)
+        if not self.foreign:
+            self.start_role("querycoord", "querycoord", 19096)

@@ -1,0 +1,1 @@
+"""Random stories of a pymilvus user, judged by a model and by Milvus' own query coordinator."""
