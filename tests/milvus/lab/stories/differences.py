@@ -4,12 +4,18 @@ from collections.abc import Iterator
 
 from lab.stories.steps import Json
 
-# Loads that we carry out, and Milvus' own coordinator does not (`rules.beyond` finds them). On its
-# side the collection is then released and loaded as it is on ours, so that later steps compare.
+# What Milvus' own coordinator does, where ours rightly does what was asked. `rules.beyond` finds
+# these steps. After such a load, its side is released and loaded as ours is, so that later steps
+# still compare.
 ALLOWED = {
-    "more replicas": "it refuses to raise the number of a loaded collection; we always could",
-    "new scalar index": "it refuses every load once a loaded collection has got another index",
-    "whole after all partitions": "it reports success, yet leaves out partitions created later",
+    "more replicas": "refuses to raise the number of replicas of a loaded collection",
+    "other groups": "refuses to move the replicas of a loaded collection by a load",
+    "new scalar index": "refuses every load once a loaded collection has got another index",
+    "whole after all partitions": "reports success, yet leaves out partitions created later",
+    "group twice": "refuses to create an empty group again, so the call cannot be repeated",
+    # Never drawn: its side could not be brought to the same state.
+    "default among groups": "refuses replicas of a collection in the default group and another",
+    "shared collection": "refuses transfers between groups that have replicas of one collection",
 }
 
 

@@ -311,11 +311,11 @@ class Author:
         source = self.pick(name for name, nodes in groups.items() if nodes)
         others = [name for name in groups if name != source]
         target = self.pick(others) if others and self.chance(0.6) else self.name("g")
-        if target not in groups:
+        for _ in range((target not in groups) + self.chance(0.2)):
             yield Step("create_resource_group", 0, {"name": target})
         number = self.pick([1, groups[source]])
         yield from self.move(source, target, number)
-        match self.deal("moves", ["back", "back", "follow", "follow", "anew"]):
+        match self.deal("moves", ["back", "back", "follow", "follow", "load", "anew"]):
             case "back":
                 yield Step("get_replicas", on)
                 yield from self.move(target, source, number)
@@ -326,6 +326,9 @@ class Author:
                 yield Step("transfer_replica", on, args)
                 yield Step("get_replicas", on)
                 yield Step("drop_resource_group", 0, {"name": source})
+            case "load":
+                yield Step("load", on, {"_resource_groups": [target]})
+                yield Step("get_replicas", on)
             case _:
                 yield self.release(on)
                 yield self.load(on, it)

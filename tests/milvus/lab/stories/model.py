@@ -64,6 +64,11 @@ def placed(step: Step) -> list[str]:
     return groups * step.args.get("replica_number", 1) if len(groups) == 1 else list(groups)
 
 
+def moves(step: Step, load: Load) -> bool:
+    """Whether a load names a group that the collection does not use."""
+    return not set(step.args.get("_resource_groups", [])) <= set(load.groups)
+
+
 class Model:
     def __init__(self, nodes: int, compaction: bool) -> None:
         self.nodes, self.compaction = nodes, compaction
@@ -180,7 +185,8 @@ class Model:
                 load.settled &= it.built
                 load.partitions |= named
                 load.indexed = set(it.indexes)
-                if len(placed(step)) > len(load.groups):
+                if moves(step, load) or len(placed(step)) > len(load.groups):
+                    load.displaced |= moves(step, load)
                     load.groups, load.settled = placed(step), False
             case "refresh", Load():
                 it.imported = set()

@@ -11,6 +11,7 @@ from lab.stories.model import (
     Load,
     Model,
     keys,
+    moves,
     partition,
     placed,
 )
@@ -34,7 +35,7 @@ class Verdict(Enum):
     TAKEN = "taken"
     REFUSED = "refused"
     OPEN = "open"  # changes nothing either way; Milvus' own coordinator says what is right
-    UNFIT = "unfit"  # would wait for ever, or its result depends on placement: never done
+    UNFIT = "unfit"  # never done: it would wait for ever, or two right runs could part ways
 
 
 def taken_if(condition: object) -> Verdict:
@@ -67,10 +68,14 @@ def verdict(model: Model, step: Step) -> Verdict:
 
 
 def beyond(model: Model, step: Step) -> str:
-    """The name in `differences.ALLOWED`, for a load that Milvus' own coordinator does not do."""
+    """The name in `differences.ALLOWED`, for a step that Milvus' own coordinator does not do."""
+    if step.kind == "create_resource_group" and step.args["name"] in model.groups:
+        return "group twice"
     it = model.collections.get(step.on)
     if step.kind != "load" or it is None or it.load is None:
         return ""
+    if moves(step, it.load):
+        return "other groups"
     if len(placed(step)) > len(it.load.groups):
         return "more replicas"
     if it.load.indexed != set(it.indexes):
@@ -103,7 +108,7 @@ def administering(model: Model, step: Step) -> Verdict:
                 return Verdict.UNFIT
             return taken_if(valid(name))
         case "create_resource_group":
-            return taken_if(valid(name) and name not in model.groups)
+            return taken_if(valid(name) and name != DEFAULT_GROUP and not model.groups.get(name))
         case "drop_resource_group":
             if name not in model.groups:
                 return Verdict.OPEN
@@ -114,7 +119,7 @@ def administering(model: Model, step: Step) -> Verdict:
         return Verdict.UNFIT
     shared = any({source, target} <= set(load.groups) for load in model.loads())
     enough = 0 < args["num_node"] <= model.groups.get(source, 0)
-    return taken_if(enough and target in model.groups and not shared)
+    return only_if(not shared) if enough and target in model.groups else Verdict.REFUSED
 
 
 def defining(model: Model, step: Step, it: Collection) -> Verdict | None:
@@ -125,8 +130,8 @@ def defining(model: Model, step: Step, it: Collection) -> Verdict | None:
             return Verdict.TAKEN
         case "rename_collection":
             database, name = args["new_db_name"], args["new_name"]
-            moves = database != it.database and step.on in model.aliases.values()
-            if database not in model.databases or name in model.names(database) or moves:
+            strands = database != it.database and step.on in model.aliases.values()
+            if database not in model.databases or name in model.names(database) or strands:
                 return Verdict.UNFIT
             return taken_if(valid(name))
         case "create_alias":
@@ -194,13 +199,15 @@ def serving(model: Model, step: Step, it: Collection) -> Verdict:
 
 def loading(model: Model, step: Step, it: Collection) -> Verdict:
     groups, number = step.args.get("_resource_groups", []), step.args.get("replica_number", 1)
-    if VECTOR not in it.indexes or (len(groups) > 1 and DEFAULT_GROUP in groups):
+    possible = len(placed(step)) == number and model.fits(placed(step))
+    if VECTOR not in it.indexes or (it.load and not len(it.load.groups) <= number <= model.nodes):
         return Verdict.REFUSED
-    if it.load is None:
-        return taken_if(len(placed(step)) == number and model.fits(placed(step)))
-    load = it.load
-    if not set(groups) <= set(load.groups) or not len(load.groups) <= number <= model.nodes:
-        return Verdict.REFUSED
+    if len(groups) > 1 and DEFAULT_GROUP in groups:
+        return Verdict.UNFIT if possible else Verdict.REFUSED
+    if (load := it.load) is None:
+        return taken_if(possible)
+    if moves(step, load):
+        return only_if(number == 1) if possible else Verdict.REFUSED
     if len(placed(step)) != number:
         return Verdict.UNFIT
     if number > len(load.groups):
@@ -212,12 +219,11 @@ def loading(model: Model, step: Step, it: Collection) -> Verdict:
 
 def transferring(model: Model, step: Step, load: Load) -> Verdict:
     source, target, number = (step.args[name] for name in ("source", "target", "num_replica"))
-    if not 0 < number <= load.groups.count(source) or target in load.groups:
+    room = model.fits([target] * (number + load.groups.count(target)))
+    if not 0 < number <= load.groups.count(source) or source == target or not room:
         return Verdict.REFUSED
-    if DEFAULT_GROUP in (source, target) and number != len(load.groups):
-        return Verdict.REFUSED
-    if not model.fits([target] * number):
-        return Verdict.REFUSED
+    if target in load.groups or (DEFAULT_GROUP in (source, target) and number != len(load.groups)):
+        return Verdict.UNFIT
     # Two replicas could meet on a node that one of them still uses.
     return only_if(len(load.groups) == 1 or not load.displaced)
 

@@ -7,7 +7,9 @@ import shutil
 import subprocess
 import sys
 from collections import Counter
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import replace
 from itertools import count
 from pathlib import Path
@@ -55,9 +57,21 @@ def say(*said: str) -> None:
 class Series:
     def __init__(self, options: argparse.Namespace, data: Path) -> None:
         self.options, self.data = options, data
-        self.tries = count(1)
+        self.tries, self.tellers = count(1), list[subprocess.Popen[bytes]]()
         sources = (Path(__file__).with_name(f"{name}.py").read_bytes() for name in RECORDERS)
         self.recorder = hashlib.sha256(b"".join(sources)).hexdigest()[:8]
+
+    @contextmanager
+    def pool(self) -> Iterator[ThreadPoolExecutor]:
+        """After an interruption it waits for no story, but each ends its processes."""
+        pool = ThreadPoolExecutor(self.options.jobs)
+        try:
+            yield pool
+        finally:
+            pool.shutdown(wait=False, cancel_futures=True)
+            for teller in list(self.tellers):
+                teller.terminate()
+                teller.wait()
 
     def tell(self, story: Story, coordinator: str, folder: Path) -> Json:
         """In a process of its own, which has a network of its own."""
@@ -68,13 +82,16 @@ class Series:
         command: list[str | Path] = ["setpriv", "--pdeathsig", "KILL", "--", sys.executable]
         command += ["-m", "lab", "tell", file, "--keep", folder, "--coordinator", coordinator]
         command += ["--etcd", "quorate" if coordinator == "quorate" else "real"]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-        (folder / "transcript.json").write_text(done.stdout)
+        transcript, errors = folder / "transcript.json", folder / "errors.txt"
+        with transcript.open("w") as out, errors.open("w") as err:
+            teller = subprocess.Popen(command, stdout=out, stderr=err)
+        self.tellers.append(teller)
+        teller.wait()
         for bulky in ("milvus", "group"):
             shutil.rmtree(folder / bulky, ignore_errors=True)
-        told: Json = json.loads(done.stdout or "{}")
-        if done.returncode != 0:
-            why = told.get("failed", done.stderr[-2000:])
+        told: Json = json.loads(transcript.read_text() or "{}")
+        if teller.returncode != 0:
+            why = told.get("failed", errors.read_text()[-2000:])
             told["failure"] = {"step": None, "what": "no story was told", "text": why}
         return {"records": [], **told}
 
@@ -131,7 +148,7 @@ class Series:
         told, options = stories(self.options), self.options
         if options.coordinator == "milvus" and any(story.kills for story in told):
             raise Failed("stories with kills are for Quorate alone")
-        with ThreadPoolExecutor(options.jobs) as pool:
+        with self.pool() as pool:
             running = []
             for story in told:
                 folder = self.data / f"seed-{story.seed}"

@@ -99,7 +99,8 @@ class Teller:
         if expected is Verdict.TAKEN and not self.group.coordinator and beyond(self.model, step):
             record["beyond"] = beyond(self.model, step)
             self.model.apply(step)
-            self.catch_up(step.on)
+            if step.kind == "load":
+                self.catch_up(step.on)
         elif expected is Verdict.TAKEN and "code" in record:
             raise Broken(f"{step.kind}: refused", f"code {record['code']} ({record['text']})")
         elif expected is Verdict.TAKEN:
