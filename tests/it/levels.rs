@@ -3,6 +3,8 @@
 
 use client::proto as v1;
 use tests::harness::Group;
+use tests::members;
+use tests::processes::wait_for;
 use tonic::Code;
 
 /// After a write: the leader is then open for them, and its start is complete.
@@ -45,4 +47,36 @@ async fn a_level_that_does_not_rise_or_is_unknown_is_refused() {
     assert_eq!(group.witness().await, before);
     group.check().await;
     group.end().await;
+}
+
+/// A member of level 5 exits at an entry that it cannot decode, and again after every restart. So
+/// such commands must stay out of the log, also those that the leader proposes by itself.
+#[test]
+fn a_leader_with_every_port_open_proposes_nothing_above_the_level() {
+    let mut group = members::Group::default();
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/data/released/7415df3/data.tar.zst");
+    let archive = zstd::Decoder::new(std::fs::File::open(archive).unwrap()).unwrap();
+    tar::Archive::new(archive).unpack(group.folder.path().join("level-5")).unwrap();
+    group.add(None).flags.push(String::from("--milvus-listen=127.0.0.1:0"));
+    group.start(&[1]);
+    group.must(&format!("snapshot restore level-5/group.snapshot {}", group.listed(&[1])));
+    wait_for("a try for the key", || group.member(1).log().contains("query coordinator"));
+    group.says("user add anna --role read", 4, "level 6");
+    group.says("node freeze nobody --reason why", 4, "level 6");
+    let tried = group.member(1).log();
+    group.member(1).stop();
+
+    let entries = group.run("log inspect 1");
+    let entries = String::from_utf8_lossy(&entries.stdout);
+    assert!(entries.contains("LeaderStart"), "{entries}");
+    for command in ["Hold", "AddUser", "GiveReason"] {
+        assert!(!entries.contains(command), "{command} is in the log: {entries}");
+    }
+    assert!(tried.contains("the group needs level 6 and is at 5"), "{tried}");
+
+    group.start(&[1]);
+    group.agreed();
+    group.must("member raise-level 6");
+    let found = "Milvus finds its query coordinator here";
+    wait_for("the key", || group.member(1).log().contains(found));
 }

@@ -185,13 +185,14 @@ impl Leader<'_> {
             [asked.call, asked.from, asked.refusal].map(|it| Text::cut(&it));
         let refusal = Some(refusal).filter(|refusal| !refusal.as_str().is_empty());
         let attempts = Attempts { call, from, refusal, count: asked.count };
-        Ok(self.propose(Command::Access(AccessCommand::RecordAttempts(attempts))).await?.index)
+        let done = self.propose(Command::Access(AccessCommand::RecordAttempts(attempts))).await?;
+        match done.outcomes.first() {
+            Some(Outcome::Rejected(rejection)) => Err(errors::rejected(rejection).into()),
+            Some(Outcome::Accepted(_) | Outcome::NoChange(_)) | None => Ok(done.index),
+        }
     }
 
     async fn propose(&self, command: Command) -> Result<Done, Failed> {
-        // Members of an older version cannot even decode it.
-        let state = self.api.views.now().state;
-        crate::api::write::decodable(&state, &command).map_err(|error| errors::rejected(&error))?;
         let request = Request { actor: self.actor.clone(), retry: None, command };
         Ok(self.api.writes.propose(vec![request]).await?)
     }

@@ -242,7 +242,7 @@ struct Started<'a> {
 impl Started<'_> {
     fn spawn(&mut self, listeners: Listeners, stop: &CancellationToken) -> JoinSet<()> {
         let clock = Arc::new(Clock::new());
-        let proposer = Proposer::start(self.raft.clone(), Arc::clone(&clock));
+        let proposer = Proposer::start(self.raft.clone(), Arc::clone(&clock), self.views.clone());
         let totals = Arc::new(planning::Totals::default());
         let cleanups = Arc::new(effects::Counters::default());
         let parts = Parts {

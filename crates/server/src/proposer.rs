@@ -1,6 +1,6 @@
 //! Drains waiting commands into log entries and matches outcomes to waiters. The batch is the group
 //! commit: what comes while an entry is in flight goes into the next one.
-//! Whether this member may write is decided by `leader`; fences are in the commands.
+//! It is the only way into the log, so the level is checked here; fences are in the commands.
 
 mod weight;
 
@@ -18,6 +18,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::clock::Clock;
 use crate::limits;
 use crate::machine::Outcomes;
+use crate::view::Views;
 
 /// An entry costs the group as much as a dozen commands in it, so a small one waits for the entry
 /// before it. On slow disks and long links it follows after this time.
@@ -55,6 +56,7 @@ pub struct Counters {
 pub struct Proposer {
     queue: mpsc::Sender<Submission>,
     counters: Arc<Counters>,
+    views: Views,
 }
 
 impl std::fmt::Debug for Submission {
@@ -66,11 +68,11 @@ impl std::fmt::Debug for Submission {
 impl Proposer {
     /// Starts the task that proposes; it ends when every handle is dropped.
     #[must_use]
-    pub fn start(raft: raft::Handle, clock: Arc<Clock>) -> Self {
+    pub fn start(raft: raft::Handle, clock: Arc<Clock>, views: Views) -> Self {
         let (queue, waiting) = mpsc::channel(limits::SUBMISSIONS_MAX);
         let counters = Arc::new(Counters::default());
         tokio::spawn(run(waiting, raft, clock, Arc::clone(&counters)));
-        Self { queue, counters }
+        Self { queue, counters, views }
     }
 
     /// Counters since the start.
@@ -79,12 +81,20 @@ impl Proposer {
         &self.counters
     }
 
-    /// Proposes these commands, in order, in one entry, and waits for their outcomes.
+    /// Proposes these commands, in order, in one entry, and waits for their outcomes. If one of them
+    /// needs a higher level than the group has, none is proposed and all are rejected.
     ///
     /// # Errors
     /// [`ProposeError::Overloaded`] when too many wait; else what the raft crate says. After
     /// [`ProposeError::Unknown`] the commands may still take effect.
     pub async fn submit(&self, requests: Vec<Request>) -> Result<Done, ProposeError> {
+        // Levels only rise, so what this view admits is admitted wherever the entry lands.
+        let view = self.views.now();
+        if let Err(rejection) = requests.iter().try_for_each(|it| view.state.admits(&it.command)) {
+            let outcomes = vec![Outcome::Rejected(rejection); requests.len()];
+            return Ok(Done { index: view.index, outcomes });
+        }
+        drop(view);
         let (done, outcome) = oneshot::channel();
         match self.queue.try_send(Submission { requests, done }) {
             Ok(()) => outcome.await.unwrap_or(Err(ProposeError::Stopped)),

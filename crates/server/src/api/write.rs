@@ -6,9 +6,8 @@ use raft::{Leadership, ProposeError};
 use state::command::{Command, Request, Retry};
 use state::epoch::Term;
 use state::ids::{RequestId, Text};
-use state::outcome::{Facts, Outcome, Rejection};
-use state::overrides::command::BalanceCommand;
-use state::{Context, State, level};
+use state::outcome::{Facts, Outcome};
+use state::Context;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -136,9 +135,6 @@ impl Writes {
         let options = options.unwrap_or_default();
         let leader = self.leader_term().await?;
         let (actor, retry) = self.head(&options)?;
-        // Members of an older version cannot even decode these: what stands in the log is too late.
-        decodable(&self.views.now().state, &command)
-            .map_err(|rejection| status::rejection(&rejection))?;
         let mut request = Request { actor, retry, command };
         if options.issued_ms != 0 {
             self.past.date(&self.clock, &self.views.now().state, &mut request).await;
@@ -172,6 +168,9 @@ impl Writes {
 
     fn judge(&self, term: Term, request: &Request) -> Outcome {
         let view = self.views.now();
+        if let Err(rejection) = view.state.admits(&request.command) {
+            return Outcome::Rejected(rejection);
+        }
         let mut fork = (*view.state).clone();
         fork.apply(&Context { term, now: self.clock.stamp() }, request)
     }
@@ -192,23 +191,6 @@ impl Writes {
     pub async fn propose(&self, requests: Vec<Request>) -> Result<Done, ProposeError> {
         let submitted = self.proposer.submit(requests);
         timeout(limits::WRITE_WAIT_MAX, submitted).await.unwrap_or(Err(ProposeError::Unknown))
-    }
-}
-
-/// Refuses commands that are newer than what all members have agreed to understand.
-pub(crate) fn decodable(state: &State, command: &Command) -> Result<(), Rejection> {
-    match command {
-        Command::RegisterCleaner { .. } | Command::DeregisterCleaner { .. } => {
-            level::need(state, "a cleaner", level::CLEANERS)
-        }
-        Command::Query(_) => level::need(state, "the query side", level::QUERY),
-        Command::Balance(BalanceCommand::GiveReason { .. }) => {
-            level::need(state, "a reason", level::REASONS)
-        }
-        Command::Balance(_) => level::need(state, "pins, pauses and plans", level::BALANCE),
-        Command::Keys(_) => level::need(state, "the key space", level::KEYS),
-        Command::Access(_) => level::need(state, "users", level::USERS),
-        _ => Ok(()),
     }
 }
 

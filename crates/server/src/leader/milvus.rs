@@ -9,6 +9,7 @@ use state::command::{Command, Request};
 use state::ids::Text;
 use state::keys::command::KeysCommand;
 use state::octets::Octets;
+use state::outcome::Outcome;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -66,6 +67,7 @@ impl Drop for Seat<'_> {
 async fn keep_place(api: &ApiContext, leader: &milvus::Leader<Member>, told: &str) {
     let key = Octets::from(leader.place_key());
     let unless_prefix = Octets::from(leader.successor_key());
+    let mut last_failure = None;
     loop {
         let (command, done) = match leader.place(told) {
             Place::Left => {
@@ -84,10 +86,19 @@ async fn keep_place(api: &ApiContext, leader: &milvus::Leader<Member>, told: &st
         };
         let command = Command::Keys(command);
         let request = Request { actor: Text::cut("milvus"), retry: None, command };
-        match api.writes.propose(vec![request]).await {
-            Ok(_) => info!(told, "{done}"),
-            Err(error) => warn!(%error, "the key of the query coordinator stays as it is"),
+        let proposed = api.writes.propose(vec![request]).await;
+        let failure = match proposed.map(|done| done.outcomes.into_iter().next()) {
+            Ok(Some(Outcome::Rejected(rejection))) => Some(rejection.to_string()),
+            Ok(Some(Outcome::Accepted(_) | Outcome::NoChange(_)) | None) => None,
+            Err(error) => Some(error.to_string()),
+        };
+        match &failure {
+            None => info!(told, "{done}"),
+            // A level that is too low lasts until an operator raises it.
+            Some(_) if failure == last_failure => {}
+            Some(error) => warn!(error, "the key of the query coordinator stays as it is"),
         }
+        last_failure = failure;
         sleep(AGAIN).await;
     }
 }

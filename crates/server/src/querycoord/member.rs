@@ -18,7 +18,6 @@ use state::node::NodeRef;
 use state::outcome::Outcome;
 
 use crate::api::ApiContext;
-use crate::api::write::decodable;
 use crate::limits;
 
 /// A load asks the root and data coordinators of Milvus first.
@@ -49,10 +48,6 @@ impl Host for Member {
     }
 
     async fn submit(&self, commands: Vec<Command>) -> Result<Vec<Outcome>, Unavailable> {
-        let state = self.state();
-        for command in &commands {
-            decodable(&state, command).map_err(|rejection| Unavailable(rejection.to_string()))?;
-        }
         let actor = Text::cut("milvus");
         let request = |command| Request { actor: actor.clone(), retry: None, command };
         let requests = commands.into_iter().map(request).collect();

@@ -5,7 +5,6 @@ use state::ids::NodeName;
 use state::outcome::Rejection;
 
 use super::samples::{accept, led, register, watch};
-use crate::api::write::decodable;
 use crate::leader::levels::{common, is_untouched};
 
 #[test]
@@ -38,12 +37,12 @@ fn what_older_members_cannot_decode_is_held_back() {
     let newer =
         [Command::RegisterCleaner { name: name() }, Command::DeregisterCleaner { name: name() }];
     for command in &newer {
-        let refused = decodable(&state, command).unwrap_err();
+        let refused = state.admits(command).unwrap_err();
         assert!(matches!(refused, Rejection::LevelTooLow { needed: 2, present: 1, .. }));
     }
-    assert_eq!(decodable(&state, &Command::Tick), Ok(()));
+    assert_eq!(state.admits(&Command::Tick), Ok(()));
     accept(&mut state, 1, Command::SetLevel { level: 2 });
     for command in &newer {
-        assert_eq!(decodable(&state, command), Ok(()));
+        assert_eq!(state.admits(command), Ok(()));
     }
 }

@@ -7,6 +7,7 @@ mod display;
 pub mod event;
 pub(crate) mod invariants;
 pub mod level;
+mod needs;
 pub mod outcome;
 pub(crate) mod retry;
 pub mod snapshot;
