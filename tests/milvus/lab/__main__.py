@@ -11,11 +11,19 @@ from pathlib import Path
 from types import FrameType
 
 from lab import network
+from lab.compare import PARTS
+from lab.living import CASES
 from lab.network import LEFT_OUT, LeftOut
 from lab.processes import Failed, Processes
 
 COORDINATORS = ["quorate", "milvus"]
 FAULTS = ["renewal", "node", "stop", "leader", "coordinators", "database", "all"]
+
+
+def positive(text: str) -> int:
+    if int(text) < 1:
+        raise ValueError(text)
+    return int(text)
 
 
 def seeds(text: str) -> list[int]:
@@ -30,8 +38,8 @@ def seeds(text: str) -> list[int]:
 def story_flags(made: argparse.ArgumentParser) -> None:
     flag = made.add_argument
     flag("--seeds", type=seeds, default=[1, 2], help="such as 1-20 or 3,5,8-10")
-    flag("--steps", type=int, default=100, help="of each story")
-    flag("--jobs", type=int, default=2, help="how many clusters run side by side")
+    flag("--steps", type=positive, default=100, help="of each story")
+    flag("--jobs", type=positive, default=2, help="how many clusters run side by side")
     flag("--separate", action="store_true", help="a process for each role, three query nodes")
     flag("--kills", action="store_true", help="the same; query nodes and the leader are killed")
     flag("--compaction", choices=["even", "on", "off"], default="even", help="for which seeds")
@@ -39,6 +47,16 @@ def story_flags(made: argparse.ArgumentParser) -> None:
     flag("--reference", type=Path, metavar="FOLDER", help="keeps and reuses Milvus' own answers")
     flag("--no-shrink", action="store_true", help="print a story that fails as it is")
     flag("--shrink-for", type=float, default=180, metavar="SECONDS", help="for each story")
+
+
+def compare_flags(made: argparse.ArgumentParser) -> None:
+    flag = made.add_argument
+    flag("part", nargs="*", metavar="PART", help=f"of {', '.join(PARTS)}")
+    flag("--rounds", type=positive, default=3, help="turns of each coordinator")
+    flag("--rows", type=positive, default=300_000, help="of the large collection")
+    flag("--partitions", type=positive, default=20, help="of the large collection")
+    flag("--collections", type=positive, default=300, help="how many small ones")
+    flag("--idle-for", type=positive, default=30, metavar="SECONDS", help="calls are counted")
 
 
 def arguments() -> argparse.Namespace:
@@ -87,7 +105,28 @@ def arguments() -> argparse.Namespace:
     stories.add_argument("--coordinator", choices=COORDINATORS, default="quorate", help=about)
     tell = with_milvus("tell", "tells one story to one coordinator, and prints every answer")
     tell.add_argument("file", type=Path, help="a story.json that `stories` kept")
+    living = plain("living", "lets things happen to a Milvus that is written to")
+    living.add_argument("case", nargs="*", metavar="CASE", help=f"of {', '.join(CASES)}")
+    about = "who is the query coordinator"
+    living.add_argument("--coordinator", choices=COORDINATORS, default="quorate", help=about)
+    compare_flags(plain("compare", "measures our query coordinator and Milvus' own in turns"))
     return parser.parse_args()
+
+
+def run_many(
+    options: argparse.Namespace, processes: Processes, data: Path, found: dict[str, object]
+) -> None:
+    """Commands that start several clusters. They import late for the reason that `run` has."""
+    from lab.compare.rounds import Rounds
+    from lab.living import cases
+    from lab.stories.series import Series
+
+    if options.command == "stories":
+        Series(options, data).run(found)
+    elif options.command == "living":
+        cases.run(options.case, options.coordinator == "quorate", data, found)
+    else:
+        Rounds(options, processes, data, found).run()
 
 
 def run(
@@ -103,14 +142,10 @@ def run(
     from lab.restore import Restore
     from lab.secured import Secured
     from lab.stories import steps
-    from lab.stories.series import Series
     from lab.stories.teller import Teller
     from lab.story import Story
     from lab.users import Users
 
-    if options.command == "stories":
-        Series(options, data).run(found)
-        return
     if options.command in ("members", "restore") and options.etcd == "real":
         raise Failed(f"`{options.command}` uses commands that only Quorate has")
     foreign = getattr(options, "coordinator", "") == "quorate"
@@ -168,7 +203,8 @@ def judged(options: argparse.Namespace) -> int:
         data = (options.keep or Path(folder)).absolute()
         try:
             with Processes(data / "logs") as processes:
-                run(options, processes, data, found)
+                many = options.command in ("stories", "living", "compare")
+                (run_many if many else run)(options, processes, data, found)
         except (Failed, Interrupted) as error:
             found["failed"] = str(error)
     found["seconds"] = round(time.monotonic() - begin, 1)

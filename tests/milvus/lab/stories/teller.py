@@ -59,7 +59,7 @@ class Teller:
                 self.read(step, number, record)
                 self.group.check()
                 self.milvus.check()
-                if step.kind == "kill_query_node":
+                if step.kind.startswith("kill"):
                     self.staffed()
             except (Failed, Wrong) as error:
                 what = error.what if isinstance(error, Broken) else f"{step.kind}: wrong"
@@ -68,7 +68,9 @@ class Teller:
             records.append(record | {"with reads": round(time.monotonic() - begin, 2)})
 
     def staffed(self) -> None:
-        """Waits until every group has its nodes."""
+        """Waits until every group has its nodes, and none of them is a dead one."""
+        for node in range(1, self.story.nodes + 1) if isinstance(self.milvus, Separate) else []:
+            self.milvus.healthy(f"querynode-{node}", 19100 + node)
         describe = partial(self.client[DEFAULT_DATABASE].describe_resource_group, timeout=10)
 
         def nodes(name: str) -> object:

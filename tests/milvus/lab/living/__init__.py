@@ -1,0 +1,17 @@
+"""A Milvus that is written to while things happen to it. Each case has a cluster of its own."""
+
+# Here, since the command line lists them where pymilvus is not installed.
+CASES = [
+    "growing",
+    "index",
+    "balance",
+    "collected",
+    "kills",
+    "killed",
+    "replicas",
+    "memory",
+    "away-data",
+    "away-root",
+    "versions-beside",
+    "versions-after",
+]

@@ -1,0 +1,43 @@
+"""Runs cases one after the other, each on a new cluster."""
+
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import grpc
+from pymilvus import MilvusException, connections
+
+from lab.groups import Etcd, Quorate
+from lab.living import CASES, away, losses, segments, versions
+from lab.living.scene import Scene
+from lab.meter import Wrong
+from lab.processes import Failed, Processes
+
+
+def case(name: str) -> Callable[[Scene], None]:
+    function = name.replace("-", "_")
+    modules = (away, losses, segments, versions)
+    (found,) = (getattr(module, function) for module in modules if hasattr(module, function))
+    return found  # type: ignore[no-any-return]
+
+
+def run(names: list[str], ours: bool, data: Path, found: dict[str, object]) -> None:
+    if unknown := set(names) - set(CASES):
+        raise Failed(f"there is no case {', '.join(sorted(unknown))}")
+    failed = list[str]()
+    for name in dict.fromkeys(names or CASES):
+        begin, summary = time.monotonic(), dict[str, object]()
+        found[name] = summary
+        try:
+            with Processes(data / name / "logs") as processes:
+                group = (Quorate if ours else Etcd)(processes, data / name / "group", ours)
+                group.start()
+                case(name)(Scene(group, data / name, summary))
+                group.check()
+        except (Failed, Wrong, MilvusException, grpc.RpcError) as error:
+            summary["failed"] = str(error)
+            failed.append(name)
+        connections.remove_connection("default")
+        summary["seconds"] = round(time.monotonic() - begin, 1)
+    if failed:
+        raise Failed(", ".join(failed))

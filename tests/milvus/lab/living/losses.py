@@ -1,0 +1,135 @@
+"""Cases in which query nodes are killed, stop, or have no room."""
+
+import json
+import signal
+import time
+
+from pymilvus import utility
+
+from lab.living.scene import Scene, nodes, restart
+from lab.living.table import Table
+from lab.milvus import Separate
+from lab.processes import Failed, wait_for
+
+KILLS, WHOLE_AFTER = 10, 3.0
+
+
+def kills(scene: Scene) -> None:
+    """Under a writer: a call that begins 3 s after the kill of a shard's leader has all rows."""
+    milvus = scene.separate()
+    table = Table("kills")
+    table.fill(2, 1000)
+    table.load()
+    killed, slowest = list[float](), 0.0
+    with table.written(), scene.read(table, flawless=False) as meter:
+        for _ in range(KILLS):
+            victim = scene.busiest(milvus)
+            killed.append(time.monotonic())
+            milvus.kill(f"querynode-{victim}")
+            time.sleep(max(0, killed[-1] + WHOLE_AFTER - time.monotonic()))
+            # The next kill waits for this call, so it cannot be what makes the call fail.
+            begin = time.monotonic()
+            table.check()
+            slowest = max(slowest, time.monotonic() - begin)
+            scene.found["seconds of the slowest call 3 s after a kill"] = round(slowest, 1)
+            restart(milvus, victim)
+            table.check()
+    table.check()
+    scene.found["kills"] = len(killed)
+    for it in meter.answers:
+        if it.error and not any(it.begin < at + WHOLE_AFTER and it.end > at for at in killed):
+            raise Failed(f"a call failed that met no kill and none of the 3 s after: {it.error}")
+
+
+def killed(scene: Scene) -> None:
+    """`health` tells of a killed query node until it is back."""
+    milvus = scene.separate()
+    table = Table("killed")
+    table.fill(1, 200)
+    table.load()
+
+    def told() -> bool:
+        return '"worker_dead"' in scene.says("health", "-o", "json")
+
+    if told():
+        raise Failed("`health` has worker_dead before any node is killed")
+    victim = scene.busiest(milvus)
+    milvus.kill(f"querynode-{victim}")
+    scene.timed("`health` has worker_dead", 10, told)
+    restart(milvus, victim)
+    scene.timed("`health` has it no more", 10, lambda: not told())
+    table.check()
+
+
+def replicas(scene: Scene) -> None:
+    """With two replicas no call fails: under kills, and in rolling restarts of three nodes and of
+    two, where a stopping node has nobody to hand its replica to."""
+    milvus = scene.separate()
+    table = Table("replicas")
+    table.fill(2, 1000)
+    table.load(replicas=2)
+    stops = list[float]()
+    scene.found["seconds until a stopping node exits"] = stops
+
+    def whole() -> None:
+        live = {scene.inside.server(node) for node in nodes(milvus)}
+
+        def look() -> bool:
+            return [len(it & live) for it in scene.inside.leaders(table.id)] == [2, 2]
+
+        wait_for("two leaders of each shard", 60, look)
+        table.check()
+
+    def stop(node: int) -> None:
+        process, begin = milvus.running.pop(f"querynode-{node}"), time.monotonic()
+        process.signal(signal.SIGTERM)
+        others = len(nodes(milvus))
+        wait_for(f"node {node} to exit, beside {others} more", 60, lambda: not process.running())
+        stops.append(round(time.monotonic() - begin, 1))
+
+    def roll() -> None:
+        for node in nodes(milvus):
+            stop(node)
+            table.check()
+            restart(milvus, node)
+            whole()
+
+    with table.written(), scene.read(table, flawless=True):
+        for node in nodes(milvus):
+            milvus.kill(f"querynode-{node}")
+            table.check()
+            restart(milvus, node)
+            whole()
+        roll()
+        stop(3)
+        whole()
+        roll()
+
+
+def memory(scene: Scene) -> None:
+    """Two nodes refuse every segment; `health` says why. The load ends when a third has room."""
+    milvus = scene.milvus(Separate)
+    milvus.start(query_nodes=0)
+    for node in (1, 2):
+        milvus.start_query_node(node, QUERYCOORD_OVERLOADEDMEMORYTHRESHOLDPERCENTAGE="0.1")
+    scene.connect(milvus)
+    table = Table("heavy")
+    table.fill(2, 600)
+
+    def told() -> bool:
+        return "memory" in json.dumps(json.loads(scene.quorate.ask("health", "-o", "json").stdout))
+
+    def loaded() -> bool:
+        return bool(utility.loading_progress(table.name)["loading_progress"] == "100%")
+
+    if told():
+        raise Failed("`health` speaks of memory before any load")
+    table.collection.load(_async=True)
+    scene.timed("`health` names the lack of memory", 30, told)
+    scene.found["health"] = scene.says("health").splitlines()
+    if loaded():
+        raise Failed("the load is complete although no node has room")
+    restart(milvus, 3)
+    scene.timed("the load is complete", 45, loaded)
+    table.check()
+    scene.timed("`health` names it no more", 45, lambda: not told())

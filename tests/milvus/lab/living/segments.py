@@ -1,0 +1,141 @@
+"""Cases about segments: they are handed over, get an index, move, and are collected."""
+
+import signal
+from pathlib import Path
+
+import grpc
+from pymilvus import MilvusException, utility
+
+from lab.living.scene import Scene, nodes, restart
+from lab.living.table import TIMEOUT, Table
+from lab.milvus import Separate, Standalone
+from lab.processes import Failed
+from lab.story import INDEX
+
+ROUNDS, SHED_WITHIN = 20, 20.0
+
+
+def growing(scene: Scene) -> None:
+    """What was flushed leaves the memory of the shard's leader, also if compaction replaced it."""
+    milvus = scene.milvus(Standalone, compaction=True)
+    milvus.start()
+    scene.connect(milvus)
+    table = Table("growing", lossy=True)
+    table.fill(0, 0)
+    table.load()
+
+    def held() -> tuple[int, int]:
+        views = scene.inside.distribution(1).leader_views
+        rows = sum(view.num_of_growing_rows for view in views)
+        segments = sum(len(view.growing_segments) for view in views)
+        scene.found["growing rows and segments at the end"] = [rows, segments]
+        return rows, segments
+
+    for _ in range(ROUNDS):
+        table.insert(200)
+        table.delete(100)
+        table.check()
+        if not all(held()):
+            raise Failed("the node reports no growing rows although some are not flushed")
+        table.flush()
+    scene.timed("no node has a growing row", SHED_WITHIN, lambda: not any(held()))
+    table.check()
+
+
+def index(scene: Scene) -> None:
+    """No index node runs until the collection is loaded, so no index can be there earlier."""
+    milvus = scene.milvus(Separate)
+    milvus.start(query_nodes=2, index_node=False)
+    scene.connect(milvus)
+    table = Table("late")
+    table.insert(3000)
+    table.flush()
+    table.collection.create_index("v", INDEX, index_name="vectors", sync=False)
+    table.load()
+
+    def used() -> set[str]:
+        """By the coordinator's account, and by that of the nodes."""
+        names = {it.index_name for it in utility.get_query_segment_info(table.name)}
+        held = [it for node in nodes(milvus) for it in scene.inside.distribution(node).segments]
+        return names | {"".join(index.name for index in it.indexes.values()) for it in held}
+
+    if used() != {""}:
+        raise Failed(f"before any index is built, segments have {used()}")
+    with scene.read(table, flawless=True):
+        milvus.start_index_node()
+        utility.wait_for_index_building_complete(table.name, "vectors", timeout=TIMEOUT)
+        scene.timed("every segment uses the index", 30, lambda: used() == {"vectors"})
+    table.check()
+
+
+def balance(scene: Scene) -> None:
+    """`load_balance` moves one segment, then all of a node; the nodes say where they are."""
+    milvus = scene.separate()
+    table = Table("moved")
+    table.fill(4, 300)
+    table.delete(100)
+    table.load()
+
+    def held(node: int) -> set[int]:
+        return {segment.id for segment in scene.inside.distribution(node).segments}
+
+    def move(what: str, most: int | None) -> None:
+        source = max(nodes(milvus), key=lambda node: len(held(node)))
+        target = next(node for node in nodes(milvus) if node != source)
+        segments, server = set(sorted(held(source))[:most]), scene.inside.server
+        named = list(segments) if most else []
+        utility.load_balance(table.name, server(source), [server(target)], named, timeout=TIMEOUT)
+        scene.timed(what, 20, lambda: segments <= held(target) and not segments & held(source))
+
+    with scene.read(table, flawless=True):
+        move("one segment has moved", 1)
+        move("all segments of a node have moved", None)
+    table.check()
+
+
+def collected(scene: Scene) -> None:
+    """While a shard's leader hangs, compaction replaces the segments that it serves, and Milvus
+    deletes them. The next leader must get to their successors; also under a writer."""
+    hasty = {"DATACOORD_GC_INTERVAL": "1", "DATACOORD_GC_DROPTOLERANCE": "2"}
+    milvus = scene.milvus(
+        Separate, True, DATACOORD_COMPACTION_ENABLEAUTOCOMPACTION="false", **hasty
+    )
+    milvus.start(query_nodes=2)
+    scene.connect(milvus)
+    table = Table("collected", shards=1)
+    table.fill(4, 400)
+    table.delete(100)
+    table.flush()
+    table.load()
+
+    def readable() -> bool:
+        try:
+            table.check(3)
+        except (MilvusException, grpc.RpcError):
+            return False
+        return True
+
+    def gone() -> bool:
+        table.flush()  # a segment is collected only once its channel's checkpoint has passed it
+        keys = scene.inside.keys.prefix(b"by-dev/meta/datacoord-meta/s/")
+        return not served <= {int(Path(key.decode()).name) for key in keys}
+
+    def replace(leader: int, what: str) -> None:
+        milvus.kill(f"querynode-{leader}")
+        scene.timed(f"all rows are served {what}", 45, readable)
+        restart(milvus, leader)
+
+    leader = scene.busiest(milvus)
+    served = {it.id for it in scene.inside.distribution(3 - leader).segments}
+    if not served:
+        raise Failed("the node that does not lead holds no segment")
+    milvus.signal(f"querynode-{leader}", signal.SIGSTOP)
+    table.collection.compact(timeout=TIMEOUT)
+    scene.timed("Milvus has collected a segment that is held", TIMEOUT, gone)
+    replace(leader, "by the next leader")
+    with table.written(deletes=False):
+        for number in (1, 2):
+            table.flush()
+            table.collection.compact(timeout=TIMEOUT)
+            table.collection.wait_for_compaction_completed(timeout=TIMEOUT)
+            replace(scene.busiest(milvus), f"after kill {number} under a writer")
