@@ -107,6 +107,7 @@ def arguments() -> argparse.Namespace:
     tell.add_argument("file", type=Path, help="a story.json that `stories` kept")
     living = plain("living", "lets things happen to a Milvus that is written to")
     living.add_argument("case", nargs="*", metavar="CASE", help=f"of {', '.join(CASES)}")
+    living.add_argument("--old", type=Path, metavar="PROGRAM", help="a release, for `upgrade`")
     about = "who is the query coordinator"
     living.add_argument("--coordinator", choices=COORDINATORS, default="quorate", help=about)
     compare_flags(plain("compare", "measures our query coordinator and Milvus' own in turns"))
@@ -124,7 +125,7 @@ def run_many(
     if options.command == "stories":
         Series(options, data).run(found)
     elif options.command == "living":
-        cases.run(options.case, options.coordinator == "quorate", data, found)
+        cases.run(options.case, options.coordinator == "quorate", options.old, data, found)
     else:
         Rounds(options, processes, data, found).run()
 

@@ -14,4 +14,5 @@ CASES = [
     "away-root",
     "versions-beside",
     "versions-after",
+    "upgrade",
 ]

@@ -8,7 +8,7 @@ import grpc
 from pymilvus import MilvusException, connections
 
 from lab.groups import Etcd, Quorate
-from lab.living import CASES, away, losses, segments, versions
+from lab.living import CASES, away, losses, segments, upgrade, versions
 from lab.living.scene import Scene
 from lab.meter import Wrong
 from lab.processes import Failed, Processes
@@ -16,21 +16,28 @@ from lab.processes import Failed, Processes
 
 def case(name: str) -> Callable[[Scene], None]:
     function = name.replace("-", "_")
-    modules = (away, losses, segments, versions)
+    modules = (away, losses, segments, upgrade, versions)
     (found,) = (getattr(module, function) for module in modules if hasattr(module, function))
     return found  # type: ignore[no-any-return]
 
 
-def run(names: list[str], ours: bool, data: Path, found: dict[str, object]) -> None:
+def run(
+    names: list[str], ours: bool, old: Path | None, data: Path, found: dict[str, object]
+) -> None:
     if unknown := set(names) - set(CASES):
         raise Failed(f"there is no case {', '.join(sorted(unknown))}")
+    if old is None and "upgrade" in names:
+        raise Failed("`upgrade` needs --old, the program of an earlier release")
     failed = list[str]()
-    for name in dict.fromkeys(names or CASES):
+    for name in dict.fromkeys(names or [it for it in CASES if old or it != "upgrade"]):
         begin, summary = time.monotonic(), dict[str, object]()
         found[name] = summary
         try:
             with Processes(data / name / "logs") as processes:
-                group = (Quorate if ours else Etcd)(processes, data / name / "group", ours)
+                folder = data / name / "group"
+                group = (Quorate if ours else Etcd)(processes, folder, ours)
+                if old and name == "upgrade":
+                    group = upgrade.Mixed(processes, folder, old)
                 group.start()
                 case(name)(Scene(group, data / name, summary))
                 group.check()

@@ -3,8 +3,7 @@
 import signal
 from pathlib import Path
 
-import grpc
-from pymilvus import MilvusException, utility
+from pymilvus import utility
 
 from lab.living.scene import Scene, nodes, restart
 from lab.living.table import TIMEOUT, Table
@@ -108,13 +107,6 @@ def collected(scene: Scene) -> None:
     table.flush()
     table.load()
 
-    def readable() -> bool:
-        try:
-            table.check(3)
-        except (MilvusException, grpc.RpcError):
-            return False
-        return True
-
     def gone() -> bool:
         table.flush()  # a segment is collected only once its channel's checkpoint has passed it
         keys = scene.inside.keys.prefix(b"by-dev/meta/datacoord-meta/s/")
@@ -122,7 +114,7 @@ def collected(scene: Scene) -> None:
 
     def replace(leader: int, what: str) -> None:
         milvus.kill(f"querynode-{leader}")
-        scene.timed(f"all rows are served {what}", 45, readable)
+        scene.timed(f"all rows are served {what}", 45, table.readable)
         restart(milvus, leader)
 
     leader = scene.busiest(milvus)

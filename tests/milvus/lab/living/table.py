@@ -5,7 +5,8 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
-from pymilvus import Collection, CollectionSchema, DataType, FieldSchema
+import grpc
+from pymilvus import Collection, CollectionSchema, DataType, FieldSchema, MilvusException
 
 from lab.meter import Wrong
 from lab.story import DIMENSIONS, INDEX, vector
@@ -66,6 +67,14 @@ class Table:
         if not len(certain) <= counted["count(*)"] <= len(possible):
             between = f"{len(certain)} to {len(possible)}"
             raise Wrong(f"{self.name}: {counted['count(*)']} rows counted, expected {between}")
+
+    def readable(self) -> bool:
+        """For a wait after a kill: an error is a no, a wrong answer still fails."""
+        try:
+            self.check(3)
+        except (MilvusException, grpc.RpcError):
+            return False
+        return True
 
     @contextmanager
     def written(self, deletes: bool = True) -> Iterator[None]:

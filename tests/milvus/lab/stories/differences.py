@@ -4,6 +4,8 @@ from collections.abc import Iterator
 
 from lab.stories.steps import Json
 
+NOT_LOADED, UNKNOWN = 101, 65535
+
 # What Milvus' own coordinator does, where ours rightly does what was asked. `rules.beyond` finds
 # these steps. After such a load, its side is released and loaded as ours is, so that later steps
 # still compare.
@@ -25,7 +27,7 @@ def differences(ours: list[Json], own: list[Json]) -> Iterator[Json]:
         if other.get("beyond") in ALLOWED:
             continue
         for part in ("code", "answer", "refused reads"):
-            if one.get(part) != other.get(part):
+            if compared(one, part) != compared(other, part):
                 found, wanted = (shown(record, part) for record in (one, other))
                 yield {
                     "step": one["step"],
@@ -34,6 +36,14 @@ def differences(ours: list[Json], own: list[Json]) -> Iterator[Json]:
                     "compared": True,
                 }
                 break
+
+
+def compared(record: Json, part: str) -> object:
+    """While the proxy remembers the leaders of a released collection, it is the node that refuses
+    a read, and the code of `not loaded` gets lost."""
+    if part != "refused reads":
+        return record.get(part)
+    return {read: NOT_LOADED if it == UNKNOWN else it for read, it in record.get(part, {}).items()}
 
 
 def shown(record: Json, part: str) -> str:

@@ -20,6 +20,7 @@ from lab.stories.steps import Json, Step, Story
 GRACE = 45.0  # seconds after a kill in which a call may fail: a dead node's lease lasts 30
 OWN_GRACE = 10.0  # Milvus' own coordinator refuses reads for a moment after it changed a target
 READ_TIMEOUT, READ_TIMEOUT_AFTER_KILL = 20, 3
+REFRESHING = ("refresh", "do_bulk_insert")
 REPEATABLE = ("load", "release", "refresh", "load_and_release", "at_once", *DESCRIBING)
 
 
@@ -143,7 +144,15 @@ class Teller:
     def read(self, step: Step, number: int, record: Json) -> None:
         def once(read: Read) -> object:
             excused = time.monotonic() < self.grace_until
-            return read.call(READ_TIMEOUT_AFTER_KILL if excused else READ_TIMEOUT)
+            try:
+                return read.call(READ_TIMEOUT_AFTER_KILL if excused else READ_TIMEOUT)
+            except Wrong as wrong:
+                if self.group.coordinator or not excused or step.kind not in REFRESHING:
+                    raise
+                # The refresh of Milvus' own can return before the shards' leaders serve the rows.
+                record["late"] = str(wrong)
+                time.sleep(0.1)
+                return once(read)
 
         def judged(read: Read) -> Json:
             try:
