@@ -2,6 +2,7 @@
 //! Method: their processes against three coordinators; what they print and what the group says
 //! must agree, through a drain and a stop (SIGSTOP) for longer than the ttl, and with TLS.
 
+use std::env::var;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
@@ -38,16 +39,18 @@ struct DataNode {
 impl Python {
     async fn prepare() -> Self {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a root");
+        let (examples, credentials) = (root.join("examples/python"), Vec::new());
+        // In the gate, cargo would wait for clippy.
+        if let (Ok(interpreter), Ok(stubs)) = (var("EXAMPLES_PYTHON"), var("EXAMPLES_STUBS")) {
+            return Self { interpreter, stubs, examples, credentials };
+        }
         let xtask = ["run", "--quiet", "--package", "xtask", "--", "python-env"];
         let made = Command::new(env!("CARGO")).args(xtask).current_dir(root).output();
         let made = made.await.expect("cargo runs");
         let text = String::from_utf8(made.stdout).expect("utf-8");
         let mut lines = text.lines().map(str::to_owned);
         match (lines.next(), lines.next()) {
-            (Some(interpreter), Some(stubs)) => {
-                let examples = root.join("examples/python");
-                Self { interpreter, stubs, examples, credentials: Vec::new() }
-            }
+            (Some(interpreter), Some(stubs)) => Self { interpreter, stubs, examples, credentials },
             _ => panic!("no environment: {}", String::from_utf8_lossy(&made.stderr)),
         }
     }

@@ -2,7 +2,7 @@
 //! `SEED=7 cargo test -p tests query_sim` runs one seed and tells it; `QUERY_SIM_SEEDS=20000` runs
 //! more than the gate does.
 
-use tests::sim::{Broken, QUERIES};
+use ::sim::{Broken, QUERIES};
 
 /// Readable at every step, then rest: in every run; every fault, event and fence: in some run.
 #[test]

@@ -2,7 +2,7 @@
 //! `SEED=7 cargo test -p tests sim::` runs one seed and tells it; `SIM_SEEDS=20000` runs more than
 //! the gate does.
 
-use tests::sim::{Broken, CHANNELS, Kind, roll};
+use ::sim::{Broken, CHANNELS, Kind, roll};
 
 /// Safety under faults, then rest: in every run; every fault, transition and fence: in some run.
 #[test]

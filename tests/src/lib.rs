@@ -1,5 +1,5 @@
 //! What the integration tests share: an in-process group of real coordinators with its checkers,
-//! simulations of our own layer, and the runner of known answers. The tests themselves are in
+//! the simulation of the whole stack, and the runner of known answers. The tests themselves are in
 //! `it`, one binary.
 #![expect(clippy::unwrap_used, reason = "whoever calls is a test: what is missing fails it")]
 
@@ -7,7 +7,5 @@ pub mod harness;
 pub mod members;
 pub mod parity;
 pub mod processes;
-mod seeds;
-pub mod sim;
 pub mod stack;
 pub mod surface;

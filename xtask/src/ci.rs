@@ -2,86 +2,123 @@
 //! What a step checks lives elsewhere; here is only which, in what order, and how long it took.
 //! Called by `cargo xtask ci`, and so by `.ci/run`.
 
-use std::io::{self, BufRead, BufReader};
-use std::process::Stdio;
+use std::process::Command;
 use std::time::Instant;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 
+use crate::background::Background;
 use crate::workspace::{Workspace, run as run_command};
-use crate::{codegen, deploy, documented, milvus, python, settings_page, tidy, walls};
+use crate::{codegen, deploy, documented, milvus, python, settings_page, tests, tidy, walls};
 
-type Check = fn(&Workspace) -> anyhow::Result<()>;
+#[derive(Clone, Copy)]
+enum Work {
+    Check(fn(&Workspace) -> anyhow::Result<()>),
+    /// It gets the processor time that later steps leave, which mostly wait for timers and disks.
+    /// Clippy holds cargo's lock meanwhile, so none of those may call cargo.
+    Beside(fn(&Workspace) -> anyhow::Result<Command>),
+}
+
+use Work::{Beside, Check};
+
+type Step = (&'static str, Work);
+
+const FORMAT: Step = ("format", Check(|workspace| cargo(workspace, "fmt --all --check")));
+const TIDY: Step = ("tidy", Check(tidy::check));
+const BUILD: Step = ("build", Check(|workspace| tests::build(workspace).map(drop)));
+const CLIPPY: Step = ("clippy", Beside(clippy));
 
 /// Cheap ones first: most mistakes are found within seconds.
-const STEPS: [(&str, Check); 15] = [
-    ("format", |workspace| cargo(workspace, &["fmt", "--all", "--check"])),
-    ("tidy", tidy::check),
-    ("walls", walls::check),
-    ("codegen is fresh", codegen::check),
-    ("dependencies", |workspace| cargo(workspace, &["fetch", "--locked"])),
-    ("packages can be published", |workspace| {
-        let package = ["package", "--locked", "--workspace", "--no-verify", "--allow-dirty"];
-        cargo(workspace, &[package.as_slice(), &["--quiet"]].concat())
-    }),
-    ("state compiles without planner", walls::without_planner),
-    ("python environment", |workspace| python::prepare(workspace).map(drop)),
-    ("lints of Python", python::lint),
-    ("tests and lints", tests_and_lints),
+const ALL: &[Step] = &[
+    FORMAT,
+    TIDY,
+    ("walls", Check(walls::check)),
+    ("codegen is fresh", Check(codegen::check)),
+    ("dependencies", Check(|workspace| cargo(workspace, "fetch --locked"))),
+    ("packages can be published", Check(package)),
+    ("state compiles without planner", Check(walls::without_planner)),
+    ("python environment", Check(|workspace| python::prepare(workspace).map(drop))),
+    ("lints of Python", Check(python::lint)),
     // By itself: with the others it would share features, and be compiled a second time for that.
-    ("tests of xtask", |workspace| cargo(workspace, &["test", "--locked", "--package", "xtask"])),
-    ("documented commands exist", documented::check),
-    ("docs/settings.md is fresh", settings_page::check),
-    ("samples for deployment", |workspace| deploy::run(workspace, &[])),
-    ("a real etcdctl and Milvus", milvus::check),
+    ("xtask's tests", Check(|workspace| cargo(workspace, "test --locked --package xtask"))),
+    BUILD,
+    CLIPPY,
+    ("simulations", Beside(tests::simulations)),
+    ("tests", Check(tests::others)),
+    ("documented commands exist", Check(documented::check)),
+    ("docs/settings.md is fresh", Check(settings_page::check)),
+    ("samples for deployment", Check(|workspace| deploy::run(workspace, &[]))),
+    ("a real etcdctl and Milvus", Check(milvus::check)),
 ];
 
-/// Runs every step; stops at the first that fails, and names it in the last line.
-pub(crate) fn run(workspace: &Workspace) -> anyhow::Result<()> {
-    let begin = Instant::now();
-    let mut times = Vec::new();
-    for (name, check) in STEPS {
+const QUICK: &[Step] = &[
+    FORMAT,
+    TIDY,
+    BUILD,
+    CLIPPY,
+    ("100 seeds", Beside(tests::some_seeds)),
+    ("unit tests", Check(tests::units)),
+];
+
+/// Runs the steps from the first whose name begins so; stops at the first that fails, and names it
+/// in the last line.
+pub(crate) fn run(workspace: &Workspace, quick: bool, from: &str) -> anyhow::Result<()> {
+    let all = if quick { QUICK } else { ALL };
+    let first = all.iter().position(|(name, _)| name.starts_with(from)).with_context(|| {
+        let names: Vec<&str> = all.iter().map(|(name, _)| *name).collect();
+        format!("no step begins with `{from}`; the steps are: {}", names.join(", "))
+    })?;
+    let (begin, mut times, mut running) = (Instant::now(), Vec::new(), Vec::new());
+    for (name, work) in &all[first..] {
         println!("=== {name}");
         let start = Instant::now();
-        let result = check(workspace);
-        let seconds = start.elapsed().as_secs_f64();
-        let verdict = match result {
-            Ok(()) => "ok",
-            Err(error) if error.is::<milvus::LeftOut>() => "LEFT OUT, this machine cannot run it",
-            Err(error) => {
-                println!("{error:#}");
-                bail!("gate: FAILED at `{name}` after {seconds:.1} s");
+        match work {
+            Check(check) => times.push(verdict(name, check(workspace), start)?),
+            Beside(command) => {
+                match command(workspace).and_then(|it| Background::start(workspace, name, &it)) {
+                    Ok(background) => running.push((name, background)),
+                    Err(error) => times.push(verdict(name, Err(error), start)?),
+                }
             }
-        };
-        println!("--- {name}: {verdict}, {seconds:.1} s");
-        times.push((seconds, name, verdict));
+        }
     }
-    println!("\ngate: passed in {:.0} s", begin.elapsed().as_secs_f64());
-    for (seconds, name, verdict) in times {
-        println!("  {seconds:7.1} s  {name}: {verdict}");
+    for (name, background) in running {
+        println!("=== waiting for {name}");
+        let start = Instant::now();
+        times.push(verdict(&format!("waiting for {name}"), background.finish(), start)?);
     }
+    let gate = if quick || first > 0 { "a part of the gate" } else { "gate" };
+    println!("\n{gate}: passed in {:.0} s", begin.elapsed().as_secs_f64());
+    times.iter().for_each(|line| println!("{line}"));
     Ok(())
 }
 
-/// Tests of whole groups mostly wait for timers and disks, so clippy gets the time that they leave.
-fn tests_and_lints(workspace: &Workspace) -> anyhow::Result<()> {
+/// The line of a step in the summary, unless it has failed.
+fn verdict(name: &str, result: anyhow::Result<()>, start: Instant) -> anyhow::Result<String> {
+    let seconds = start.elapsed().as_secs_f64();
+    let verdict = match result {
+        Ok(()) => "ok",
+        Err(error) if error.is::<milvus::LeftOut>() => "LEFT OUT, this machine cannot run it",
+        Err(error) => {
+            println!("{error:#}");
+            bail!("gate: FAILED at `{name}` after {seconds:.1} s");
+        }
+    };
+    println!("--- {name}: {verdict}, {seconds:.1} s");
+    Ok(format!("  {seconds:7.1} s  {name}: {verdict}"))
+}
+
+fn package(workspace: &Workspace) -> anyhow::Result<()> {
+    cargo(workspace, "package --locked --workspace --no-verify --allow-dirty --quiet")
+}
+
+fn clippy(workspace: &Workspace) -> anyhow::Result<Command> {
+    tests::build(workspace)?;
     let mut cargo = workspace.cargo();
-    let mut clippy = workspace.command("nice");
-    clippy.args(["-n", "19"]).arg(cargo.get_program());
-    clippy.envs(cargo.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    clippy.args("clippy --quiet --locked --workspace --all-targets -- -D warnings".split(' '));
-    cargo.args(["test", "--locked", "--no-fail-fast", "--workspace", "--exclude", "xtask"]);
-    let mut tests = cargo.stdout(Stdio::piped()).spawn().context("cannot start the tests")?;
-    let mut results = BufReader::new(tests.stdout.take().context("the tests have no output")?);
-    // Until the first test speaks, their build holds the lock that clippy needs.
-    results.fill_buf()?;
-    let mut lints = clippy.spawn().context("cannot start clippy")?;
-    io::copy(&mut results, &mut io::stdout())?;
-    let (tests, lints) = (tests.wait()?, lints.wait()?);
-    ensure!(tests.success() && lints.success(), "tests: {tests}; clippy: {lints}");
-    Ok(())
+    cargo.args("clippy --quiet --locked --workspace --all-targets -- -D warnings".split(' '));
+    Ok(cargo)
 }
 
-fn cargo(workspace: &Workspace, arguments: &[&str]) -> anyhow::Result<()> {
-    run_command(workspace.cargo().args(arguments))
+fn cargo(workspace: &Workspace, arguments: &str) -> anyhow::Result<()> {
+    run_command(workspace.cargo().args(arguments.split(' ')))
 }

@@ -3,6 +3,7 @@
 //! Called by developers and by `.ci/run`.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a tool speaks on its terminal")]
 
+mod background;
 mod changelog;
 mod ci;
 mod codegen;
@@ -14,6 +15,7 @@ mod milvus;
 mod python;
 mod release;
 mod settings_page;
+mod tests;
 mod tidy;
 mod walls;
 mod workspace;
@@ -34,7 +36,20 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// The gate: everything that must hold before a change lands
-    Ci,
+    Ci {
+        /// Only format, tidy, clippy, unit tests and 100 seeds of the simulations
+        #[arg(value_parser = ["quick"])]
+        part: Option<String>,
+        /// Begin with the step whose name begins so
+        #[arg(long, value_name = "STEP")]
+        from: Option<String>,
+    },
+    /// Runs the tests whose name contains FILTER, built as the gate builds them
+    Test {
+        /// Also flags of Rust's test programs, such as --nocapture
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "FILTER")]
+        arguments: Vec<String>,
+    },
     /// Checks the house rules that a compiler does not know
     Tidy {
         /// Lower the recorded exceptions to what is there now, instead of failing
@@ -109,7 +124,10 @@ fn main() -> ExitCode {
 fn run(command: &Command) -> anyhow::Result<()> {
     let workspace = Workspace::find()?;
     match command {
-        Command::Ci => ci::run(&workspace),
+        Command::Ci { part, from } => {
+            ci::run(&workspace, part.is_some(), from.as_deref().unwrap_or_default())
+        }
+        Command::Test { arguments } => tests::matching(&workspace, arguments),
         Command::Tidy { shrink: false } => tidy::check(&workspace),
         Command::Tidy { shrink: true } => tidy::shrink(&workspace),
         Command::Walls { without_planner: false } => walls::check(&workspace),

@@ -6,8 +6,11 @@ use std::env;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 
 use anyhow::{Context, bail, ensure};
+
+use crate::tests;
 
 /// The root of the repository and its build directory.
 pub(crate) struct Workspace {
@@ -15,6 +18,8 @@ pub(crate) struct Workspace {
     pub(crate) root: PathBuf,
     /// Cargo's target directory.
     pub(crate) target: PathBuf,
+    /// Set once they are built.
+    pub(crate) tests: OnceLock<Vec<tests::Program>>,
 }
 
 impl Workspace {
@@ -31,7 +36,7 @@ impl Workspace {
             Some(folder) => root.join(folder),
             None => root.join("target"),
         };
-        Workspace { root, target }
+        Workspace { root, target, tests: OnceLock::new() }
     }
 
     /// A command that starts in the root.
@@ -41,20 +46,17 @@ impl Workspace {
         command
     }
 
-    /// The program itself, built as `cargo test` builds it: the package alone would get other
-    /// features, and most of the workspace would be compiled once more for that.
+    /// The program itself, built with the tests.
     pub(crate) fn quorate(&self) -> anyhow::Result<PathBuf> {
-        let built =
-            ["test", "--locked", "--quiet", "--workspace", "--exclude", "xtask", "--no-run"];
-        run(self.cargo().args(built))?;
+        tests::build(self)?;
         Ok(self.target.join("debug/quorate"))
     }
 
     /// The cargo that runs us.
     pub(crate) fn cargo(&self) -> Command {
         let mut cargo = self.command(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        // Most of the gate's time is a first compilation, which both of these only slow down.
-        cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
+        // Line tables slow down every compilation; backtraces name functions without them.
+        cargo.env("CARGO_PROFILE_DEV_DEBUG", "false");
         cargo
     }
 }

@@ -134,7 +134,7 @@ impl Drop for Member {
         if std::thread::panicking() {
             let log = self.log();
             let last = log.lines().skip(log.lines().count().saturating_sub(20));
-            last.for_each(|line| crate::seeds::say(&format!("member {}: {line}", self.number)));
+            last.for_each(|line| sim::running::say(&format!("member {}: {line}", self.number)));
         }
     }
 }

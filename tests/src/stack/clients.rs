@@ -19,7 +19,7 @@ use tonic::{Code, Status};
 use super::history::{Answer, Call, History};
 use super::seeds::Planted;
 use super::wire::Machines;
-use crate::sim::Rng;
+use sim::Rng;
 
 /// Registers that are keys; the last one is the setting.
 const KEYS: usize = 4;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::clients::count;
 use super::net::Way;
 use super::world::World;
-use crate::sim::Rng;
+use sim::Rng;
 
 /// Everything that some run must have met.
 pub(super) const ALL: &[&str] = &[

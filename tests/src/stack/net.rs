@@ -12,7 +12,7 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 
 use super::wire::Wire;
-use crate::sim::Rng;
+use sim::Rng;
 
 /// Bytes that a sender may be ahead of its reader.
 const WINDOW: usize = 256 << 10;

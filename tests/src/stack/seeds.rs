@@ -10,7 +10,7 @@ use std::thread;
 use serde_json::{Value, json};
 
 use super::{faults, world};
-use crate::seeds::{number, on_all_cores, say};
+use sim::running::{number, on_all_cores, say};
 
 /// Says to a process of the tests which seed to run, and what to break in it.
 const RUN: &str = "STACK_RUN";

@@ -18,7 +18,7 @@ use super::net::Net;
 use super::seeds::{Ended, Planted};
 use super::watched::Applied;
 use super::wire::{self, Machines};
-use crate::sim::Rng;
+use sim::Rng;
 
 /// The wall clock at the start: some day in 2026.
 const EPOCH_MS: u64 = 1_790_000_000_000;

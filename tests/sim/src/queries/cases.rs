@@ -1,0 +1,166 @@
+//! What has to happen on the query side in some run: faults, events, refusals, and what collections
+//! stay readable through. Judges nothing.
+
+use state::decision::Cause;
+use state::items::FailureKind;
+use state::items::decision::ItemAction;
+use state::serving::event::QueryEvent;
+
+use crate::coverage::{Cases, Coverage, Kind};
+
+const FAULTS: [&str; 23] = [
+    "worker_had_no_room",
+    "worker_hung",
+    "worker_killed",
+    "worker_load_failed",
+    "worker_mute",
+    "worker_slow",
+    "capacity_changed",
+    "clock_jumped",
+    "forged_decision",
+    "forged_report",
+    "leader_crashed",
+    "leader_stalled",
+    "leader_zombie",
+    "link_cut",
+    "message_delayed",
+    "message_dropped",
+    "message_duplicated",
+    "message_reordered",
+    "proposal_lost",
+    "replica_lagged",
+    "replica_restarted",
+    "stale_proposal",
+    "stale_wish",
+];
+
+/// Everything that can happen on the query side without streaming nodes.
+const TRANSITIONS: [&str; 33] = [
+    "CapacityChanged",
+    "CatalogChanged",
+    "CollectionLoaded",
+    "CollectionReleased",
+    "GroupDropped",
+    "GroupPut",
+    "ItemFailed: exhausted",
+    "ItemFailed: missing",
+    "ItemFailed: other",
+    "ItemFailed: timeout",
+    "ItemsLost",
+    "ItemsPlaced: assign",
+    "ItemsPlaced: cancel",
+    "ItemsPlaced: drain",
+    "ItemsPlaced: follow",
+    "ItemsPlaced: reload",
+    "ItemsReleased",
+    "ItemsServed",
+    "LoadChanged",
+    "LoadFailed",
+    "MembersSet",
+    "NextTargetSet: none",
+    "NextTargetSet: some",
+    "NodeExhausted",
+    "NodeJoinedGroup",
+    "NodeLeftGroup",
+    "ReplicaPut",
+    "ReplicaRemoved",
+    "ReplicaServes",
+    "SwitchSet: off",
+    "SwitchSet: on",
+    "TargetPromoted",
+    "ViewAcked",
+];
+
+const REFUSALS: [&str; 13] = [
+    "F1 stale term",
+    "F10 node refused a lower leader term",
+    "F2 future basis",
+    "F3 assignment changed",
+    "F4 node changed",
+    "F5 gone",
+    "F6 capacity",
+    "F6 cooling down",
+    "F6 spread broken",
+    "F7 stale node",
+    "F8 of the past",
+    "query rejection",
+    "step refused",
+];
+
+/// What loaded collections had to stay readable through.
+const WATCHED: [&str; 23] = [
+    "a drain began",
+    "a drained node went",
+    "a leader changed",
+    "a node came",
+    "a node came back",
+    "a node died with its copies",
+    "a node was killed",
+    "a node with copies left its group",
+    "a replica began to retire",
+    "a replica got other nodes",
+    "a replica was added",
+    "a replica was moved to another group",
+    "a replica went",
+    "a served item began to move",
+    "a target was promoted",
+    "another node was killed",
+    "a target was promoted without segments of the old one",
+    "judged: one",
+    "judged: two or more",
+    "fewer replicas were asked for",
+    "more partitions were asked for",
+    "more replicas were asked for",
+    "partitions were released",
+];
+
+pub(super) const CASES: [Cases; 4] = [
+    (Kind::Fault, &FAULTS),
+    (Kind::Transition, &TRANSITIONS),
+    (Kind::Refusal, &REFUSALS),
+    (Kind::Watched, &WATCHED),
+];
+
+pub(super) fn count(event: &QueryEvent, seen: &mut Coverage) {
+    match event {
+        QueryEvent::ItemsPlaced { items, .. } => {
+            for item in items {
+                match placed(item.action, item.cause) {
+                    Ok(case) => seen.hit(Kind::Transition, case),
+                    Err(note) => seen.hit(Kind::Note, note),
+                }
+            }
+        }
+        QueryEvent::ItemFailed { kind, .. } => {
+            let case = match kind {
+                FailureKind::Late => "ItemFailed: timeout",
+                FailureKind::Other => "ItemFailed: other",
+                FailureKind::Exhausted => "ItemFailed: exhausted",
+                FailureKind::Missing => "ItemFailed: missing",
+            };
+            seen.hit(Kind::Transition, case);
+        }
+        QueryEvent::NextTargetSet { target, .. } => {
+            let some = target.is_some();
+            let case = if some { "NextTargetSet: some" } else { "NextTargetSet: none" };
+            seen.hit(Kind::Transition, case);
+        }
+        QueryEvent::SwitchSet { active, .. } => {
+            let case = if *active { "SwitchSet: on" } else { "SwitchSet: off" };
+            seen.hit(Kind::Transition, case);
+        }
+        other => seen.hit(Kind::Transition, other.kind()),
+    }
+}
+
+const fn placed(action: ItemAction, cause: Cause) -> Result<&'static str, &'static str> {
+    match (action, cause) {
+        (ItemAction::Assign { .. }, _) => Ok("ItemsPlaced: assign"),
+        (ItemAction::Cancel { .. }, _) => Ok("ItemsPlaced: cancel"),
+        (ItemAction::Reload { .. }, _) => Ok("ItemsPlaced: reload"),
+        (ItemAction::Move { .. }, Cause::Drain) => Ok("ItemsPlaced: drain"),
+        (ItemAction::Move { .. }, Cause::Follow) => Ok("ItemsPlaced: follow"),
+        (ItemAction::Move { .. }, Cause::Balance) => Err("ItemsPlaced: balance"),
+        (ItemAction::Move { .. }, _) => Err("ItemsPlaced: other move"),
+    }
+}

@@ -1,0 +1,144 @@
+//! Builds the tests of the workspace once, and runs their programs without cargo, which would wait
+//! for the lock that clippy holds meanwhile. Called by the gate and by `cargo xtask test`.
+
+use std::io::BufReader;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, ensure};
+use cargo_metadata::{Message, TargetKind};
+
+use crate::python;
+use crate::workspace::Workspace;
+
+/// The modules of tests/it that keep every processor busy; `sim::` is `query_sim::` as well.
+const SIMULATIONS: [&str; 2] = ["sim::", "stack::"];
+/// Most other tests wait for timers and disks.
+const AT_ONCE: &str = "6";
+/// What the quick gate runs of the simulations.
+const QUICK: [&str; 2] = ["sim::nothing_forbidden", "query_sim::loaded_collections"];
+const QUICK_SEEDS: &str = "100";
+
+/// A program with tests.
+pub(crate) struct Program {
+    path: PathBuf,
+    /// Of its package.
+    folder: PathBuf,
+    is_unit: bool,
+}
+
+/// Builds all of them, and the program itself. One package alone would get other features, and
+/// most of the workspace would be compiled once more for that. Examples are left to clippy.
+pub(crate) fn build(workspace: &Workspace) -> anyhow::Result<&[Program]> {
+    if let Some(programs) = workspace.tests.get() {
+        return Ok(programs);
+    }
+    let mut cargo = workspace.cargo();
+    cargo.args("test --locked --no-run --workspace --exclude xtask --tests".split(' '));
+    cargo.args(["--quiet", "--message-format", "json-render-diagnostics"]).stdout(Stdio::piped());
+    let mut building = cargo.spawn().context("cannot start cargo")?;
+    let messages = BufReader::new(building.stdout.take().context("cargo has no output")?);
+    let mut programs = Vec::new();
+    for message in Message::parse_stream(messages) {
+        if let Message::CompilerArtifact(built) = message?
+            && let Some(path) = built.executable.filter(|_| built.profile.test)
+        {
+            let folder = built.manifest_path.parent().context("a manifest has no folder")?.into();
+            let is_unit = !built.target.kind.contains(&TargetKind::Test);
+            programs.push(Program { path: path.into(), folder, is_unit });
+        }
+    }
+    ensure!(building.wait()?.success(), "the tests do not compile");
+    programs.sort_by(|a, b| (!a.is_unit, &a.folder).cmp(&(!b.is_unit, &b.folder)));
+    Ok(workspace.tests.get_or_init(|| programs))
+}
+
+/// Every test that [`simulations`] does not run.
+pub(crate) fn others(workspace: &Workspace) -> anyhow::Result<()> {
+    let simulator = simulator(workspace)?;
+    let commands = build(workspace)?.iter().map(|program| {
+        let mut command = program.command(workspace)?;
+        if program.path == simulator.path {
+            command.args(SIMULATIONS.iter().flat_map(|module| ["--skip", module]));
+        }
+        Ok(command)
+    });
+    run_all(commands)
+}
+
+/// The seeded simulations, to be run beside tests that wait.
+pub(crate) fn simulations(workspace: &Workspace) -> anyhow::Result<Command> {
+    let mut command = simulator(workspace)?.command(workspace)?;
+    command.args(SIMULATIONS).env("RUST_TEST_THREADS", "1");
+    Ok(command)
+}
+
+/// The tests that stand beside the sources.
+pub(crate) fn units(workspace: &Workspace) -> anyhow::Result<()> {
+    let units = build(workspace)?.iter().filter(|program| program.is_unit);
+    run_all(units.map(|program| program.command(workspace)))
+}
+
+/// A few seeds of both simulations of the state machine.
+pub(crate) fn some_seeds(workspace: &Workspace) -> anyhow::Result<Command> {
+    let mut command = simulator(workspace)?.command(workspace)?;
+    command.args(QUICK).env("SIM_SEEDS", QUICK_SEEDS).env("QUERY_SIM_SEEDS", QUICK_SEEDS);
+    Ok(command)
+}
+
+/// The tests whose name has the filter in it. `arguments` are those of any Rust test program.
+pub(crate) fn matching(workspace: &Workspace, arguments: &[String]) -> anyhow::Result<()> {
+    let mut commands = Vec::new();
+    for program in build(workspace)? {
+        let listed = program.command(workspace)?.arg("--list").args(arguments).output()?;
+        ensure!(listed.status.success(), "{}", String::from_utf8_lossy(&listed.stderr).trim_end());
+        if String::from_utf8_lossy(&listed.stdout).contains(": test") {
+            let mut command = program.command(workspace)?;
+            command.args(arguments);
+            commands.push(Ok(command));
+        }
+    }
+    ensure!(!commands.is_empty(), "no test matches `{}`", arguments.join(" "));
+    run_all(commands.into_iter())
+}
+
+fn simulator(workspace: &Workspace) -> anyhow::Result<&Program> {
+    let is_it = |it: &&Program| !it.is_unit && it.folder == workspace.root.join("tests");
+    build(workspace)?.iter().find(is_it).context("tests/it was not built")
+}
+
+/// Runs all, also after a failure.
+fn run_all(commands: impl Iterator<Item = anyhow::Result<Command>>) -> anyhow::Result<()> {
+    let mut failed = Vec::new();
+    for command in commands {
+        let mut command = command?;
+        let name = command.get_program().display().to_string();
+        println!("{name}");
+        if !command.status().with_context(|| format!("cannot start {name}"))?.success() {
+            failed.push(name);
+        }
+    }
+    ensure!(failed.is_empty(), "tests failed in {}", failed.join(", "));
+    Ok(())
+}
+
+impl Program {
+    /// As cargo would start it.
+    fn command(&self, workspace: &Workspace) -> anyhow::Result<Command> {
+        let mut command = Command::new(&self.path);
+        command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder);
+        command.env("CARGO_BIN_EXE_quorate", workspace.quorate()?);
+        for (name, value) in
+            [("RUST_TEST_THREADS", AT_ONCE.into()), ("BINARY", workspace.quorate()?)]
+        {
+            if std::env::var_os(name).is_none() {
+                command.env(name, value);
+            }
+        }
+        if !self.is_unit && self.folder == workspace.root.join("tests") {
+            let python::Environment { interpreter, stubs } = python::prepare(workspace)?;
+            command.env("EXAMPLES_PYTHON", interpreter).env("EXAMPLES_STUBS", stubs);
+        }
+        Ok(command)
+    }
+}
