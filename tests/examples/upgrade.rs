@@ -15,6 +15,8 @@ use tests::processes::{json, wait_for};
 
 /// Writes after each member that was replaced, before the next one.
 const BETWEEN: usize = 300;
+/// With these a leader proposes commands by itself, which older members may not know.
+const EVERY_PORT: &[&str] = &["--etcd-listen=127.0.0.1:0", "--milvus-listen=127.0.0.1:0"];
 
 /// Announces one channel after the other until it is told to end; how long the longest took.
 async fn write(endpoints: Endpoints, written: Arc<AtomicUsize>, end: Arc<AtomicBool>) -> Duration {
@@ -54,20 +56,30 @@ fn main() {
     let endpoints = group.coordinators().parse::<Endpoints>().unwrap();
     let (written, end) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
     let writer = group.runtime.spawn(write(endpoints, Arc::clone(&written), Arc::clone(&end)));
+    let long_name = format!("rg create {}", "g".repeat(200));
     for (from, to) in [(old, new), (new, old), (old, new)] {
         for number in MEMBERS {
             if to == old {
                 // The old program knows no journal: the log goes back to where it was first.
                 replace(&mut group, number, from, &["--raft-backend=sled"]);
             }
-            replace(&mut group, number, to, &[]);
-            let enough = written.load(Ordering::Relaxed) + BETWEEN;
-            wait_for("further writes", || written.load(Ordering::Relaxed) >= enough);
+            replace(&mut group, number, to, if to == new { EVERY_PORT } else { &[] });
+            // In a mixed group, once with a leader of each version.
+            for leader in [number, number % 3 + 1] {
+                if group.agreed().0 != leader {
+                    group.must(&format!("member transfer-leader --to {leader}"));
+                }
+                assert!(!group.run(&long_name).status.success(), "it needs the newest level");
+                let enough = written.load(Ordering::Relaxed) + BETWEEN;
+                wait_for("further writes", || written.load(Ordering::Relaxed) >= enough);
+                assert!(MEMBERS.iter().all(|it| group.member(*it).ended().is_none()), "one exited");
+            }
             println!("member {number}: {} -> {}", from.display(), to.display());
         }
     }
     let raise = ["member", "raise-level", &state::level::KNOWN.to_string()];
     assert!(group.ask(&raise).status.success(), "the level is raised");
+    group.must(&long_name);
     end.store(true, Ordering::Relaxed);
     let longest = group.runtime.block_on(writer).unwrap();
     let written = written.load(Ordering::Relaxed);

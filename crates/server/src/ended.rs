@@ -24,6 +24,8 @@ const CONTEST_OVER_MS: u64 = 70_000;
 
 /// The reason given for a worker that died. Clients know the dead by these words: they must stay.
 pub const DIED: &str = "it was silent for longer than its session lives";
+/// The same for one whose process is known to have exited.
+pub const EXITED: &str = "its process crashed or was killed";
 
 /// A session that ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,6 +48,7 @@ impl Ended {
     pub const fn reason(&self) -> &'static str {
         match self.cause {
             DownCause::Expired => DIED,
+            DownCause::Exited => EXITED,
             DownCause::Revoked => "it left, or an operator ended it",
             DownCause::Replaced => "another process registered under its name or address",
         }
@@ -100,7 +103,10 @@ impl EndedSessions {
 
     /// Those of [`Self::gone`] that neither left nor were ended by somebody.
     pub(crate) fn dead(&self, state: &State) -> impl Iterator<Item = Ended> {
-        self.gone(state).into_iter().filter(|ended| ended.cause == DownCause::Expired)
+        self.gone(state).into_iter().filter(|ended| match ended.cause {
+            DownCause::Expired | DownCause::Exited => true,
+            DownCause::Revoked | DownCause::Replaced => false,
+        })
     }
 
     /// How many nodes have this status. The dead are down, also once the state has forgotten them.

@@ -58,10 +58,37 @@ impl StateMachine {
 
 /// Whether the state may lose nodes by this command: who they were is only in the one before.
 const fn ends_sessions(command: &Command) -> bool {
-    matches!(
-        command,
-        Command::RegisterSession(_) | Command::Revoke { .. } | Command::ExpireSession { .. }
-    )
+    match command {
+        Command::RegisterSession(_)
+        | Command::Revoke { .. }
+        | Command::ExpireSession { .. }
+        | Command::NodeExited { .. } => true,
+        Command::LeaderStart { .. }
+        | Command::SessionsObserved { .. }
+        | Command::SetStopping { .. }
+        | Command::UnsetStopping { .. }
+        | Command::WatchChannels(_)
+        | Command::MarkDropped { .. }
+        | Command::RemoveChannel { .. }
+        | Command::Release { .. }
+        | Command::NodeAck(_)
+        | Command::OpTimeout { .. }
+        | Command::ExtendDeadline { .. }
+        | Command::CommitMeta { .. }
+        | Command::EffectDone { .. }
+        | Command::Place(_)
+        | Command::Freeze { .. }
+        | Command::Thaw { .. }
+        | Command::SetPolicy { .. }
+        | Command::SetLevel { .. }
+        | Command::Tick
+        | Command::RegisterCleaner { .. }
+        | Command::DeregisterCleaner { .. }
+        | Command::Query(_)
+        | Command::Balance(_)
+        | Command::Keys(_)
+        | Command::Access(_) => false,
+    }
 }
 
 impl Machine for StateMachine {

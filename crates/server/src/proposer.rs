@@ -81,8 +81,8 @@ impl Proposer {
         &self.counters
     }
 
-    /// Proposes these commands, in order, in one entry, and waits for their outcomes. If one of them
-    /// needs a higher level than the group has, none is proposed and all are rejected.
+    /// Proposes these commands, in order, in one entry, and waits for their outcomes. If one of
+    /// them needs a higher level than the group has, none is proposed and all are rejected.
     ///
     /// # Errors
     /// [`ProposeError::Overloaded`] when too many wait; else what the raft crate says. After

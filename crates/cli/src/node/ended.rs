@@ -45,7 +45,8 @@ pub(super) async fn all(operator: &Operator, global: &Global) -> Result<Vec<Ende
 /// The nodes, followed by the workers that died and are no longer among them.
 pub(super) fn with_dead(nodes: &[shape::Node], gone: &[Ended]) -> Vec<shape::Node> {
     let dead = gone.iter().filter(|one| {
-        one.reason == server::ended::DIED && nodes.iter().all(|node| node.node_id != one.node_id)
+        [server::ended::DIED, server::ended::EXITED].contains(&one.reason.as_str())
+            && nodes.iter().all(|node| node.node_id != one.node_id)
     });
     let down = dead.map(|one| shape::Node {
         node_id: one.node_id,

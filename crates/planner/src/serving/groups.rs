@@ -7,8 +7,9 @@ use alloc::vec::Vec;
 
 use state::State;
 use state::groups::GroupConfig;
-use state::ids::{GroupName, NodeId};
+use state::ids::{GroupName, NodeId, ReplicaId};
 use state::items::decision::Step;
+use state::loads::Load;
 use state::settings::Setting;
 
 use super::group_recovery::{Group, Groups};
@@ -76,6 +77,9 @@ fn rescue(state: &State) -> Vec<Step> {
         if config.limits == 0 || !serves(to) || !state.nodes_in(to).is_empty() {
             continue;
         }
+        if state.replicas_in(to).into_iter().all(|replica| is_served_elsewhere(state, replica)) {
+            continue;
+        }
         let accepted = |(node, _): &(NodeId, &GroupName)| {
             state.node(*node).is_some_and(|node| to.is_default() || config.accepts(node))
         };
@@ -85,6 +89,17 @@ fn rescue(state: &State) -> Vec<Step> {
         }
     }
     steps
+}
+
+/// Whether readers miss nothing of a replica, and the nodes that serve it stay: they were only
+/// transferred to another group. To take one back would undo what was asked for.
+fn is_served_elsewhere(state: &State, replica: ReplicaId) -> bool {
+    let Some(found) = state.replica(replica) else { return true };
+    let asked_for = |load: &Load| load.next.as_ref().is_some_and(|it| it.made <= load.requested);
+    let settled = |load: &Arc<Load>| !load.is_loading() && !asked_for(load);
+    state.load(found.collection).is_some_and(settled)
+        && state.serves_current(found)
+        && state.holders(replica).all(|node| state.group_of(node).is_some())
 }
 
 /// The moves that leave no group with replicas without a node.

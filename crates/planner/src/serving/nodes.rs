@@ -3,6 +3,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use state::State;
 use state::catalog::SegmentLevel;
@@ -230,7 +231,9 @@ impl<'a> Nodes<'a> {
         Ok(node)
     }
 
-    /// The first of the ranking that may get the item; it is taken.
+    /// The first of the ranking that may get the item; it is taken. Nodes on which it failed come
+    /// last, the most recent failure at the end: a node that refuses everything holds nothing, and
+    /// would otherwise rank best every time.
     fn least(
         &mut self,
         key: ItemKey,
@@ -239,13 +242,22 @@ impl<'a> Nodes<'a> {
         ranking: &Ranking,
     ) -> Result<NodeId, QueryWhy> {
         let mut refused = Refused::default();
-        let found = ranking.order.iter().map(|(_, node)| *node).find(|node| {
-            match self.check(key, replica, bytes, *node) {
-                Ok(()) => true,
-                Err(reason) => {
-                    refused.add(reason);
-                    false
-                }
+        let cooldowns = self.state.trouble(key).map(|trouble| &trouble.cooldowns);
+        let failed = |node: &NodeId| cooldowns.and_then(|all| all.get(node)).copied();
+        let ranked = || ranking.order.iter().map(|(_, node)| *node);
+        let mut again: Vec<(Timestamp, NodeId)> = match cooldowns {
+            Some(_) => ranked().filter_map(|node| Some((failed(&node)?, node))).collect(),
+            None => Vec::new(),
+        };
+        again.sort_unstable();
+        let untried = ranked().filter(|node| failed(node).is_none());
+        let found = untried.chain(again.into_iter().map(|(_, node)| node)).find(|node| match self
+            .check(key, replica, bytes, *node)
+        {
+            Ok(()) => true,
+            Err(reason) => {
+                refused.add(reason);
+                false
             }
         });
         let Some(node) = found else { return Err(self.why(key, replica, bytes, refused)) };

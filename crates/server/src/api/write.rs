@@ -3,11 +3,11 @@
 
 use proto::v1;
 use raft::{Leadership, ProposeError};
+use state::Context;
 use state::command::{Command, Request, Retry};
 use state::epoch::Term;
 use state::ids::{RequestId, Text};
 use state::outcome::{Facts, Outcome};
-use state::Context;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::timeout;

@@ -3,7 +3,9 @@
 /// Longest channel name, in bytes.
 pub const CHANNEL_NAME_BYTES_MAX: usize = 256;
 /// Longest name of a resource group, in bytes.
-pub const GROUP_NAME_BYTES_MAX: usize = 128;
+pub const GROUP_NAME_BYTES_MAX: usize = 255;
+/// The same below level 7, and in settings.
+pub const SHORT_GROUP_NAME_BYTES_MAX: usize = 128;
 /// Longest worker name, in bytes.
 pub const NODE_NAME_BYTES_MAX: usize = 128;
 /// Longest worker address, in bytes.

@@ -47,9 +47,10 @@ pub(crate) fn put_catalog(tx: &mut Tx<'_>, changes: &[CatalogChange]) -> Handled
     let mut touched: Vec<CollectionId> = changes.iter().filter_map(collection_of).collect();
     touched.sort_unstable();
     touched.dedup();
+    let before = tx.state().query().collections.clone();
     tx.emit(Event::Query(QueryEvent::CatalogChanged { changes }));
     for collection in touched {
-        settle::follow_catalog(tx, collection);
+        settle::follow_catalog(tx, collection, before.get(&collection).map(AsRef::as_ref));
         settle::settle(tx, collection);
     }
     Ok(Verdict::Done)

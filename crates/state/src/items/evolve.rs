@@ -11,6 +11,7 @@ use crate::items::decision::ItemAction;
 use crate::items::{
     Assignment, CopyKey, FailureKind, Item, ItemKey, Leaving, Place, ShardKey, Trouble,
 };
+use crate::level;
 use crate::serving::Writer;
 use crate::serving::event::{PlacedItem, QueryEvent};
 
@@ -124,7 +125,8 @@ impl Writer<'_> {
         let old = self.query.troubles.get(key);
         let mut cooldowns: BTreeMap<NodeId, Timestamp> =
             old.map(|old| old.cooldowns.clone()).unwrap_or_default();
-        cooldowns.retain(|_, until| self.now < *until);
+        // The planner tries first who has not failed yet, then who failed longest ago.
+        cooldowns.retain(|_, until| self.level >= level::FAILED_NODES || self.now < *until);
         cooldowns.insert(*node, *cooldown_until);
         let trouble = Trouble {
             attempts: *attempts,

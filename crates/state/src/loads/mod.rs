@@ -152,6 +152,14 @@ impl Load {
         current.or_else(|| self.next.as_ref().filter(|target| target.has_channel(channel)))
     }
 
+    /// Whether the current target has all that the catalogue had at the last request. Under steady
+    /// writes there is always a next target, so that alone cannot tell.
+    #[must_use]
+    pub fn is_refreshed(&self) -> bool {
+        let recent = |current: &Target| self.next.is_none() || current.version >= self.requested;
+        self.current.as_ref().is_some_and(recent)
+    }
+
     /// Whether something that was asked for was never served yet.
     #[must_use]
     pub fn is_loading(&self) -> bool {

@@ -150,6 +150,28 @@ pub(crate) fn release(
     partitions: &[PartitionId],
 ) -> Handled {
     level::need(tx.state(), "loads", level::QUERY)?;
+    give_up(tx, collection, partitions, false)
+}
+
+pub(crate) fn exclude(
+    tx: &mut Tx<'_>,
+    collection: CollectionId,
+    partitions: &[PartitionId],
+) -> Handled {
+    level::need(tx.state(), "excluded partitions", level::MILVUS_LOADS)?;
+    if partitions.is_empty() {
+        return ALREADY;
+    }
+    give_up(tx, collection, partitions, true)
+}
+
+/// Releases these partitions; none: the collection.
+fn give_up(
+    tx: &mut Tx<'_>,
+    collection: CollectionId,
+    partitions: &[PartitionId],
+    stays_whole: bool,
+) -> Handled {
     limit_len("partitions", partitions.len(), limits::PARTITIONS_MAX)?;
     let Some(old) = tx.state().load(collection).cloned() else { return ALREADY };
     let mut new = Load::clone(&old);
@@ -163,7 +185,7 @@ pub(crate) fn release(
         emit(tx, QueryEvent::CollectionReleased { collection });
         return Ok(Verdict::Done);
     }
-    new.whole = false;
+    new.whole &= stays_whole;
     new.requested = tx.revision();
     emit(tx, QueryEvent::LoadChanged { load: Arc::new(new) });
     prepare(tx, collection, false);
@@ -195,5 +217,17 @@ pub(crate) fn refresh(tx: &mut Tx<'_>, collection: CollectionId) -> Handled {
         return ALREADY;
     }
     settle(tx, collection);
+    Ok(Verdict::Done)
+}
+
+/// Makes the next target anew, and notes from when on somebody waits for it.
+pub(crate) fn request_refresh(tx: &mut Tx<'_>, collection: CollectionId) -> Handled {
+    level::need(tx.state(), "a refresh that is waited for", level::MILVUS_LOADS)?;
+    let verdict = refresh(tx, collection)?;
+    let Some(load) = tx.state().load(collection).filter(|load| load.next.is_some()) else {
+        return Ok(verdict);
+    };
+    let load = Arc::new(Load { requested: tx.revision(), ..Load::clone(load) });
+    emit(tx, QueryEvent::LoadChanged { load });
     Ok(Verdict::Done)
 }

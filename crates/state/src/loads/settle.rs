@@ -253,8 +253,12 @@ fn waits_for_removed(state: &State, load: &Load, next: &Target) -> bool {
 }
 
 /// The catalogue of a loaded collection changed: partitions come and go with it, and a next
-/// target is made.
-pub(crate) fn follow_catalog(tx: &mut Tx<'_>, collection: CollectionId) {
+/// target is made. `before`: the collection as it was.
+pub(crate) fn follow_catalog(
+    tx: &mut Tx<'_>,
+    collection: CollectionId,
+    before: Option<&Collection>,
+) {
     let state = tx.state();
     let Some(load) = state.load(collection) else { return };
     let Some(found) = state.collection(collection) else { return };
@@ -266,7 +270,10 @@ pub(crate) fn follow_catalog(tx: &mut Tx<'_>, collection: CollectionId) {
         .map(|(partition, status)| (*partition, *status))
         .collect();
     if load.whole {
-        for partition in found.partitions.keys() {
+        // What was there before and is not loaded was excluded.
+        let is_new =
+            |key: &&PartitionId| before.is_none_or(|old| !old.partitions.contains_key(key));
+        for partition in found.partitions.keys().filter(is_new) {
             partitions.entry(*partition).or_insert(load.status);
         }
     }

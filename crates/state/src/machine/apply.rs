@@ -127,5 +127,6 @@ fn dispatch(tx: &mut Tx<'_>, command: &Command) -> Handled {
         Command::Balance(command) => overrides::handle(tx, command),
         Command::Keys(command) => keys::handle(tx, command),
         Command::Access(command) => access::handle(tx, command),
+        Command::NodeExited { node } => session::exited(tx, *node),
     }
 }

@@ -142,6 +142,8 @@ pub enum Command {
     Keys(KeysCommand),
     /// About users; level 6.
     Access(AccessCommand),
+    /// The process of a session is known to have exited without a word; level 7.
+    NodeExited { node: NodeRef },
 }
 
 /// The request id of a client and when it was made.

@@ -62,6 +62,7 @@ words! {
         Expired => "expired",
         Revoked => "revoked",
         Replaced => "replaced",
+        Exited => "exited",
     }
     NodeStatus {
         Up => "Up",

@@ -28,6 +28,14 @@ pub const REASONS: u32 = 6;
 pub const KEYS: u32 = 6;
 /// From here on there are users.
 pub const USERS: u32 = 6;
+/// From here on a worker can be known to have exited, before its silence would tell.
+pub const EXITS: u32 = 7;
+/// From here on a refresh can be waited for, and a whole load can leave out partitions.
+pub const MILVUS_LOADS: u32 = 7;
+/// From here on names of resource groups are as long as those of Milvus.
+pub const LONG_GROUP_NAMES: u32 = 7;
+/// From here on an item that failed remembers every node that it failed on.
+pub(crate) const FAILED_NODES: u32 = 7;
 /// From here on the state remembers when load was last evened out.
 pub(crate) const BALANCED_MARK: u32 = 2;
 /// From here on only a higher progress moves the deadline of a watch.
@@ -36,7 +44,7 @@ pub(crate) const RISING_PROGRESS: u32 = 2;
 pub(crate) const SHORT_COOLDOWN: u32 = 2;
 
 /// The highest level this program knows; tests know one more, to have something to raise to.
-pub const KNOWN: u32 = if cfg!(test) { 7 } else { 6 };
+pub const KNOWN: u32 = if cfg!(test) { 8 } else { 7 };
 
 pub(crate) fn set_level(tx: &mut Tx<'_>, level: u32) -> Handled {
     let present = tx.state().level();

@@ -2,10 +2,19 @@
 //! at an entry that it cannot decode, so for these commands a rejection by apply comes too late.
 //! Called by the server's proposer, which every command passes.
 
+use core::cmp::max_by_key;
+
+use crate::catalog::CatalogChange;
 use crate::command::Command;
+use crate::groups::GroupConfig;
+use crate::ids::GroupName;
+use crate::items::decision::Step;
 use crate::level;
+use crate::limits;
 use crate::outcome::Rejection;
 use crate::overrides::command::BalanceCommand;
+use crate::overrides::reason::Deed;
+use crate::serving::command::QueryCommand;
 use crate::state::State;
 
 /// What is new about a command, in words, and the level that brought it.
@@ -52,10 +61,11 @@ impl Command {
             Self::RegisterCleaner { .. } | Self::DeregisterCleaner { .. } => {
                 ("a cleaner", level::CLEANERS)
             }
-            Self::Query(_) => ("the query side", level::QUERY),
+            Self::Query(command) => of_query(command),
             Self::Balance(command) => of_balance(command),
             Self::Keys(_) => ("the key space", level::KEYS),
             Self::Access(_) => ("users", level::USERS),
+            Self::NodeExited { .. } => ("the exit of a worker", level::EXITS),
         }
     }
 }
@@ -70,6 +80,69 @@ fn of_balance(command: &BalanceCommand) -> Need {
         | BalanceCommand::KeepPlan { .. }
         | BalanceCommand::FollowPlan { .. }
         | BalanceCommand::Expire => ("pins, pauses and plans", level::BALANCE),
-        BalanceCommand::GiveReason { .. } => ("a reason", level::REASONS),
+        BalanceCommand::GiveReason { deed, .. } => {
+            let reason = ("a reason", level::REASONS);
+            match deed {
+                Deed::SetStopping { .. } | Deed::Freeze { .. } => reason,
+                Deed::Query(command) => max_by_key(of_query(command), reason, |need| need.1),
+            }
+        }
+    }
+}
+
+fn of_query(command: &QueryCommand) -> Need {
+    let long = match command {
+        QueryCommand::RequestRefresh { .. } => {
+            return ("a refresh that is waited for", level::MILVUS_LOADS);
+        }
+        QueryCommand::ExcludePartitions { .. } => {
+            return ("excluded partitions", level::MILVUS_LOADS);
+        }
+        QueryCommand::PutCatalog { changes } => changes.iter().any(change_has_long),
+        QueryCommand::CreateGroup { name, config } => group_has_long(name, config),
+        QueryCommand::UpdateGroups { configs } => {
+            configs.iter().any(|(name, config)| group_has_long(name, config))
+        }
+        QueryCommand::DropGroup { name } => is_long(name),
+        QueryCommand::TransferNodes { from, to, .. }
+        | QueryCommand::TransferReplicas { from, to, .. } => is_long(from) || is_long(to),
+        QueryCommand::Load(request) => request.groups.iter().any(is_long),
+        QueryCommand::UpdateLoad(update) => update.groups.iter().any(is_long),
+        QueryCommand::Arrange(arrangement) => arrangement.steps.iter().any(|step| match step {
+            Step::JoinGroup { from, to, .. } => from.iter().chain([to]).any(is_long),
+            Step::SetMembers { .. } | Step::SetStreaming { .. } => false,
+        }),
+        QueryCommand::Release { .. }
+        | QueryCommand::SyncPartition { .. }
+        | QueryCommand::RefreshTarget { .. }
+        | QueryCommand::Place(_)
+        | QueryCommand::Report { .. }
+        | QueryCommand::Capacity { .. }
+        | QueryCommand::Timeout(_)
+        | QueryCommand::SetSwitch { .. } => false,
+    };
+    if long {
+        return ("a resource group name of more than 128 bytes", level::LONG_GROUP_NAMES);
+    }
+    ("the query side", level::QUERY)
+}
+
+/// Older members check the length of a name while they decode it.
+fn is_long(name: &GroupName) -> bool {
+    name.as_str().len() > limits::SHORT_GROUP_NAME_BYTES_MAX
+}
+
+fn group_has_long(name: &GroupName, config: &GroupConfig) -> bool {
+    config.transfer_from.iter().chain(&config.transfer_to).chain([name]).any(is_long)
+}
+
+fn change_has_long(change: &CatalogChange) -> bool {
+    match change {
+        CatalogChange::Database { properties, .. } => properties.groups.iter().any(is_long),
+        CatalogChange::Collection(spec) => spec.groups.iter().any(is_long),
+        CatalogChange::Partition { .. }
+        | CatalogChange::DropPartition { .. }
+        | CatalogChange::Segments { .. }
+        | CatalogChange::DropCollection { .. } => false,
     }
 }

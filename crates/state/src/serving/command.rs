@@ -1,5 +1,5 @@
 //! Commands about the query side: what may stand in the log. Variants are only ever appended; all
-//! of them need level 3.
+//! of them need level 3 at least.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -89,6 +89,11 @@ pub enum QueryCommand {
     Timeout(QueryTimeout),
     /// A stage of the planner is turned off or on.
     SetSwitch { checker: Checker, active: bool, reason: Text },
+    /// As `RefreshTarget`, for a caller that waits: `Load::is_refreshed` says when; level 7.
+    RequestRefresh { collection: CollectionId },
+    /// Partitions are no longer to be served. Unlike after `Release`, a load of the whole
+    /// collection still gets those that are created later; level 7.
+    ExcludePartitions { collection: CollectionId, partitions: Vec<PartitionId> },
 }
 
 impl QueryCommand {
@@ -100,6 +105,7 @@ impl QueryCommand {
                 | Self::TransferReplicas { .. }
                 | Self::DropGroup { .. }
                 | Self::Release { .. }
+                | Self::ExcludePartitions { .. }
         )
     }
 }

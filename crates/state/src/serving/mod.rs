@@ -54,5 +54,9 @@ pub(crate) fn handle(tx: &mut Tx<'_>, command: &QueryCommand) -> Handled {
         QueryCommand::SetSwitch { checker, active, reason } => {
             switch::set(tx, *checker, *active, reason)
         }
+        QueryCommand::RequestRefresh { collection } => request::request_refresh(tx, *collection),
+        QueryCommand::ExcludePartitions { collection, partitions } => {
+            request::exclude(tx, *collection, partitions)
+        }
     }
 }

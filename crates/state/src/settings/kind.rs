@@ -108,7 +108,9 @@ pub(super) fn factor(value: &str) -> Option<Factor> {
 
 /// Names of resource groups, separated by commas; none: one of them cannot be a name.
 pub(super) fn groups(value: &str) -> Option<Vec<GroupName>> {
-    let names = value.split(',').map(|name| GroupName::new(name.trim()).ok());
+    // Members of every version have to read a setting alike.
+    let short = |name: &GroupName| name.as_str().len() <= limits::SHORT_GROUP_NAME_BYTES_MAX;
+    let names = value.split(',').map(|name| GroupName::new(name.trim()).ok().filter(short));
     names.collect::<Option<Vec<_>>>().filter(|names| names.len() <= limits::REPLICAS_MAX)
 }
 

@@ -200,7 +200,7 @@ pub(super) fn in_order<T: Serialize>(values: &[T]) {
 fn variants_of_small_enums_keep_their_places() {
     in_order(&[Role::Data, Role::Query]);
     in_order(&[NodeStatus::Up, NodeStatus::Stopping, NodeStatus::Down]);
-    in_order(&[DownCause::Expired, DownCause::Revoked, DownCause::Replaced]);
+    in_order(&[DownCause::Expired, DownCause::Revoked, DownCause::Replaced, DownCause::Exited]);
     in_order(&[
         ReleaseCause::Requested,
         ReleaseCause::WatchFailed,

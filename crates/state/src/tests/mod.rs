@@ -16,6 +16,7 @@ mod golden;
 mod hostile;
 mod invariants;
 mod keys;
+mod level_7;
 mod limits;
 mod parse;
 pub(crate) mod poison;

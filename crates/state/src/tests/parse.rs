@@ -120,6 +120,7 @@ pub(crate) fn command(line: &str, defaults: &Defaults) -> Command {
         "SetStopping" => Command::SetStopping { node: words.node() },
         "UnsetStopping" => Command::UnsetStopping { node: words.node() },
         "Revoke" => Command::Revoke { node: words.node() },
+        "NodeExited" => Command::NodeExited { node: words.node() },
         "ExpireSession" => {
             let node = words.node();
             let leader_term =

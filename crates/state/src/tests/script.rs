@@ -249,13 +249,14 @@ fn first_difference(script: &str, found: &str) -> Option<String> {
 }
 
 /// Every command accepted, every event, every reason to reject a command or refuse a move.
-const MUST_SHOW: [&str; 80] = [
+const MUST_SHOW: [&str; 81] = [
     "LeaderStart accepted",
     "RegisterSession accepted",
     "SessionsObserved accepted",
     "SetStopping accepted",
     "UnsetStopping accepted",
     "Revoke accepted",
+    "NodeExited accepted",
     "ExpireSession accepted",
     "WatchChannels accepted",
     "MarkDropped accepted",

@@ -38,6 +38,8 @@ pub enum DownCause {
     Revoked,
     /// Another incarnation registered under its name or address.
     Replaced,
+    /// Its process crashed or was killed.
+    Exited,
 }
 
 /// What a worker says of itself when it registers.

@@ -8,6 +8,7 @@ use crate::channel::{Channel, Phase, UnassignCause};
 use crate::epoch::{ChannelTerm, NodeEpoch, Term};
 use crate::event::Event;
 use crate::ids::{ChannelName, MemberId, NodeId};
+use crate::level;
 use crate::limits;
 use crate::loads::settle;
 use crate::node::{DownCause, NodeRef, NodeStatus, Registration};
@@ -119,6 +120,13 @@ pub(crate) fn unset_stopping(tx: &mut Tx<'_>, node: NodeRef) -> Handled {
 pub(crate) fn revoke(tx: &mut Tx<'_>, node: NodeRef) -> Handled {
     check_live(tx, node)?;
     leave(tx, node, DownCause::Revoked);
+    Ok(Verdict::Done)
+}
+
+pub(crate) fn exited(tx: &mut Tx<'_>, node: NodeRef) -> Handled {
+    level::need(tx.state(), "the exit of a worker", level::EXITS)?;
+    check_live(tx, node)?;
+    leave(tx, node, DownCause::Exited);
     Ok(Verdict::Done)
 }
 

@@ -359,7 +359,7 @@ impl Oracle {
             UnassignCause::Released | UnassignCause::Stopped => End::Stopped,
             UnassignCause::ReleaseFailed | UnassignCause::ReleaseTimeout => End::GivenUp,
             UnassignCause::NodeDown => match self.down.get(&from) {
-                Some(DownCause::Expired) | None => End::Stopped,
+                Some(DownCause::Expired | DownCause::Exited) | None => End::Stopped,
                 Some(DownCause::Revoked | DownCause::Replaced) => End::GivenUp,
             },
         }

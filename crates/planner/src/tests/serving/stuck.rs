@@ -321,3 +321,25 @@ fn deletions_without_room_are_explained_by_their_leader() {
     let waits = explain_item(&view, key).unwrap().waits;
     assert!(waits.contains(&format!("{leader}: it has ")), "{waits}");
 }
+
+/// Nodes that refuse everything hold nothing, so by memory alone they rank best every time.
+#[test]
+fn a_node_that_has_not_failed_an_item_is_tried_before_those_that_have() {
+    for refusing in 2..6 {
+        let mut cluster = Cluster::new();
+        cluster.accept(Command::SetLevel { level: state::level::KNOWN });
+        for number in 0..refusing {
+            let node = cluster.node(&format!("full-{number}"), 64);
+            cluster.failing.insert((node, SegmentId(99)), FailureKind::Other);
+        }
+        cluster.rest();
+        cluster.collection(1, &["c"], 0);
+        cluster.put(1, [sealed(99, "c", GIB, SegmentLevel::L1)].into());
+        cluster.load(1, 1, &[]);
+        (0..100).for_each(|_| cluster.pass_ms(1_000));
+        assert!(!cluster.readable(1));
+        cluster.node("small", 8);
+        (0..61).for_each(|_| cluster.pass_ms(1_000));
+        assert!(cluster.readable(1), "{refusing}: {:?}", cluster.plan().report);
+    }
+}

@@ -110,7 +110,9 @@ pub fn item(state: &State, on: Option<NodeId>, key: ItemKey) -> v1::ItemState {
     if let Some(trouble) = state.trouble(key) {
         wire.attempts = trouble.attempts;
         wire.last_failure = format!("{}: {}", trouble.node, trouble.reason);
-        wire.retry_ms = trouble.cooldowns.values().min().map_or(0, |until| until.0);
+        // Cool-downs that had ended by the last failure are only remembered.
+        let open = trouble.cooldowns.values().filter(|until| **until >= trouble.at);
+        wire.retry_ms = open.min().map_or(0, |until| until.0);
         if wire.state.is_empty() {
             wire.state = String::from("lacking");
         }

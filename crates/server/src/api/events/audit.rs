@@ -132,7 +132,7 @@ impl Audit {
                 self.names.remove(&node.node);
                 match cause {
                     DownCause::Revoked => one(what, "revoked"),
-                    DownCause::Expired | DownCause::Replaced => Vec::new(),
+                    DownCause::Expired | DownCause::Replaced | DownCause::Exited => Vec::new(),
                 }
             }
             Event::NodeBeganStopping { node } => one(self.node(*node), "draining"),

@@ -339,6 +339,10 @@ impl fmt::Display for QueryCommand {
                 write!(f, "SyncPartition {collection} {partition}")
             }
             Self::RefreshTarget { collection } => write!(f, "RefreshTarget {collection}"),
+            Self::RequestRefresh { collection } => write!(f, "RequestRefresh {collection}"),
+            Self::ExcludePartitions { collection, partitions } => {
+                write!(f, "ExcludePartitions {collection}{}", Listed(" partitions ", partitions))
+            }
             Self::Arrange(arrangement) => {
                 let (basis, steps) = (&arrangement.basis, &arrangement.steps);
                 write!(f, "Arrange on {}: {}", basis.revision, Some3(steps))

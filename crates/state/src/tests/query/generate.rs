@@ -41,7 +41,7 @@ impl World {
         Self { term: 1, now: 1_000, past: Vec::new(), serial: 0, begun: 0 }
     }
 
-    /// The next entry. The first ones make a group of level 4 or 5.
+    /// The next entry. The first ones make a group of level 4 or 5; some go on to level 7.
     pub(super) fn next(&mut self, state: &State, seed: u64) -> (Context, Request) {
         let mut dice = Dice::new(seed);
         self.begun += 1;
@@ -70,6 +70,10 @@ impl World {
             6 | 7 => self.overdue(state, dice),
             8 => self.again(dice),
             9 | 10 => Command::Balance(balance::generate::command(state, self.now, dice)),
+            11 if state.level() == level::STRICT && dice.once_in(3) => {
+                Command::SetLevel { level: level::MILVUS_LOADS }
+            }
+            11 | 12 if state.level() >= level::MILVUS_LOADS => of_level_7(state, dice),
             _ => Command::Query(self.query(state, dice)),
         }
     }
@@ -142,6 +146,18 @@ impl World {
         self.now = self.now.max(state.next_deadline().map_or(0, |deadline| deadline.0));
         let due = state.due(Timestamp(self.now), 8);
         dice.pick(&due).unwrap_or(Command::Tick)
+    }
+}
+
+fn of_level_7(state: &State, dice: &mut Dice) -> Command {
+    let collection = collection(dice);
+    match (dice.below(5), session(state, dice)) {
+        (0, Command::Revoke { node }) => Command::NodeExited { node },
+        (0..=2, _) => Command::Query(QueryCommand::RequestRefresh { collection }),
+        _ => {
+            let partitions = Vec::from([PartitionId(1 + dice.below(4))]);
+            Command::Query(QueryCommand::ExcludePartitions { collection, partitions })
+        }
     }
 }
 

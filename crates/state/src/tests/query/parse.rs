@@ -35,6 +35,7 @@ use crate::tests::parse::{Defaults, Words};
 ///   `UpdateGroups`
 /// - `Load 1 [replicas 2] [partitions 1 2] [into g g] [fields 1] [priority low]`
 /// - `Release collection 1 [partitions 1]`, `UpdateLoad 1 2 [replicas 2] [into g]`
+/// - `ExcludePartitions 1 partitions 2`, `RequestRefresh 1`
 /// - `Arrange STEP; ...`: `n1 joins g`, `n1 goes from g to g`, `r1 uses whole`, `r1 uses n1 n2`,
 ///   `r1 streams n1`
 /// - `PlaceItems MOVE; ...`: `ITEM [aE] load on n1`, `move from n1 to n2`, `again on n1`, `give up
@@ -82,8 +83,10 @@ pub(crate) fn command(
             collection: CollectionId(words.number("")),
             partition: PartitionId(words.number("")),
         },
-        "RefreshTarget" => {
-            QueryCommand::RefreshTarget { collection: CollectionId(words.number("")) }
+        "RefreshTarget" => QueryCommand::RefreshTarget { collection: id(words) },
+        "RequestRefresh" => QueryCommand::RequestRefresh { collection: id(words) },
+        "ExcludePartitions" => {
+            QueryCommand::ExcludePartitions { collection: id(words), partitions: partitions(words) }
         }
         "Arrange" => {
             let basis = basis(words, defaults);
@@ -108,6 +111,10 @@ pub(crate) fn command(
         }
         _ => return None,
     })
+}
+
+fn id(words: &mut Words<'_>) -> CollectionId {
+    CollectionId(words.number(""))
 }
 
 /// Parts that are separated by `;`.

@@ -173,6 +173,8 @@ pub(crate) const fn command_place(command: &QueryCommand) -> u8 {
         QueryCommand::Capacity { .. } => 14,
         QueryCommand::Timeout(_) => 15,
         QueryCommand::SetSwitch { .. } => 16,
+        QueryCommand::RequestRefresh { .. } => 17,
+        QueryCommand::ExcludePartitions { .. } => 18,
     }
 }
 

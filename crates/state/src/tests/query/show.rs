@@ -65,7 +65,9 @@ fn shards(state: &State, replica: &Replica) -> Vec<String> {
 
 /// Every command of the query side accepted, every event, every reason to reject a command or to
 /// refuse a step or a move. A group too many is in `limits`.
-pub(crate) const MUST_SHOW: [&str; 66] = [
+pub(crate) const MUST_SHOW: [&str; 68] = [
+    "RequestRefresh accepted",
+    "ExcludePartitions accepted",
     "PutCatalog accepted",
     "CreateGroup accepted",
     "UpdateGroups accepted",

@@ -38,7 +38,10 @@ pub(super) fn is_asked(record: &EventRecord) -> bool {
         Event::Keys(_) => false,
         Event::LeaderStarted { .. }
         | Event::NodeCameUp { .. }
-        | Event::NodeWentDown { cause: DownCause::Expired | DownCause::Replaced, .. }
+        | Event::NodeWentDown {
+            cause: DownCause::Expired | DownCause::Replaced | DownCause::Exited,
+            ..
+        }
         | Event::NodeForgotten { .. }
         | Event::SessionSilenceChanged { .. }
         | Event::SilenceReported { .. }
