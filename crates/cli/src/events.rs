@@ -1,6 +1,7 @@
 //! `events`: the history of the group, and with `--follow` its continuation.
 
 use std::collections::VecDeque;
+use std::io::{IsTerminal as _, stdout};
 
 use clap::Args;
 use client::proto::{self, ListEventsRequest};
@@ -38,15 +39,28 @@ pub(crate) struct Events {
     /// Show at most this many records, with --audit and without --from the newest; 0: all.
     #[arg(long, default_value_t = 0, hide_default_value = true, conflicts_with = "follow")]
     limit: usize,
+    /// Also records that only change keys and leases. Default: unless a terminal shows the text.
+    #[arg(long, conflicts_with = "no_keys")]
+    keys: bool,
+    /// Leave those records out.
+    #[arg(long)]
+    no_keys: bool,
     /// Only what this actor did.
     #[arg(skip)]
     pub(crate) by: Option<String>,
 }
 
+/// Kinds of events about the key space, of which a Milvus causes several a second.
+const OF_KEYS: [&str; 3] = ["Key", "Lease", "HistoryCompacted"];
+
 impl Events {
     /// A user who gives no name is recorded as `cli:USER`.
-    fn wants(&self, actor: &str) -> bool {
-        self.by.as_deref().is_none_or(|by| actor == by || actor.strip_prefix("cli:") == Some(by))
+    fn wants(&self, record: &proto::EventRecord) -> bool {
+        let is_by = |by: &str| record.actor == by || record.actor.strip_prefix("cli:") == Some(by);
+        let mut kinds = record.events.iter().filter(|event| event.kind != "NotShown").peekable();
+        let is_of_keys = kinds.peek().is_some()
+            && kinds.all(|event| OF_KEYS.iter().any(|start| event.kind.starts_with(start)));
+        self.by.as_deref().is_none_or(is_by) && !(self.no_keys && is_of_keys)
     }
 }
 
@@ -60,10 +74,15 @@ struct Present {
 
 /// Shows them: with `-o json` one object a line.
 pub(crate) async fn run(
-    arguments: Events,
+    mut arguments: Events,
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
+    let is_read = !output.json() && stdout().is_terminal();
+    if is_read && !(arguments.keys || arguments.no_keys || arguments.audit) {
+        output.note("records about keys and leases are left out; --keys shows them");
+        arguments.no_keys = true;
+    }
     let operator = connect(global)?;
     let reader = Reader { arguments: &arguments, operator: &operator, global, output };
     if !arguments.follow {
@@ -158,7 +177,8 @@ impl Reader<'_> {
     ) -> Result<(), Failure> {
         let Self { arguments, operator, global, output } = self;
         loop {
-            let rows = if arguments.by.is_some() { 1000 } else { left.min(1000) };
+            let is_filtered = arguments.by.is_some() || arguments.no_keys;
+            let rows = if is_filtered { 1000 } else { left.min(1000) };
             let request = ListEventsRequest {
                 read: global.read(),
                 from_revision,
@@ -173,7 +193,7 @@ impl Reader<'_> {
                 output.note(&format!("revisions {first} to {last} are not kept by who answered"));
             }
             let within = answer.records.into_iter().take_while(|record| record.revision <= end);
-            for record in within.filter(|record| arguments.wants(&record.actor)).take(left) {
+            for record in within.filter(|record| arguments.wants(record)).take(left) {
                 left = left.saturating_sub(1);
                 take(record)?;
             }
@@ -196,7 +216,7 @@ async fn follow(
     let mut watch = operator.watch_events(options);
     while let Some(item) = watch.next().await? {
         match item {
-            WatchItem::Record(record) if !arguments.wants(&record.actor) => {}
+            WatchItem::Record(record) if !arguments.wants(&record) => {}
             WatchItem::Record(record) => {
                 output.element(&EventRecord::from(*record), EventRecord::text)?
             }

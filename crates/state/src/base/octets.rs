@@ -48,18 +48,28 @@ impl Borrow<[u8]> for Octets {
 /// Characters that people are shown.
 const SHOWN_MAX: usize = 64;
 
-/// As text for people: what is not printable is escaped, and what is long is cut.
+/// As text for people: what is not printable is escaped, and what is long is cut in the middle,
+/// since keys under one prefix differ at their end.
 impl fmt::Display for Octets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut width = 0_usize;
-        let fits = |byte: &&u8| {
-            width = width.saturating_add(core::ascii::escape_default(**byte).len());
-            width <= SHOWN_MAX
-        };
-        let shown = self.0.iter().take_while(fits).count();
-        write!(f, "{}", self.0.get(..shown).unwrap_or_default().escape_ascii())?;
-        if shown < self.0.len() { write!(f, "... ({} bytes)", self.0.len()) } else { Ok(()) }
+        let (start, rest) = self.0.split_at(fitting(self.0.iter()));
+        let (left_out, end) = rest.split_at(rest.len().saturating_sub(fitting(rest.iter().rev())));
+        let (start, end) = (start.escape_ascii(), end.escape_ascii());
+        if left_out.is_empty() {
+            return write!(f, "{start}{end}");
+        }
+        write!(f, "{start}...{end} ({} bytes)", self.0.len())
     }
+}
+
+/// How many of these bytes are shown.
+fn fitting<'a>(bytes: impl Iterator<Item = &'a u8>) -> usize {
+    let mut width = 0_usize;
+    let fits = |byte: &&u8| {
+        width = width.saturating_add(core::ascii::escape_default(**byte).len());
+        width <= SHOWN_MAX
+    };
+    bytes.take_while(fits).count()
 }
 
 impl fmt::Debug for Octets {
@@ -96,11 +106,19 @@ mod tests {
     use super::Octets;
 
     #[test]
-    fn people_see_the_beginning_of_what_is_long() {
+    fn people_see_both_ends_of_what_is_long() {
         let shown = |bytes: &[u8]| Octets::from(bytes).to_string();
         assert_eq!(shown(b"a\0b"), "a\\x00b");
         assert_eq!(shown(&[b'k'; 64]), "k".repeat(64));
-        assert_eq!(shown(&[b'k'; 65]), "k".repeat(64) + "... (65 bytes)");
-        assert_eq!(shown(&[0; 1_000]), "\\x00".repeat(16) + "... (1000 bytes)");
+        assert_eq!(shown(&[b'k'; 128]), "k".repeat(128));
+        let long = "k".repeat(128) + "7";
+        assert_eq!(
+            shown(long.as_bytes()),
+            alloc::format!("{}...{} (129 bytes)", &long[..64], &long[65..])
+        );
+        assert_eq!(
+            shown(&[0; 1_000]),
+            alloc::format!("{0}...{0} (1000 bytes)", "\\x00".repeat(16))
+        );
     }
 }
