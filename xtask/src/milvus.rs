@@ -10,11 +10,12 @@ use anyhow::{Context, ensure};
 use crate::workspace::Workspace;
 
 const FOLDER: &str = "tests/milvus";
-const GATE: [&[&str]; 4] = [
+const GATE: [&[&str]; 5] = [
     &["etcdctl"],
     &["users"],
     &["story", "--coordinator", "milvus"],
     &["story", "--separate", "--tls"],
+    &["stories", "--seeds", "1-2", "--jobs", "2", "--no-shrink"],
 ];
 /// How the tests say that this machine can't run them.
 const LEFT_OUT: i32 = 77;
@@ -37,7 +38,7 @@ pub(crate) fn print(workspace: &Workspace) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The part of the tests that belongs to the gate: what takes a minute or less each.
+/// The part of the tests that belongs to the gate: what takes about a minute each.
 pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
     for arguments in GATE {
         println!("{}", arguments.join(" "));

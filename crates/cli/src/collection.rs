@@ -3,6 +3,9 @@
 mod loads;
 mod wait;
 
+use std::collections::BTreeMap;
+use std::io::IsTerminal as _;
+
 use clap::Subcommand;
 use client::Operator;
 use client::proto::catalog_change::Change;
@@ -297,6 +300,10 @@ async fn progress(
     for collection in collections {
         collection_ids.push(Names::new(operator, global).collection_id(collection).await?);
     }
+    // In a pipe the first column stays the id, so a name that was asked for comes last.
+    let asked = collection_ids.iter().copied().zip(collections);
+    let asked: BTreeMap<u64, &String> =
+        asked.filter(|(id, name)| id.to_string() != **name).collect();
     let request = GetLoadProgressRequest { read: global.read(), collection_ids };
     let loads = operator.get_load_progress(request).await?.loads;
     if collections.is_empty() && loads.len() >= LOADS_LISTED_MAX {
@@ -306,15 +313,21 @@ async fn progress(
     let names = Labels::collections(operator, global, output).await;
     output.show(&shown, |_| {
         let mut table = table(["collection", "status", "percent", "readable", "waits for"]);
+        let with_names = !asked.is_empty() && !std::io::stdout().is_terminal();
+        if with_names {
+            table.set_header(["COLLECTION", "STATUS", "PERCENT", "READABLE", "WAITS FOR", "NAME"]);
+        }
         for load in &loads {
             let waits = if load.waiting_for.is_empty() { &load.failure } else { &load.waiting_for };
-            table.add_row([
+            let name = asked.get(&load.collection_id).filter(|_| with_names);
+            let row = [
                 names.of(load.collection_id),
                 status(load.status()).to_owned(),
                 load.percent.to_string(),
                 yes(load.readable),
                 render::moments(waits),
-            ]);
+            ];
+            table.add_row(row.into_iter().chain(name.map(|name| name.escape_debug().to_string())));
         }
         table.to_string()
     })

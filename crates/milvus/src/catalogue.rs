@@ -1,110 +1,187 @@
 //! Keeps the catalogue of a collection what the root and data coordinators of Milvus say. One
-//! collection at a time, and one answer after the other: an older one must not undo a newer one.
+//! answer after the other: an older one must not undo a newer one. When to ask is in `keeper`.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError};
-use std::time::{Duration, Instant};
+mod changes;
+mod fetch;
+mod indexes;
+mod keeper;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use futures::FutureExt as _;
-use futures::future::{BoxFuture, Shared};
-use prost::Message as _;
 use proto::milvus::data::VchannelInfo;
-use state::State;
-use state::catalog::{CatalogChange, PRESENT};
 use state::command::Command;
 use state::epoch::Revision;
-use state::ids::{CollectionId, SegmentId};
+use state::ids::CollectionId;
 use state::outcome::Outcome;
 use state::serving::command::QueryCommand;
+use tokio::time::Instant;
 
-use crate::changes::{Listed, changes};
+pub use self::changes::is_ours;
+use self::indexes::Finished;
 use crate::cluster::Cluster;
-use crate::database;
+use crate::decide::Dropped;
 use crate::error::Error;
-use crate::found::id;
 use crate::host::Host;
 
-/// An answer without segments is believed if another one says so this much later.
-const EMPTY_AGAIN: Duration = Duration::from_secs(10);
-
-/// What the data coordinator said of a collection, and the catalogue that says the same.
-#[derive(Debug, Clone, PartialEq)]
+/// What Milvus said of a collection, and the catalogue that says the same.
+#[derive(Debug)]
 pub(crate) struct Current {
     /// Version of the catalogue.
     pub(crate) version: Revision,
-    /// By name.
-    channels: BTreeMap<String, Vchannel>,
+    pub(crate) about: About,
+    /// By name, with the segments as the catalogue has them.
+    channels: BTreeMap<String, VchannelInfo>,
+    finished: Finished,
 }
 
-/// A channel as the data coordinator has it.
+/// What a node needs to know of a collection to serve anything of it.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Vchannel {
-    /// As it was written.
-    pub(crate) raw: Bytes,
-    /// What is read of it.
-    pub(crate) info: VchannelInfo,
+pub(crate) struct About {
+    /// As the root coordinator wrote it.
+    pub(crate) schema: Bytes,
+    /// As the data coordinator wrote them.
+    pub(crate) indexes: Vec<Bytes>,
+    /// Of its vectors; nodes refuse to load without one.
+    pub(crate) metric_type: String,
 }
 
 impl Current {
-    pub(crate) fn channel(&self, name: &str) -> Result<&Vchannel, Error> {
+    pub(crate) fn channel(&self, name: &str) -> Result<&VchannelInfo, Error> {
         let found = self.channels.get(name);
         found.ok_or_else(|| Error::Missing(format!("the data coordinator has no channel {name}")))
     }
 }
 
-pub(crate) type Refreshing = Shared<BoxFuture<'static, Result<Arc<Current>, Error>>>;
+/// How closely a refresh looks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Depth {
+    /// A segment that is growing stays so until its index is finished, and is then loaded once.
+    Changes,
+    /// A caller waits for all rows: whatever is flushed is loaded, with or without its index.
+    Flushed,
+}
 
 /// What is remembered of collections; a new leader asks again.
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
-    /// Answers on their way.
-    refreshing: BTreeMap<CollectionId, Refreshing>,
-    /// The last answers.
-    current: BTreeMap<CollectionId, Arc<Current>>,
-    /// Collections that lost all their segments, as one answer said.
-    emptied: BTreeMap<CollectionId, Instant>,
+    collections: BTreeMap<CollectionId, Remembered>,
+    /// For the driver, which takes a copy whenever `generation` has changed.
+    pub(crate) dropped: BTreeMap<CollectionId, Arc<Dropped>>,
+    pub(crate) generation: u64,
+}
+
+#[derive(Debug, Default)]
+struct Remembered {
+    /// Held while Milvus is asked and the catalogue is changed.
+    turn: Arc<tokio::sync::Mutex<Option<Attempt>>>,
+    /// The last answer.
+    current: Option<Arc<Current>>,
+    /// When Milvus was last asked.
+    asked: Option<Instant>,
+    /// When something was last seen to have changed, unless Milvus has answered since.
+    doubted: Option<Instant>,
+    /// Since when Milvus gives no answer that can be used, and the last reason.
+    failing: Option<(Instant, Error)>,
+}
+
+#[derive(Debug)]
+struct Attempt {
+    began: Instant,
+    depth: Depth,
+    result: Result<Arc<Current>, Error>,
+}
+
+impl Memory {
+    fn of(&mut self, collection: CollectionId) -> &mut Remembered {
+        self.collections.entry(collection).or_default()
+    }
+
+    fn set_dropped(&mut self, collection: CollectionId, dropped: Option<Dropped>) {
+        match dropped {
+            Some(dropped) => self.dropped.insert(collection, Arc::new(dropped)),
+            None => self.dropped.remove(&collection),
+        };
+        self.generation = self.generation.wrapping_add(1);
+    }
+
+    /// Collections whose catalogue cannot be refreshed, since when, and why.
+    pub(crate) fn failing(&self) -> impl Iterator<Item = (CollectionId, Instant, &Error)> {
+        let all = self.collections.iter();
+        all.filter_map(|(id, it)| it.failing.as_ref().map(|(since, error)| (*id, *since, error)))
+    }
 }
 
 impl<H: Host> Cluster<H> {
-    /// Brings the catalogue up to date. Calls at the same time share one answer.
+    pub(crate) fn memory(&self) -> MutexGuard<'_, Memory> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Brings the catalogue up to what Milvus says after this call began. Callers that wait
+    /// together share one answer.
     ///
     /// # Errors
     /// [`Error`]; nothing changed then, or not all of it.
     pub(crate) async fn refresh(
-        self: &Arc<Self>,
+        &self,
         collection: CollectionId,
+        depth: Depth,
     ) -> Result<Arc<Current>, Error> {
-        let refreshing = {
-            let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-            let begin = || {
-                let cluster = Arc::clone(self);
-                async move { cluster.fetch(collection).await.map(Arc::new) }.boxed().shared()
-            };
-            memory.refreshing.entry(collection).or_insert_with(begin).clone()
+        let wanted = Instant::now();
+        let turn = Arc::clone(&self.memory().of(collection).turn);
+        let mut last = turn.lock().await;
+        if let Some(last) = last.as_ref().filter(|it| it.began > wanted && it.depth >= depth) {
+            return last.result.clone();
+        }
+        let began = Instant::now();
+        let before = {
+            let mut memory = self.memory();
+            let remembered = memory.of(collection);
+            // It stays in doubt if this fails, or if the caller gives up half-way.
+            remembered.doubted.get_or_insert(began);
+            remembered.asked = Some(began);
+            remembered.current.clone()
         };
-        let found = refreshing.clone().await;
-        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-        // Somebody else may have begun another one since.
-        if memory.refreshing.get(&collection).is_some_and(|kept| kept.ptr_eq(&refreshing)) {
-            memory.refreshing.remove(&collection);
+        let result = self.fetch(collection, depth, before.as_deref()).await.map(Arc::new);
+        let mut memory = self.memory();
+        let remembered = memory.of(collection);
+        match &result {
+            Ok(current) => {
+                (remembered.current, remembered.failing) = (Some(Arc::clone(current)), None);
+                remembered.doubted.take_if(|doubted| *doubted <= began);
+            }
+            Err(error) => {
+                let since = remembered.failing.take().map_or(began, |(since, _)| since);
+                remembered.failing = Some((since, error.clone()));
+            }
         }
-        if let Ok(current) = &found {
-            memory.current.insert(collection, Arc::clone(current));
-        }
-        found
+        *last = Some(Attempt { began, depth, result: result.clone() });
+        result
     }
 
-    /// The last answer, if it is not newer than this catalogue.
-    pub(crate) fn known(&self, id: CollectionId, catalogue: Revision) -> Option<Arc<Current>> {
-        let memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-        memory.current.get(&id).filter(|current| current.version <= catalogue).cloned()
+    /// The last answer. Every load and every new shard leader begins with a refresh, so schema and
+    /// indexes are never those of an earlier load.
+    ///
+    /// # Errors
+    /// As [`Self::refresh`], if there is none yet.
+    pub(crate) async fn latest(&self, collection: CollectionId) -> Result<Arc<Current>, Error> {
+        let known = self.memory().of(collection).current.clone();
+        match known {
+            Some(current) => Ok(current),
+            None => self.refresh(collection, Depth::Changes).await,
+        }
+    }
+
+    /// The catalogue may no longer say what Milvus says.
+    pub(crate) fn doubt(&self, collection: CollectionId) {
+        self.memory().of(collection).doubted = Some(Instant::now());
     }
 
     /// Has a target made that is not older than the catalogue, where there is none.
     ///
     /// # Errors
-    /// [`Error::NotRecorded`].
+    /// As [`Self::record`].
     pub(crate) async fn retarget(&self, id: CollectionId, version: Revision) -> Result<(), Error> {
         let state = self.host.state();
         let Some(load) = state.load(id) else { return Ok(()) };
@@ -115,62 +192,10 @@ impl<H: Host> Cluster<H> {
         self.record(QueryCommand::RefreshTarget { collection: id }).await
     }
 
-    async fn fetch(&self, collection: CollectionId) -> Result<Current, Error> {
-        let (mut described, partitions, recovery) = tokio::try_join!(
-            self.describe(collection),
-            self.partitions(collection),
-            self.recovery(collection)
-        )?;
-        if described.db_name.is_empty() {
-            // Otherwise namesakes in two databases would take the name from each other for ever.
-            let database = database::of(&self.host.state(), &self.root, collection);
-            described.db_name = database.unwrap_or_default();
-        }
-        let mut channels = BTreeMap::new();
-        for raw in recovery.channels {
-            let info = VchannelInfo::decode(raw.clone())
-                .map_err(|error| Error::Missing(format!("GetRecoveryInfoV2: {error}")))?;
-            channels.insert(info.channel_name.clone(), Vchannel { raw, info });
-        }
-        let growing = channels.values().flat_map(|channel| &channel.info.unflushed_segment_ids);
-        let growing: BTreeSet<SegmentId> = growing.map(|segment| SegmentId(id(*segment))).collect();
-        let sealed = recovery.segments.iter().filter(|segment| !segment.is_invisible);
-        let sealed: BTreeSet<SegmentId> = sealed.map(|segment| SegmentId(id(segment.id))).collect();
-        self.believe(collection, &sealed)?;
-        let fresh = fresh(&self.host.state(), collection, &sealed, &growing)?;
-        let fresh = self.segments(&fresh).await?;
-        let listed = Listed { described, partitions, sealed, growing, fresh };
-        for changes in changes(&self.host.state(), collection, &listed)? {
-            self.record(QueryCommand::PutCatalog { changes }).await?;
-        }
-        let state = self.host.state();
-        let version = state.collection(collection).map(|found| found.version);
-        let version = version.ok_or_else(|| Error::Missing(format!("{collection} is gone")))?;
-        Ok(Current { version, channels })
-    }
-
-    /// A data coordinator that has just started may know nothing yet: a collection loses all its
-    /// segments only if a second answer says so.
-    fn believe(&self, collection: CollectionId, sealed: &BTreeSet<SegmentId>) -> Result<(), Error> {
-        let state = self.host.state();
-        let had = state.segments_of(collection).any(|(_, segment)| segment.is_present());
-        let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-        if !had || !sealed.is_empty() {
-            memory.emptied.remove(&collection);
-            return Ok(());
-        }
-        let since = *memory.emptied.entry(collection).or_insert_with(Instant::now);
-        if since.elapsed() >= EMPTY_AGAIN {
-            return Ok(());
-        }
-        let told = format!("{collection} is said to have no segments any more; asking again");
-        Err(Error::Missing(told))
-    }
-
     /// Puts a command into the log.
     ///
     /// # Errors
-    /// [`Error::NotRecorded`], also if it was judged to be impossible.
+    /// [`Error::NotRecorded`], also if it was rejected: another command may have come first.
     pub(crate) async fn record(&self, command: QueryCommand) -> Result<(), Error> {
         let outcomes = self.host.submit(vec![Command::Query(command)]).await?;
         match outcomes.into_iter().next() {
@@ -179,44 +204,4 @@ impl<H: Host> Cluster<H> {
             None => Err(Error::NotRecorded("the command has no outcome".to_owned())),
         }
     }
-
-    /// Forgets collections that Milvus has dropped, once no node has anything of them.
-    ///
-    /// # Errors
-    /// [`Error`].
-    pub(crate) async fn forget(&self, collection: CollectionId) -> Result<(), Error> {
-        match self.describe(collection).await {
-            Err(Error::Refused { .. }) => {}
-            Err(error) => return Err(error),
-            Ok(_) => return Ok(()),
-        }
-        let changes = vec![CatalogChange::DropCollection { collection }];
-        self.record(QueryCommand::PutCatalog { changes }).await
-    }
-}
-
-/// Segments of which the catalogue does not know enough.
-///
-/// The data coordinator names segments again that it had replaced, for as long as the result of a
-/// compaction has no index. While a target has their old records they can't come back.
-fn fresh(
-    state: &State,
-    collection: CollectionId,
-    sealed: &BTreeSet<SegmentId>,
-    growing: &BTreeSet<SegmentId>,
-) -> Result<Vec<SegmentId>, Error> {
-    let mut fresh = Vec::new();
-    for segment in sealed {
-        match state.segment(collection, *segment) {
-            None => fresh.push(*segment),
-            Some(known) if known.is_present() => {}
-            Some(_) => return Err(Error::Missing(format!("{segment} is back; asking again"))),
-        }
-    }
-    let grows = |segment: &&SegmentId| {
-        let mut known = state.growing_of(collection);
-        !known.any(|(known, growing)| known == **segment && growing.until == PRESENT)
-    };
-    fresh.extend(growing.iter().filter(grows));
-    Ok(fresh)
 }

@@ -1,36 +1,36 @@
 //! The cluster that this group coordinates: who is in it, and what its root and data coordinators
-//! say. Nothing is kept but what a row of loads would ask for again within seconds.
+//! say when they are asked. What is kept of their answers is in `catalogue`.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
-use futures::FutureExt as _;
-use futures::future::{BoxFuture, Shared};
 use prost::Message as _;
 use proto::milvus::common::MsgBase;
 use proto::milvus::data::{
     GetRecoveryInfoRequestV2, GetRecoveryInfoResponseV2, GetSegmentInfoRequest, SegmentInfo,
 };
-use proto::milvus::index::{self, DescribeIndexRequest, GetIndexInfoRequest, IndexInfo};
+use proto::milvus::index::{DescribeIndexRequest, GetIndexInfoRequest, IndexFilePathInfo};
 use proto::milvus::milvus::{
     DescribeCollectionRequest, DescribeCollectionResponse, ShowPartitionsRequest,
     ShowPartitionsResponse,
 };
+use state::State;
 use state::ids::{CollectionId, SegmentId};
+use tokio::sync::watch;
 
 use crate::catalogue::Memory;
+use crate::driver::Published;
 use crate::error::{Error, check, codes};
-use crate::found::wire;
+use crate::found::{id, wire};
 use crate::host::Host;
 use crate::peers::{Peers, answer, within};
-use crate::session::Session;
+use crate::records::Records;
+use crate::session::{Session, sessions};
 
 /// Until a coordinator has answered.
 const DEADLINE: Duration = Duration::from_secs(5);
-/// How long the schema and the indexes of a collection are taken to be what they were.
-const FRESH: Duration = Duration::from_secs(5);
 /// Segments that are asked for at a time.
 const SEGMENTS_AT_ONCE: usize = 500;
 /// The numbers by which Milvus tells its calls apart.
@@ -38,19 +38,6 @@ const DESCRIBE_COLLECTION: i32 = 103;
 const SHOW_PARTITIONS: i32 = 204;
 /// Who calls: a number that no process of Milvus ever gets, since those are counted from 1.
 pub(crate) const OURS: i64 = 1 << 50;
-
-/// What a node needs to know of a collection to serve anything of it.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct About {
-    /// As the root coordinator wrote it.
-    pub(crate) schema: Bytes,
-    /// As the data coordinator wrote them.
-    pub(crate) indexes: Vec<Bytes>,
-    /// Of its vectors; nodes of 2.3 refuse to load without one.
-    pub(crate) metric_type: String,
-    /// Its database.
-    pub(crate) database: String,
-}
 
 /// A segment as the data coordinator has it.
 #[derive(Debug, Clone, PartialEq)]
@@ -63,8 +50,6 @@ pub(crate) struct Described {
     pub(crate) checkpoint: Bytes,
 }
 
-type Pending = Shared<BoxFuture<'static, Result<Arc<About>, Error>>>;
-
 /// One cluster of Milvus, seen from this member.
 #[derive(Debug)]
 pub(crate) struct Cluster<H> {
@@ -73,8 +58,9 @@ pub(crate) struct Cluster<H> {
     /// Where the cluster has its keys, such as `by-dev/meta`.
     pub(crate) root: String,
     pub(crate) peers: Peers,
-    about: Mutex<BTreeMap<CollectionId, (Instant, Pending)>>,
     pub(crate) memory: Mutex<Memory>,
+    /// What the driver last saw of the query nodes.
+    pub(crate) published: watch::Sender<Published>,
 }
 
 pub(crate) fn base(msg_type: i32, target: i64) -> Option<MsgBase> {
@@ -84,24 +70,32 @@ pub(crate) fn base(msg_type: i32, target: i64) -> Option<MsgBase> {
 impl<H: Host> Cluster<H> {
     /// The cluster with this root.
     pub(crate) fn new(host: Arc<H>, root: String) -> Self {
-        let (about, memory) = (Mutex::default(), Mutex::default());
-        Self { host, root, peers: Peers::default(), about, memory }
+        let (memory, published) = (Mutex::default(), watch::Sender::default());
+        Self { host, root, peers: Peers::default(), memory, published }
     }
 
     /// Sessions whose role begins so.
     pub(crate) fn sessions(&self, role: &str) -> Vec<Session> {
-        let prefix = format!("{}/session/{role}", self.root);
-        let state = self.host.state();
-        let entries = state.keys().with_prefix(prefix.as_bytes());
-        entries.filter_map(|(key, entry)| Session::read(key, &entry.value)).collect()
+        sessions(&self.host.state(), &self.root, role)
     }
 
+    pub(crate) fn records<'a>(&'a self, state: &'a State) -> Records<'a> {
+        Records { state, root: &self.root }
+    }
+
+    /// A coordinator of 2.4 or later is not asked: it names files by id and keeps deletes in
+    /// segments of their own, so what we made of its answers would bring deleted rows back.
     fn coordinator(&self, role: &str) -> Result<String, Error> {
         let name = format!("{}/session/{role}", self.root);
         let found = self.sessions(role).into_iter().find(|found| found.key == name.as_bytes());
-        found
-            .map(|session| session.address)
-            .ok_or_else(|| Error::Missing(format!("no {role} has announced itself under {name}")))
+        match found {
+            None => Err(Error::Missing(format!("no {role} has announced itself under {name}"))),
+            Some(session) if session.is_newer() => {
+                let version = session.version;
+                Err(Error::Unfit(format!("the {role} is Milvus {version}; only 2.3 is served")))
+            }
+            Some(session) => Ok(session.address),
+        }
     }
 
     /// Name, schema and channels of a collection.
@@ -114,13 +108,13 @@ impl<H: Host> Cluster<H> {
     ) -> Result<DescribeCollectionResponse, Error> {
         let (call, address) = ("DescribeCollection", self.coordinator("rootcoord")?);
         let mut client = self.peers.root(&address)?;
-        // Without `base` the root coordinator ends of a nil pointer.
+        // Without `base` the root coordinator crashes on a nil pointer.
         let request = DescribeCollectionRequest {
             base: base(DESCRIBE_COLLECTION, 0),
             collection_id: wire(id.0),
             ..DescribeCollectionRequest::default()
         };
-        let asked = client.describe_collection_internal(within(DEADLINE, request));
+        let asked = client.describe_collection(within(DEADLINE, request));
         let found = answer(call, &address, DEADLINE, asked).await?;
         check(call, found.status.as_ref())?;
         Ok(found)
@@ -141,7 +135,7 @@ impl<H: Host> Cluster<H> {
             collection_id: wire(id.0),
             ..ShowPartitionsRequest::default()
         };
-        let asked = client.show_partitions_internal(within(DEADLINE, request));
+        let asked = client.show_partitions(within(DEADLINE, request));
         let found = answer(call, &address, DEADLINE, asked).await?;
         check(call, found.status.as_ref())?;
         Ok(found)
@@ -200,69 +194,41 @@ impl<H: Host> Cluster<H> {
         Err(Error::Missing(format!("the data coordinator knows {some} of {all} segments")))
     }
 
-    /// Index files of a segment; none: it has none, and is searched without.
+    /// The finished indexes of these segments. That of a small segment has no files.
     ///
     /// # Errors
     /// [`Error`].
     pub(crate) async fn index_files(
         &self,
         collection: CollectionId,
-        segment: SegmentId,
-    ) -> Result<Vec<index::IndexFilePathInfo>, Error> {
-        let (call, address) = ("GetIndexInfos", self.coordinator("datacoord")?);
-        let mut client = self.peers.data(&address)?;
-        let request = GetIndexInfoRequest {
-            collection_id: wire(collection.0),
-            segment_i_ds: vec![wire(segment.0)],
-            index_name: String::new(),
-        };
-        let asked = client.get_index_infos(within(DEADLINE, request));
-        let mut found = answer(call, &address, DEADLINE, asked).await?;
-        match check(call, found.status.as_ref()) {
-            Err(error) if lacks_index(&error) => return Ok(Vec::new()),
-            checked => checked?,
+        segments: &[SegmentId],
+    ) -> Result<BTreeMap<SegmentId, Vec<IndexFilePathInfo>>, Error> {
+        let mut files = BTreeMap::new();
+        for some in segments.chunks(SEGMENTS_AT_ONCE) {
+            let (call, address) = ("GetIndexInfos", self.coordinator("datacoord")?);
+            let mut client = self.peers.data(&address)?;
+            let request = GetIndexInfoRequest {
+                collection_id: wire(collection.0),
+                segment_i_ds: some.iter().map(|segment| wire(segment.0)).collect(),
+                index_name: String::new(),
+            };
+            let asked = client.get_index_infos(within(DEADLINE, request));
+            let found = answer(call, &address, DEADLINE, asked).await?;
+            match check(call, found.status.as_ref()) {
+                Err(error) if lacks_index(&error) => continue,
+                checked => checked?,
+            }
+            let found = found.segment_info.into_iter();
+            files.extend(found.map(|(segment, info)| (SegmentId(id(segment)), info.index_infos)));
         }
-        let of_segment = found.segment_info.remove(&wire(segment.0));
-        Ok(of_segment.map(|info| info.index_infos).unwrap_or_default())
+        Ok(files)
     }
 
-    /// What nodes need to know of a collection. Calls within a few seconds share one answer.
+    /// The indexes of a collection, as the data coordinator wrote them.
     ///
     /// # Errors
     /// [`Error`].
-    pub(crate) async fn about(self: &Arc<Self>, id: CollectionId) -> Result<Arc<About>, Error> {
-        let pending = {
-            let mut known = self.about.lock().unwrap_or_else(PoisonError::into_inner);
-            known.retain(|_, (since, _)| since.elapsed() < FRESH);
-            let asked = || {
-                let cluster = Arc::clone(self);
-                let asked = async move { cluster.ask_about(id).await.map(Arc::new) };
-                (Instant::now(), asked.boxed().shared())
-            };
-            known.entry(id).or_insert_with(asked).1.clone()
-        };
-        let found = pending.await;
-        if found.is_err() {
-            let mut known = self.about.lock().unwrap_or_else(PoisonError::into_inner);
-            known.remove(&id);
-        }
-        found
-    }
-
-    async fn ask_about(&self, id: CollectionId) -> Result<About, Error> {
-        let (described, indexes) = tokio::try_join!(self.describe(id), self.indexes(id))?;
-        let metric = indexes.iter().filter_map(|raw| IndexInfo::decode(raw.clone()).ok());
-        let metric = metric.flat_map(|index| index.index_params);
-        let metric = metric.filter(|param| param.key == "metric_type").map(|param| param.value);
-        Ok(About {
-            schema: described.schema,
-            metric_type: metric.into_iter().next().unwrap_or_default(),
-            database: described.db_name,
-            indexes,
-        })
-    }
-
-    async fn indexes(&self, id: CollectionId) -> Result<Vec<Bytes>, Error> {
+    pub(crate) async fn indexes(&self, id: CollectionId) -> Result<Vec<Bytes>, Error> {
         let (call, address) = ("DescribeIndex", self.coordinator("datacoord")?);
         let mut client = self.peers.data(&address)?;
         let request =

@@ -1,174 +1,50 @@
 //! What is to be called and reported so that Milvus nodes come to have what the state wants of
-//! them. Pure, and remembers nothing: it compares what is wanted with what was found, so that
+//! them. Pure, and remembers nothing: it compares what is wanted with what was seen, so that
 //! adoption after a change of leader, late answers, strays and double copies are one case.
 
+mod call;
+mod growing;
 mod lead;
+mod partitions;
 mod strays;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use state::State;
 use state::epoch::{Revision, Timestamp};
-use state::ids::{ChannelName, CollectionId, NodeId, ReplicaId, SegmentId, Shard};
+use state::ids::{ChannelName, CollectionId, NodeId, ReplicaId, SegmentId, Shard, Text};
 use state::items::counts::Told;
-use state::items::{Assignment, Item, ItemAck, ItemKey, ItemResult, Place, ShardKey, ViewAck};
+use state::items::{
+    Assignment, FailureKind, Item, ItemAck, ItemKey, ItemResult, Place, ShardKey, ViewAck,
+};
 use state::node::NodeStatus;
 
+pub use call::{Call, Channel, Shown, Slot};
+pub use growing::{Dropped, Listing};
+pub use partitions::Partitions;
 pub use strays::{Stray, strays};
 
-use crate::found::Found;
+use self::lead::Led;
+use crate::found::{Found, Held};
+use crate::readers::{is_outdated, needs, visible};
 use crate::session::nodes;
 use crate::version::{above, is_foreign, revision_of};
 
 /// A former leader of a shard goes on consuming for this long: proxies ask it for up to 3 s more.
 const RESTS_MS: u64 = 5_000;
 
-/// A call that brings a node closer to what is wanted.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Call {
-    /// The node is to lead a shard.
-    Watch {
-        /// Which node.
-        node: NodeId,
-        /// Of which replica.
-        shard: ShardKey,
-        /// Which channel.
-        channel: Channel,
-    },
-    /// The node is to lead it no more.
-    Unwatch {
-        /// Which node.
-        node: NodeId,
-        /// Which channel.
-        channel: Channel,
-    },
-    /// A node is to load a segment; the leader of its shard has it done, and knows it from then on.
-    Load {
-        /// Who leads the shard.
-        leader: NodeId,
-        /// Who loads.
-        node: NodeId,
-        /// Of which replica.
-        replica: ReplicaId,
-        /// Its channel.
-        channel: Channel,
-        /// Which segment.
-        segment: SegmentId,
-        /// Under which version.
-        version: i64,
-    },
-    /// The leader of a shard is to know where segments are that are loaded already.
-    Tell {
-        /// Who leads it.
-        leader: NodeId,
-        /// Of which replica.
-        replica: ReplicaId,
-        /// Which channel.
-        channel: Channel,
-        /// Segments, and who holds them.
-        segments: Vec<(SegmentId, NodeId)>,
-        /// Under which version.
-        version: i64,
-    },
-    /// The leader of a shard is to show a target to readers. It knows every segment of it.
-    Show {
-        /// Who leads it.
-        leader: NodeId,
-        /// Of which replica.
-        replica: ReplicaId,
-        /// Which channel.
-        channel: Channel,
-        /// What readers see from then on.
-        shown: Shown,
-    },
-    /// The leader of a shard is to release what it filled from the channel and what readers see in
-    /// sealed segments by now.
-    Shed {
-        /// Who leads it.
-        leader: NodeId,
-        /// Which channel.
-        channel: Channel,
-        /// Which segments.
-        segments: Vec<SegmentId>,
-    },
-    /// A node is to release a segment; through the leader of its shard, if there is one, which
-    /// first waits for the searches that use it.
-    Release {
-        /// Who leads the shard.
-        leader: Option<NodeId>,
-        /// Who holds it.
-        node: NodeId,
-        /// Its channel.
-        channel: Channel,
-        /// Which segment.
-        segment: SegmentId,
-    },
-}
-
-/// A channel of a collection, by name.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Channel {
-    /// Of which collection.
-    pub collection: CollectionId,
-    /// Its name in Milvus.
-    pub name: String,
-}
-
-/// What the leader of a shard is told of a target.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Shown {
-    /// The new version: a search sees what has it.
-    pub version: i64,
-    /// Catalogue of the target.
-    pub catalogue: Revision,
-    /// All sealed segments of the shard.
-    pub sealed: Vec<SegmentId>,
-    /// All growing ones.
-    pub growing: Vec<SegmentId>,
-}
-
-/// What one call at a time may be about.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Slot {
-    /// A channel on a node.
-    Channel(NodeId, String),
-    /// A segment on a node.
-    Segment(NodeId, CollectionId, SegmentId),
-}
-
-impl Call {
-    /// What it is about; another call about the same has to wait for it.
-    #[must_use]
-    pub fn slot(&self) -> Slot {
-        match self {
-            Self::Watch { node, channel, .. }
-            | Self::Unwatch { node, channel }
-            | Self::Tell { leader: node, channel, .. }
-            | Self::Show { leader: node, channel, .. }
-            | Self::Shed { leader: node, channel, .. } => {
-                Slot::Channel(*node, channel.name.clone())
-            }
-            Self::Load { node, channel, segment, .. }
-            | Self::Release { node, channel, segment, .. } => {
-                Slot::Segment(*node, channel.collection, *segment)
-            }
-        }
-    }
-}
-
-impl Call {
-    /// The nodes that take part in it.
-    #[must_use]
-    pub fn nodes(&self) -> BTreeSet<NodeId> {
-        match self {
-            Self::Watch { node, .. } | Self::Unwatch { node, .. } => BTreeSet::from([*node]),
-            Self::Load { leader, node, .. } => BTreeSet::from([*leader, *node]),
-            Self::Tell { leader, .. } | Self::Show { leader, .. } | Self::Shed { leader, .. } => {
-                BTreeSet::from([*leader])
-            }
-            Self::Release { leader, node, .. } => leader.iter().chain([node]).copied().collect(),
-        }
-    }
+/// What this leadership has seen of Milvus. A new one begins with nothing, and asks.
+#[derive(Debug, Clone, Default)]
+pub struct Seen {
+    /// What each node has.
+    pub found: BTreeMap<NodeId, Arc<Found>>,
+    /// Which partitions each node searches.
+    pub partitions: Partitions,
+    /// What the data coordinator has dropped.
+    pub dropped: BTreeMap<CollectionId, Arc<Dropped>>,
+    /// Nodes whose process waits until it is empty, and then exits.
+    pub exiting: BTreeSet<NodeId>,
 }
 
 /// What a node is to be quoted with.
@@ -187,27 +63,19 @@ pub struct Decided {
     pub calls: Vec<Call>,
     /// What the state does not know yet.
     pub reports: BTreeMap<NodeId, Report>,
+    /// Collections of which a shard leader can show no target, while the catalogue has a newer one.
+    pub retarget: BTreeSet<CollectionId>,
+    /// Collections of which a node does not know the partitions yet.
+    pub untold: BTreeSet<CollectionId>,
 }
 
 /// Compares what the state wants of Milvus nodes with what they have. `busy` are the calls under
 /// way: of what they are about nothing is concluded, since it changes.
 #[must_use]
-pub fn decide(
-    state: &State,
-    found: &BTreeMap<NodeId, Found>,
-    busy: &BTreeSet<Slot>,
-    now: Timestamp,
-) -> Decided {
-    let up = |node: &state::node::Node| node.status == NodeStatus::Up;
-    let some_up = nodes(state).any(|(node, _)| up(node));
+pub fn decide(state: &State, seen: &Seen, busy: &BTreeSet<Slot>, now: Timestamp) -> Decided {
     let mut decided = Decided::default();
-    for (node, has) in found {
-        let Some(of) = state.live_id(*node) else { continue };
-        // A process that is to stop waits until it is empty. Where no other could take what it has,
-        // nobody else will empty it.
-        let last = !some_up && !up(of);
-        let mut at = At { state, found, busy, now, node: *node, has, last, decided: &mut decided };
-        at.decide();
+    for (node, has) in seen.found.iter().filter(|(node, _)| state.live_id(**node).is_some()) {
+        At { state, seen, busy, now, node: *node, has, decided: &mut decided }.decide();
     }
     decided
 }
@@ -215,12 +83,11 @@ pub fn decide(
 /// One node, compared.
 struct At<'a> {
     state: &'a State,
-    found: &'a BTreeMap<NodeId, Found>,
+    seen: &'a Seen,
     busy: &'a BTreeSet<Slot>,
     now: Timestamp,
     node: NodeId,
     has: &'a Found,
-    last: bool,
     decided: &'a mut Decided,
 }
 
@@ -229,15 +96,24 @@ struct At<'a> {
 struct Kept {
     segments: BTreeSet<(CollectionId, SegmentId)>,
     channels: BTreeSet<(CollectionId, Shard)>,
+    /// Replicas that it gives up although the state wants them here.
+    abandoned: BTreeSet<ReplicaId>,
 }
 
 impl At<'_> {
     fn decide(&mut self) {
         let state = self.state;
+        self.tell_partitions();
         let Some(items) = state.node_items(self.node) else { return self.release_strays() };
         let mut kept = Kept::default();
-        let wanted = items.items.iter().filter(|(_, told)| !told.release && !self.last);
-        for (key, _) in wanted {
+        if self.seen.exiting.contains(&self.node) {
+            kept.abandoned = items.items.keys().map(|key| key.replica).collect();
+            kept.abandoned.retain(|replica| self.is_abandoned(*replica));
+        }
+        for (key, told) in &items.items {
+            if told.release || kept.abandoned.contains(&key.replica) {
+                continue;
+            }
             let Some((collection, shard)) = state.told_shard(self.node, *key) else { continue };
             match key.item {
                 Item::Segment(segment) => kept.segments.insert((collection, segment)),
@@ -253,6 +129,22 @@ impl At<'_> {
         self.release_strays();
     }
 
+    /// A process that is to exit waits until it is empty, and no other node may take this replica
+    /// from it. It is emptied if readers have another replica, or if all of Milvus is stopping.
+    fn is_abandoned(&self, replica: ReplicaId) -> bool {
+        let state = self.state;
+        let is_up =
+            |node: NodeId| state.live_id(node).is_some_and(|it| it.status == NodeStatus::Up);
+        if !nodes(state).any(|(node, _)| is_up(node.node)) {
+            return true;
+        }
+        let Some(found) = state.replica(replica) else { return false };
+        let others = state.load(found.collection).into_iter().flat_map(|load| &load.replicas);
+        let mut others = others.filter_map(|other| state.replica(*other));
+        !state.has_usable_node(found)
+            && others.any(|it| state.serves_current(it) && state.holders(it.replica).all(is_up))
+    }
+
     fn ack(&mut self, key: ItemKey, told: Told, result: ItemResult) {
         let report = self.decided.reports.entry(self.node).or_default();
         report.acks.push(ItemAck { key, epoch: told.epoch, result });
@@ -266,93 +158,145 @@ impl At<'_> {
     }
 
     fn segment(&mut self, key: ItemKey, segment: SegmentId, told: Told, kept: &Kept) {
-        let state = self.state;
-        let Some((collection, shard)) = state.told_shard(self.node, key) else { return };
+        let (state, node) = (self.state, self.node);
+        let Some((collection, shard)) = state.told_shard(node, key) else { return };
+        if self.busy.contains(&Slot::Segment(node, collection, segment)) {
+            return;
+        }
+        let held = self.has.segments.get(&(collection, segment));
+        let abandoned = kept.abandoned.contains(&key.replica);
+        let role = self.role(key, told);
+        if !told.release && !abandoned && held.is_some() && role.is_none_or(|(_, loads)| !loads) {
+            return;
+        }
         let Some(channel) = self.channel_of(collection, shard) else { return };
-        if self.busy.contains(&Slot::Segment(self.node, collection, segment)) {
-            return;
-        }
-        let present = self.has.segments.contains_key(&(collection, segment));
-        let lead = ShardKey { replica: key.replica, shard };
-        if told.release || self.last {
-            if present && !kept.segments.contains(&(collection, segment)) {
-                let leader = self.leader(lead, &channel);
-                self.decided.calls.push(Call::Release {
-                    leader,
-                    node: self.node,
-                    channel,
-                    segment,
-                });
-            } else if told.release {
-                self.ack(key, told, ItemResult::Released);
+        let leader = self.leader(ShardKey { replica: key.replica, shard }, &channel);
+        if told.release || abandoned {
+            if held.is_none() || kept.segments.contains(&(collection, segment)) {
+                if told.release {
+                    self.ack(key, told, ItemResult::Released);
+                }
+            } else if told.release || leader.is_none() {
+                // A leader that still serves would answer without the segment: it goes first.
+                self.decided.calls.push(Call::Release { leader, node, channel, segment });
             }
             return;
         }
-        match self.role(key, told) {
-            Some((_, true)) if present => {
-                self.ack(key, told, ItemResult::Loaded { view: Revision::default() });
+        match (role, held) {
+            (None, _) => {}
+            (Some((item, _)), Some(held)) => {
+                self.arrived(key, told, item, (channel, segment, held))
             }
-            // Served, as the state has it, and not there: it is loaded again.
-            Some(_) if !present => {
-                let Some(leader) = self.leader(lead, &channel) else { return };
-                let view = self.found.get(&leader).and_then(|has| has.views.get(&channel.name));
-                let known = view.map_or(0, |view| {
-                    let entry = view.segments.get(&segment).map_or(0, |(_, version)| *version);
-                    entry.max(view.target)
-                });
-                let Some(version) = above(state.revision(), known) else { return };
-                let (node, replica) = (self.node, key.replica);
-                let load = Call::Load { leader, node, replica, channel, segment, version };
-                self.decided.calls.push(load);
+            // Its deletes have gone to what replaced it: loaded now, it would bring rows back.
+            (Some((_, loads)), None) if !self.is_present(&channel, segment) => {
+                if loads {
+                    let reason = Text::cut("Milvus has replaced or dropped the segment");
+                    self.ack(key, told, ItemResult::Failed { kind: FailureKind::Missing, reason });
+                }
             }
-            _ => {}
+            // Also what is served, as the state has it, and not there: it is loaded again.
+            (Some(_), None) => {
+                let load = leader.and_then(|it| self.load(it, key.replica, channel, segment));
+                self.decided.calls.extend(load);
+            }
         }
     }
 
+    /// The node was told to load a segment, and has it.
+    fn arrived(
+        &mut self,
+        key: ItemKey,
+        told: Told,
+        item: Assignment,
+        (channel, segment, held): (Channel, SegmentId, &Held),
+    ) {
+        if item.place.serving() != Some(self.node) {
+            return self.ack(key, told, ItemResult::Loaded { view: Revision::default() });
+        }
+        let (node, replica, epoch) = (self.node, key.replica, told.epoch);
+        let has = held.indexes.iter().map(|index| index.index_id).collect();
+        self.decided.calls.push(Call::Index { node, replica, channel, segment, epoch, has });
+    }
+
+    fn load(
+        &self,
+        leader: NodeId,
+        replica: ReplicaId,
+        channel: Channel,
+        segment: SegmentId,
+    ) -> Option<Call> {
+        let view = self.seen.found.get(&leader)?.views.get(&channel.name)?;
+        let entry = view.segments.get(&segment).map_or(0, |(_, version)| *version);
+        let version = above(self.state.revision(), entry.max(view.target))?;
+        let partitions = visible(self.state.load(channel.collection)?);
+        Some(Call::Load { leader, node: self.node, replica, channel, segment, version, partitions })
+    }
+
     fn channel(&mut self, key: ItemKey, shard: Shard, told: Told, kept: &Kept) {
-        let state = self.state;
-        let Some((collection, _)) = state.told_shard(self.node, key) else { return };
+        let (state, node) = (self.state, self.node);
+        let Some((collection, _)) = state.told_shard(node, key) else { return };
         let Some(channel) = self.channel_of(collection, shard) else { return };
-        if self.busy.contains(&Slot::Channel(self.node, channel.name.clone())) {
+        if self.busy.contains(&Slot::Channel(node, channel.name.clone())) {
             return;
         }
         let watched = self.has.channels.get(&channel.name).copied();
-        if told.release || self.last {
+        let abandoned = kept.abandoned.contains(&key.replica);
+        if told.release || abandoned {
             if watched.is_some() && !kept.channels.contains(&(collection, shard)) {
-                if self.last || self.rested(key) {
-                    self.decided.calls.push(Call::Unwatch { node: self.node, channel });
+                if abandoned || !self.rests(key, shard, &channel) {
+                    self.decided.calls.push(Call::Unwatch { node, channel });
                 }
             } else if told.release {
                 self.ack(key, told, ItemResult::Released);
             }
             return;
         }
-        let Some((item, loads)) = self.role(key, told) else { return };
-        let lead = ShardKey { replica: key.replica, shard };
+        let Some(((item, loads), load)) = self.role(key, told).zip(state.load(collection)) else {
+            return;
+        };
+        let shard = ShardKey { replica: key.replica, shard };
         let Some(watched) = watched else {
-            let watch = Call::Watch { node: self.node, shard: lead, channel };
+            let watch = Call::Watch { node, shard, channel, partitions: visible(load) };
             return self.decided.calls.push(watch);
         };
         // It is still being watched: what the node has to say of it comes later.
         let Some(view) = self.has.views.get(&channel.name) else { return };
         let present = state.revision();
         if is_foreign(watched.version, present) || is_foreign(view.target, present) {
-            return self.decided.calls.push(Call::Unwatch { node: self.node, channel });
+            return self.decided.calls.push(Call::Unwatch { node, channel });
         }
-        let known = revision_of(view.target);
-        let must = state.shard_view(lead).must;
-        if loads && (matches!(item.place, Place::Loading { .. }) || known >= must) {
+        let begun = revision_of(watched.version);
+        let is_told = self.lead(&Led { shard, channel: &channel, load, view, begun });
+        let known = if is_told { revision_of(view.target) } else { Revision::default() };
+        let (acked, needed) = (state.shard_view(shard).acked, needs(state, load, shard));
+        if loads && (matches!(item.place, Place::Loading { .. }) || known >= needed) {
             self.ack(key, told, ItemResult::Loaded { view: known });
-        } else if !loads && state.view_ack_matters(lead, known) {
-            let report = self.decided.reports.entry(self.node).or_default();
-            report.views.push(ViewAck { shard: lead, revision: known });
+        } else if !loads && known > acked {
+            let report = self.decided.reports.entry(node).or_default();
+            report.views.push(ViewAck { shard, revision: known });
         }
-        self.lead(lead, &channel, watched, view);
     }
 
-    /// Whether proxies have had the time to learn of the new leader of a shard.
-    fn rested(&self, key: ItemKey) -> bool {
-        self.state.item(key).is_none_or(|item| self.now.since(item.since) >= RESTS_MS)
+    /// Whether a former leader is left to proxies that have not learned of the new one yet. If it
+    /// may lack rows it goes at once: a proxy that it refuses asks us again.
+    fn rests(&self, key: ItemKey, shard: Shard, channel: &Channel) -> bool {
+        let state = self.state;
+        let Some((item, load)) = state.item(key).zip(state.load(channel.collection)) else {
+            return false;
+        };
+        let view = self.has.views.get(&channel.name);
+        let segments = state.segments_of(channel.collection);
+        let mut current = segments.filter(|(_, found)| {
+            found.shard == shard && load.current.as_ref().is_some_and(|it| it.has(found))
+        });
+        self.now.since(item.since) < RESTS_MS
+            && state.leaving(self.node, key).is_some_and(|former| !is_outdated(load, former))
+            && view.is_some_and(|view| current.all(|(it, _)| view.segments.contains_key(&it)))
+    }
+
+    /// Whether the catalogue still has a segment: one that it does not is never loaded again.
+    fn is_present(&self, channel: &Channel, segment: SegmentId) -> bool {
+        self.state.segment(channel.collection, segment).is_some_and(|found| found.is_present())
     }
 
     fn channel_of(&self, collection: CollectionId, shard: Shard) -> Option<Channel> {
@@ -363,7 +307,7 @@ impl At<'_> {
     /// Who leads the shard, and is ready to do so.
     fn leader(&self, shard: ShardKey, channel: &Channel) -> Option<NodeId> {
         let leader = self.state.shard_leader(shard)?;
-        let view = self.found.get(&leader)?.views.get(&channel.name)?;
+        let view = self.seen.found.get(&leader)?.views.get(&channel.name)?;
         (!is_foreign(view.target, self.state.revision())).then_some(leader)
     }
 }

@@ -42,6 +42,9 @@ pub(crate) enum Error {
     /// The group did not take what follows from the answer.
     #[error("not recorded: {0}")]
     NotRecorded(String),
+    /// What the answer says does not fit into the catalogue; asking again will not change that.
+    #[error("{0}")]
+    Unfit(String),
 }
 
 impl From<Unavailable> for Error {
@@ -54,6 +57,12 @@ impl From<Unavailable> for Error {
 pub(crate) mod codes {
     /// The process has no memory left.
     pub(crate) const MEMORY: i32 = 3;
+    /// There is no such collection.
+    pub(crate) const COLLECTION_NOT_FOUND: i32 = 100;
+    /// The node has nothing of the collection.
+    pub(crate) const COLLECTION_NOT_LOADED: i32 = 101;
+    /// The data coordinator does not have the segment.
+    pub(crate) const SEGMENT_NOT_FOUND: i32 = 600;
     /// The node has no room.
     pub(crate) const SEGMENT_NO_ROOM: i32 = 605;
     /// There is no index.
@@ -87,7 +96,21 @@ impl Error {
             Self::Gone { .. }
             | Self::Unanswered { .. }
             | Self::Missing(_)
-            | Self::NotRecorded(_) => None,
+            | Self::NotRecorded(_)
+            | Self::Unfit(_) => None,
+        }
+    }
+
+    /// Whether the same question may get another answer in a moment.
+    pub(crate) const fn is_transient(&self) -> bool {
+        match self {
+            // Not ready, unavailable, and the others that are about the process as a whole.
+            Self::Refused { code, .. } => matches!(*code, 1..=9 | codes::SEGMENT_NOT_FOUND),
+            Self::Unfit(_) => false,
+            Self::Gone { .. }
+            | Self::Unanswered { .. }
+            | Self::Missing(_)
+            | Self::NotRecorded(_) => true,
         }
     }
 }

@@ -1,12 +1,17 @@
 //! What a query node of Milvus has, as its answer to GetDataDistribution shows it: the only truth
 //! about it. Nothing is remembered beside the last answer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use proto::milvus::query::GetDataDistributionResponse;
-use state::ids::{CollectionId, SegmentId};
+use prost::Message as _;
+use proto::milvus::common::KeyValuePair;
+use proto::milvus::query::{FieldIndexInfo, GetDataDistributionResponse};
+use state::ids::{CollectionId, PartitionId, SegmentId};
 
 use crate::session::ServerId;
+
+/// The parameter of an index that says how vectors are compared.
+pub(crate) const METRIC_TYPE: &str = "metric_type";
 
 /// What one node has.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -17,6 +22,8 @@ pub struct Found {
     pub channels: BTreeMap<String, Watched>,
     /// What it knows of the shards it leads, by channel.
     pub views: BTreeMap<String, View>,
+    /// Collections of which it has anything, with the partitions of its segments.
+    pub collections: BTreeMap<CollectionId, BTreeSet<PartitionId>>,
 }
 
 /// A segment on a node.
@@ -24,6 +31,19 @@ pub struct Found {
 pub struct Held {
     /// Its channel.
     pub channel: String,
+    /// The indexes that it is searched with, by id.
+    pub indexes: Vec<Index>,
+}
+
+/// An index of a segment on a node.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Index {
+    /// Its id in Milvus.
+    pub index_id: i64,
+    /// Its name there.
+    pub name: String,
+    /// Whether it is of the vectors.
+    pub has_metric: bool,
 }
 
 /// A channel on a node.
@@ -40,8 +60,10 @@ pub struct Watched {
 pub struct View {
     /// Where it sends searches, and the version under which it learned that.
     pub segments: BTreeMap<SegmentId, (ServerId, i64)>,
-    /// Segments that it fills from the channel.
-    pub growing: Vec<SegmentId>,
+    /// Segments that it fills from the channel, with the timestamp of their first row.
+    pub growing: BTreeMap<SegmentId, u64>,
+    /// Rows in those.
+    pub growing_rows: u64,
     /// Version of what it shows to readers.
     pub target: i64,
 }
@@ -62,7 +84,9 @@ impl Found {
     pub fn read(answer: &GetDataDistributionResponse) -> Self {
         let segments = answer.segments.iter().map(|segment| {
             let key = (CollectionId(id(segment.collection)), SegmentId(id(segment.id)));
-            (key, Held { channel: segment.channel.clone() })
+            let mut indexes: Vec<Index> = segment.index_info.values().map(Index::read).collect();
+            indexes.sort_unstable();
+            (key, Held { channel: segment.channel.clone(), indexes })
         });
         let channels = answer.channels.iter().map(|channel| {
             let collection = CollectionId(id(channel.collection));
@@ -73,14 +97,34 @@ impl Found {
                 .segment_dist
                 .iter()
                 .map(|(segment, at)| (SegmentId(id(*segment)), (ServerId(at.node_id), at.version)));
-            let growing = view.growing_segment_i_ds.iter().map(|segment| SegmentId(id(*segment)));
+            let growing = view.growing_segments.iter();
+            let growing =
+                growing.map(|(segment, start)| (SegmentId(id(*segment)), start.timestamp));
             let known = View {
                 segments: segments.collect(),
                 growing: growing.collect(),
+                growing_rows: id(view.num_of_growing_rows),
                 target: view.target_version,
             };
             (view.channel.clone(), known)
         });
-        Self { segments: segments.collect(), channels: channels.collect(), views: views.collect() }
+        let mut collections: BTreeMap<CollectionId, BTreeSet<PartitionId>> = BTreeMap::new();
+        for channel in &answer.channels {
+            collections.entry(CollectionId(id(channel.collection))).or_default();
+        }
+        for segment in &answer.segments {
+            let partitions = collections.entry(CollectionId(id(segment.collection))).or_default();
+            partitions.insert(PartitionId(id(segment.partition)));
+        }
+        let (segments, channels, views) = (segments.collect(), channels.collect(), views.collect());
+        Self { segments, channels, views, collections }
+    }
+}
+
+impl Index {
+    fn read(info: &FieldIndexInfo) -> Self {
+        let mut params = info.index_params.iter().flat_map(|raw| KeyValuePair::decode(&raw[..]));
+        let has_metric = params.any(|param| param.key == METRIC_TYPE);
+        Self { index_id: info.index_id, name: info.index_name.clone(), has_metric }
     }
 }

@@ -1,62 +1,86 @@
 //! The part that lives as long as a leadership: drives the nodes, keeps the catalogue, and carries
 //! out what members hand on to the leader.
 
-use std::sync::Arc;
+pub(crate) mod balance;
+mod groups;
+mod loads;
+mod releases;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use futures::StreamExt as _;
-use futures::stream;
 use prost::Message as _;
 use proto::milvus::common::Status;
 use state::command::Command;
-use state::groups::GroupConfig;
-use state::ids::{CollectionId, GroupName, PartitionId};
-use state::loads::LoadRequest;
-use state::loads::replica::Priority;
+use state::ids::{CollectionId, NodeId};
+use state::outcome::{Outcome, Rejection};
 use state::serving::command::QueryCommand;
-use tokio::time::sleep;
-use tracing::debug;
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::timeout;
 
-use crate::changes::is_ours;
 use crate::cluster::Cluster;
 use crate::driver::Driver;
-use crate::error::Error;
-use crate::found::id;
 use crate::host::{Host, Unavailable};
-use crate::place::Place;
+use crate::inspection::Growing;
+use crate::place::{self, Place, Unsupported};
 use crate::session::Session;
-use crate::status;
+use crate::status::{self, NOT_SUPPORTED, refuse};
 use crate::write::Write;
 
-/// Between two looks at what the data coordinator has of a loaded collection.
-const REFRESH: Duration = Duration::from_secs(10);
-/// Collections that are looked at side by side.
-const REFRESHED_AT_ONCE: usize = 8;
+/// For each thing that a call waits for. Then Milvus is told to ask again.
+const PATIENCE: Duration = Duration::from_secs(20);
+/// For all of them: a member waits 30 s for its leader.
+const PATIENCE_IN_ALL: Duration = Duration::from_secs(27);
+
+/// Why a call has not succeeded.
+#[derive(Debug)]
+enum Failure {
+    /// The caller is told so.
+    Refused(Status),
+    /// It may, if Milvus asks again.
+    Unavailable(String),
+}
+
+type Done = Result<(), Failure>;
+
+impl From<Status> for Failure {
+    fn from(status: Status) -> Self {
+        Self::Refused(status)
+    }
+}
+
+impl From<Rejection> for Failure {
+    fn from(rejection: Rejection) -> Self {
+        Self::Refused(status::rejected(&rejection))
+    }
+}
 
 /// One leadership over a cluster of Milvus.
 #[derive(Debug)]
 pub struct Leader<H> {
     cluster: Arc<Cluster<H>>,
+    turns: Mutex<BTreeMap<CollectionId, Weak<tokio::sync::Mutex<()>>>>,
 }
 
 impl<H: Host> Leader<H> {
     /// Begins with nothing: what nodes have is asked, what is wanted is in the state.
     #[must_use]
     pub fn new(host: Arc<H>, root: String) -> Self {
-        Self { cluster: Arc::new(Cluster::new(host, root)) }
+        Self { cluster: Arc::new(Cluster::new(host, root)), turns: Mutex::default() }
     }
 
     /// Drives the cluster until it is dropped.
     pub async fn run(&self) {
-        let driver = Driver::new(Arc::clone(&self.cluster));
-        tokio::join!(driver.run(), self.keep_catalogue(), self.cluster.keep_capacities());
+        let (cluster, driver) = (&self.cluster, Driver::new(Arc::clone(&self.cluster)));
+        tokio::join!(driver.run(), cluster.keep_catalogue(), cluster.keep_capacities());
     }
 
     /// The key by which Milvus finds its query coordinator.
     #[must_use]
     pub fn place_key(&self) -> Vec<u8> {
-        self.cluster.place_key()
+        place::key(&self.cluster.root)
     }
 
     /// What keys begin with that only a cluster of 2.6 or later has.
@@ -80,159 +104,87 @@ impl<H: Host> Leader<H> {
         }
     }
 
+    /// Growing segments by collection and shard leader, as the nodes last said.
+    #[must_use]
+    pub fn growing(&self) -> BTreeMap<(CollectionId, NodeId), Growing> {
+        self.cluster.growing()
+    }
+
+    /// Why the catalogue has not followed Milvus for a while; none: it does.
+    #[must_use]
+    pub fn staleness(&self) -> Option<String> {
+        self.cluster.staleness()
+    }
+
     /// Carries out a write that a member was asked for, and answers as [`read`] expects it.
     pub async fn answer(&self, request: Bytes) -> Bytes {
+        let late = |_| Err(Failure::Unavailable(format!("not done in {PATIENCE_IN_ALL:?}")));
+        let done = timeout(PATIENCE_IN_ALL, self.write(request)).await.unwrap_or_else(late);
+        let (kind, body) = match done {
+            Ok(()) => (0, Vec::new()),
+            Err(Failure::Refused(status)) => (0, status.encode_to_vec()),
+            Err(Failure::Unavailable(why)) => (1, why.into_bytes()),
+        };
         let mut answer = BytesMut::new();
-        match self.write(request).await {
-            Ok(status) => {
-                answer.put_u8(0);
-                answer.put_slice(&status.encode_to_vec());
-            }
-            Err(Unavailable(why)) => {
-                answer.put_u8(1);
-                answer.put_slice(why.as_bytes());
-            }
-        }
+        answer.put_u8(kind);
+        answer.put_slice(&body);
         answer.freeze()
     }
 
-    async fn keep_catalogue(&self) {
-        loop {
-            let state = self.cluster.host.state();
-            let ours = |collection: &CollectionId| {
-                state.collection(*collection).is_some_and(|found| is_ours(found))
-            };
-            let loaded = state.loads().map(|load| load.collection).filter(ours);
-            let loaded: Vec<CollectionId> = loaded.collect();
-            let refresh = |collection: CollectionId| async move {
-                if let Err(error) = self.cluster.refresh(collection).await {
-                    debug!(%collection, %error, "the catalogue stays as it is");
-                }
-            };
-            stream::iter(loaded).for_each_concurrent(REFRESHED_AT_ONCE, refresh).await;
-            let held = |collection: CollectionId| {
-                state.leaving_copies().any(|(_, copy)| copy.collection == collection)
-            };
-            let all = state.collections_after(None);
-            let left = all.filter(|(_, found)| is_ours(found)).map(|(collection, _)| *collection);
-            let left = left.filter(|c| state.load(*c).is_none() && !held(*c));
-            let left: Vec<CollectionId> = left.collect();
-            let forget = |collection: CollectionId| async move {
-                if let Err(error) = self.cluster.forget(collection).await {
-                    debug!(%collection, %error, "it stays in the catalogue");
-                }
-            };
-            stream::iter(left).for_each_concurrent(REFRESHED_AT_ONCE, forget).await;
-            sleep(REFRESH).await;
+    async fn write(&self, request: Bytes) -> Done {
+        let write = Write::decode(request);
+        match write.map_err(|error| Failure::Unavailable(format!("not understood: {error}")))? {
+            Write::LoadCollection(asked) => self.load(asked.into()).await,
+            Write::LoadPartitions(asked) => self.load(asked.into()).await,
+            Write::ReleaseCollection(asked) => self.release(asked.collection_id).await,
+            Write::ReleasePartitions(asked) => self.release_partitions(&asked).await,
+            Write::SyncNewCreatedPartition(asked) => self.add_partition(&asked).await,
+            Write::CreateResourceGroup(asked) => self.create_group(&asked.resource_group).await,
+            Write::DropResourceGroup(asked) => self.drop_group(&asked.resource_group).await,
+            Write::TransferNode(asked) => self.transfer_nodes(&asked).await,
+            Write::TransferReplica(asked) => self.transfer_replicas(&asked).await,
+            Write::LoadBalance(asked) => self.balance(&asked).await,
+            Write::Staleness => {
+                self.staleness().map_or(Ok(()), |why| Err(refuse(status::UNNUMBERED, why).into()))
+            }
         }
     }
 
-    async fn write(&self, request: Bytes) -> Result<Status, Unavailable> {
-        let write = match Write::decode(request) {
-            Ok(write) => write,
-            Err(error) => return Err(Unavailable(format!("not understood: {error}"))),
+    /// Loads and releases of one collection take turns: each judges what the last one left.
+    async fn turn(&self, collection: CollectionId) -> OwnedMutexGuard<()> {
+        let turn = {
+            let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+            turns.retain(|_, turn| turn.strong_count() > 0);
+            let turn = turns.get(&collection).and_then(Weak::upgrade).unwrap_or_default();
+            turns.insert(collection, Arc::downgrade(&turn));
+            turn
         };
-        match write {
-            Write::LoadCollection(asked) => {
-                let fields = (asked.replica_number, asked.resource_groups, asked.load_fields);
-                self.load(load_request(asked.collection_id, &[], fields)).await
-            }
-            Write::LoadPartitions(asked) => {
-                let fields = (asked.replica_number, asked.resource_groups, asked.load_fields);
-                self.load(load_request(asked.collection_id, &asked.partition_i_ds, fields)).await
-            }
-            Write::ReleaseCollection(asked) => {
-                let collection = CollectionId(id(asked.collection_id));
-                self.submit(QueryCommand::Release { collection, partitions: Vec::new() }).await
-            }
-            Write::ReleasePartitions(asked) => {
-                let collection = CollectionId(id(asked.collection_id));
-                let partitions = partitions(&asked.partition_i_ds);
-                if partitions.is_empty() {
-                    return Ok(Status::default());
-                }
-                self.submit(QueryCommand::Release { collection, partitions }).await
-            }
-            Write::SyncNewCreatedPartition(asked) => {
-                self.sync(CollectionId(id(asked.collection_id))).await
-            }
-            Write::CreateResourceGroup(asked) => match GroupName::new(&asked.resource_group) {
-                Ok(name) => {
-                    let config = GroupConfig::default();
-                    self.submit(QueryCommand::CreateGroup { name, config }).await
-                }
-                Err(error) => Ok(status::error(&Error::Missing(error.to_string()))),
-            },
-            Write::DropResourceGroup(asked) => match GroupName::new(&asked.resource_group) {
-                Ok(name) => self.submit(QueryCommand::DropGroup { name }).await,
-                Err(error) => Ok(status::error(&Error::Missing(error.to_string()))),
-            },
-            Write::TransferNode(asked) => {
-                let names = [&asked.source_resource_group, &asked.target_resource_group];
-                let [Ok(from), Ok(to)] = names.map(|name| GroupName::new(name)) else {
-                    return Ok(status::refuse(status::GROUP_NOT_FOUND, "not a resource group"));
-                };
-                let count = u32::try_from(asked.num_node).unwrap_or_default();
-                self.submit(QueryCommand::TransferNodes { from, to, count }).await
-            }
-            Write::TransferReplica(asked) => {
-                let names = [&asked.source_resource_group, &asked.target_resource_group];
-                let [Ok(from), Ok(to)] = names.map(|name| GroupName::new(name)) else {
-                    return Ok(status::refuse(status::GROUP_NOT_FOUND, "not a resource group"));
-                };
-                let collection = CollectionId(id(asked.collection_id));
-                let count = u32::try_from(asked.num_replica).unwrap_or_default();
-                self.submit(QueryCommand::TransferReplicas { collection, from, to, count }).await
-            }
+        turn.lock_owned().await
+    }
+
+    /// Refuses what needs query nodes that we may drive.
+    fn check_versions(&self) -> Done {
+        let (state, root) = (self.cluster.host.state(), &self.cluster.root);
+        let text = match Unsupported::find(&state, root).filter(|found| found.given_up) {
+            Some(found) => Some(found.to_string()),
+            None => self.cluster.versions_refused(),
+        };
+        text.map_or(Ok(()), |text| Err(refuse(NOT_SUPPORTED, text).into()))
+    }
+
+    /// Puts a command into the log; the inner error is why it had no effect.
+    async fn submit(&self, command: Command) -> Result<Result<(), Rejection>, Failure> {
+        let outcomes = self.cluster.host.submit(vec![command]).await;
+        match outcomes.map_err(|Unavailable(why)| Failure::Unavailable(why))?.into_iter().next() {
+            Some(Outcome::Accepted(_) | Outcome::NoChange(_)) => Ok(Ok(())),
+            Some(Outcome::Rejected(rejection)) => Ok(Err(rejection)),
+            None => Err(Failure::Unavailable("the command has no outcome".to_owned())),
         }
     }
 
-    /// A collection is in the catalogue before it is loaded.
-    async fn load(&self, load: LoadRequest) -> Result<Status, Unavailable> {
-        if let Some(versions) = self.cluster.versions_refused() {
-            let text = format!("no query node has a version that can be served: {versions}");
-            return Ok(status::refuse(status::NOT_SUPPORTED, text));
-        }
-        match self.cluster.refresh(load.collection).await {
-            Ok(_) => self.submit(QueryCommand::Load(load)).await,
-            Err(error) => Ok(status::error(&error)),
-        }
+    async fn record(&self, command: QueryCommand) -> Done {
+        Ok(self.submit(Command::Query(command)).await??)
     }
-
-    /// A partition was created: a collection that is loaded as a whole gets it with the catalogue.
-    async fn sync(&self, collection: CollectionId) -> Result<Status, Unavailable> {
-        if self.cluster.host.state().load(collection).is_none() {
-            return Ok(Status::default());
-        }
-        match self.cluster.refresh(collection).await {
-            Ok(_) => Ok(Status::default()),
-            Err(error) => Ok(status::error(&error)),
-        }
-    }
-
-    async fn submit(&self, command: QueryCommand) -> Result<Status, Unavailable> {
-        let outcomes = self.cluster.host.submit(vec![Command::Query(command)]).await?;
-        Ok(status::outcome(outcomes.first()))
-    }
-}
-
-fn load_request(
-    collection: i64,
-    wanted: &[i64],
-    (replicas, groups, fields): (i32, Vec<String>, Vec<i64>),
-) -> LoadRequest {
-    LoadRequest {
-        collection: CollectionId(id(collection)),
-        partitions: partitions(wanted),
-        replica_number: u32::try_from(replicas).unwrap_or_default(),
-        groups: groups.iter().filter_map(|name| GroupName::new(name).ok()).collect(),
-        priority: Priority::High,
-        fields: fields.iter().map(|field| id(*field)).collect(),
-    }
-}
-
-fn partitions(ids: &[i64]) -> Vec<PartitionId> {
-    ids.iter().map(|partition| PartitionId(id(*partition))).collect()
 }
 
 /// The answer of a leader, as a member got it.

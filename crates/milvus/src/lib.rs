@@ -1,28 +1,26 @@
-//! Takes the place of the query coordinator of an unmodified Milvus cluster: serves what its
-//! proxies and coordinators ask ([`Service`], on every member), and drives its query nodes by what
-//! the replicated state wants of them ([`Leader`], on the member that leads).
-//!
-//! What a node has is asked of the node, what it is to have is in the state, and [`decide`]
-//! compares the two. No decision about where something goes is made here: that is the planner's.
+//! Takes the place of the query coordinator of an unmodified Milvus 2.3: [`Service`] answers its
+//! processes on every member, and [`Leader`] drives its query nodes by comparing what they have
+//! with what the replicated state wants ([`decide`]). Where something goes is the planner's choice.
 
 mod answers;
 mod calls;
 mod catalogue;
-mod changes;
 mod cluster;
-mod database;
 pub mod decide;
 mod driver;
 mod error;
-mod failures;
 pub mod found;
 #[doc(hidden)]
 pub mod fuzz;
 pub mod host;
+pub mod inspection;
 mod leader;
 mod metrics;
+mod outcomes;
 mod peers;
 mod place;
+pub mod readers;
+mod records;
 mod service;
 pub mod session;
 mod status;
@@ -30,7 +28,8 @@ pub mod version;
 mod watching;
 mod write;
 
+pub use catalogue::is_ours;
 pub use host::{Host, Unavailable};
 pub use leader::Leader;
-pub use place::Place;
+pub use place::{Place, Unsupported};
 pub use service::Service;

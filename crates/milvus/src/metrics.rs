@@ -112,7 +112,7 @@ impl<H: Host> Cluster<H> {
             .map_err(|error| Error::Missing(format!("{call}: {address}: {error}")))
     }
 
-    /// Versions of query nodes, if there are some and none can be served.
+    /// Why nothing can be loaded, if there are query nodes and none can be served.
     pub(crate) fn versions_refused(&self) -> Option<String> {
         let sessions = self.sessions("querynode");
         if sessions.is_empty() || sessions.iter().any(crate::session::Session::is_served) {
@@ -122,6 +122,6 @@ impl<H: Host> Cluster<H> {
             sessions.into_iter().map(|session| session.version).collect();
         versions.sort_unstable();
         versions.dedup();
-        Some(format!("{}; 2.3 to 2.5 can be served", versions.join(", ")))
+        Some(format!("the query nodes are Milvus {}; only 2.3 is served", versions.join(", ")))
     }
 }

@@ -1,43 +1,138 @@
-//! Whose place `session/querycoord` is. Milvus 2.3 to 2.5 finds its query coordinator by this key;
-//! from 2.6 on nobody looks for it, and a cluster does not start as long as it is there.
+//! Whose place `session/querycoord` is. Milvus 2.3 finds its query coordinator by this key. A later
+//! one needs its own coordinator, which cannot start as long as we hold the key.
+
+use std::collections::BTreeSet;
+use std::fmt;
 
 use serde_json::json;
+use state::State;
 
+use crate::catalogue::is_ours;
 use crate::cluster::{Cluster, OURS};
 use crate::host::Host;
-use crate::session::Session;
+use crate::session::{Session, newest, nodes, sessions};
 
 /// The version that we claim to have: what a coordinator of these clusters would say.
 const VERSION: &str = "2.3.5";
+/// Collections that are named in a message.
+const NAMED_MAX: usize = 50;
 
 /// What is to become of the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Place {
     /// It is to have this value, and to be held.
     Held(Vec<u8>),
-    /// It is to be deleted with its hold: a cluster of 2.6 or later starts here.
+    /// It is to be deleted with its hold: a Milvus of 2.4 or later starts here.
     GivenUp,
     /// It belongs to somebody else, or is as it should be.
     Left,
 }
 
-impl<H: Host> Cluster<H> {
-    /// The key by which a cluster finds its query coordinator.
-    pub(crate) fn place_key(&self) -> Vec<u8> {
-        format!("{}/session/querycoord", self.root).into_bytes()
+/// Processes of Milvus 2.4 or later, and what follows from them. The same on every member.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unsupported {
+    /// Their versions.
+    versions: BTreeSet<String>,
+    /// Whether we are no longer the query coordinator.
+    pub given_up: bool,
+    /// Whether Milvus' own one has the key.
+    taken: bool,
+    /// Collections that were loaded through us, and are not yet through Milvus' own coordinator.
+    unloaded: Vec<String>,
+}
+
+impl Unsupported {
+    /// None: no such process has a session under this root.
+    #[must_use]
+    pub fn find(state: &State, root: &str) -> Option<Self> {
+        let newer = sessions(state, root, "").into_iter().filter(Session::is_newer);
+        let all = newer.chain(sessions(state, root, "mixcoord"));
+        let versions: BTreeSet<String> = all.map(|session| session.version).collect();
+        if versions.is_empty() {
+            return None;
+        }
+        let holder = holder(state, root).map(|holder| holder.server.0);
+        let loaded = state.loads().filter_map(|load| state.collection(load.collection));
+        let names = loaded.filter(|it| is_ours(it)).map(|it| match it.database.as_str() {
+            "" => it.name.to_string(),
+            database => format!("{database}/{}", it.name),
+        });
+        let given_up = holder != Some(OURS);
+        let taken = given_up && holder.is_some();
+        Some(Self { versions, given_up, taken, unloaded: names.collect() })
     }
 
+    /// What the operator has to do; none: Milvus' own coordinator has taken over everything.
+    #[must_use]
+    pub fn remedy(&self) -> Option<String> {
+        if !self.given_up {
+            return Some(String::from(
+                "finish the upgrade: Quorate gives up the place once no query node of 2.3 is left",
+            ));
+        }
+        let start = (!self.taken).then(|| String::from("start Milvus' own query coordinator"));
+        let load = (!self.unloaded.is_empty()).then(|| {
+            let (named, more) = self.unloaded.split_at(self.unloaded.len().min(NAMED_MAX));
+            let more = match more.len() {
+                0 => String::new(),
+                more => format!(" and {more} more (`quorate collection list` has all)"),
+            };
+            format!("load these collections again: {}{more}", named.join(", "))
+        });
+        let steps: Vec<String> = start.into_iter().chain(load).collect();
+        (!steps.is_empty()).then(|| steps.join(", and "))
+    }
+}
+
+impl fmt::Display for Unsupported {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let versions = self.versions.iter().map(|it| it.escape_debug().to_string());
+        let versions = versions.collect::<Vec<_>>().join(", ");
+        write!(f, "Milvus {versions} is running, and Quorate coordinates only 2.3: ")?;
+        f.write_str(if self.given_up {
+            "it has given up the place of the query coordinator, and goes on as etcd"
+        } else {
+            "query nodes of a later version get nothing"
+        })
+    }
+}
+
+/// The key by which a cluster finds its query coordinator.
+pub(crate) fn key(root: &str) -> Vec<u8> {
+    format!("{root}/session/querycoord").into_bytes()
+}
+
+fn holder(state: &State, root: &str) -> Option<Session> {
+    let key = key(root);
+    Session::read(&key, &state.keys().get(&key)?.value)
+}
+
+/// Whether query nodes may be called: never beside Milvus' own coordinator.
+pub(crate) fn is_driven(state: &State, root: &str) -> bool {
+    holder(state, root).is_some_and(|holder| holder.server.0 == OURS)
+        || Unsupported::find(state, root).is_none()
+}
+
+impl<H: Host> Cluster<H> {
     /// What is to become of the key, if proxies reach this member there.
     pub(crate) fn place(&self, advertised: &str) -> Place {
-        let key = self.place_key();
-        let holder = self.sessions("querycoord").into_iter().find(|found| found.key == key);
+        let state = self.host.state();
+        let holder = holder(&state, &self.root);
         let ours = holder.as_ref().is_some_and(|holder| holder.server.0 == OURS);
-        let old = ["rootcoord", "datacoord"].iter().any(|role| !self.sessions(role).is_empty());
-        if !self.sessions("mixcoord").is_empty() {
-            return if ours && !old { Place::GivenUp } else { Place::Left };
+        if Unsupported::find(&state, &self.root).is_some() {
+            // Once given up it is not taken back: a new leader cannot tell yet that a node whose
+            // session is still there was killed.
+            if !ours {
+                return Place::Left;
+            }
+            if !self.has_served_node(&state) {
+                return Place::GivenUp;
+            }
+            if !self.sessions("mixcoord").is_empty() {
+                return Place::Left;
+            }
         }
-        let right = |holder: &Session| ours && holder.address == advertised;
-        if holder.as_ref().is_some_and(right) {
+        if ours && holder.is_some_and(|holder| holder.address == advertised) {
             return Place::Left;
         }
         let value = json!({
@@ -49,5 +144,13 @@ impl<H: Host> Cluster<H> {
             "Version": VERSION,
         });
         Place::Held(value.to_string().into_bytes())
+    }
+
+    /// The session of a node that was killed stays for the rest of its lease, and does not count.
+    fn has_served_node(&self, state: &State) -> bool {
+        let is_live = |session: &Session| nodes(state).any(|(_, server)| server == session.server);
+        let mut served =
+            newest(self.sessions("querynode")).into_values().filter(Session::is_served);
+        served.any(|session| is_live(&session) || !self.host.is_left(&session.key))
     }
 }

@@ -22,12 +22,15 @@ use proto::milvus::query::{
     ShowPartitionsRequest, ShowPartitionsResponse, SyncNewCreatedPartitionRequest,
     TransferReplicaRequest,
 };
+use state::ids::CollectionId;
+use state::level;
 use tonic::{Request, Response};
 
-use crate::answers;
+use crate::answers::{self, groups, progress};
 use crate::cluster::{Cluster, OURS};
+use crate::found::id;
 use crate::host::{Host, Unavailable};
-use crate::leader::read;
+use crate::leader::{balance, read};
 use crate::status::{NOT_SUPPORTED, refuse, success};
 use crate::write::Write;
 
@@ -91,16 +94,15 @@ impl<H: Host> QueryCoord for Service<H> {
         request: Request<ShowCollectionsRequest>,
     ) -> Answer<ShowCollectionsResponse> {
         let asked = request.into_inner().collection_i_ds;
-        Ok(Response::new(answers::collections(&self.cluster.host.state(), &asked)))
+        Ok(Response::new(progress::collections(&*self.cluster.host, &asked).await))
     }
 
     async fn show_partitions(
         &self,
         request: Request<ShowPartitionsRequest>,
     ) -> Answer<ShowPartitionsResponse> {
-        let asked = request.into_inner();
-        let state = self.cluster.host.state();
-        let answer = answers::partitions(&state, asked.collection_id, &asked.partition_i_ds);
+        let (asked, host) = (request.into_inner(), &*self.cluster.host);
+        let answer = progress::partitions(host, asked.collection_id, &asked.partition_i_ds).await;
         Ok(Response::new(answer))
     }
 
@@ -137,9 +139,8 @@ impl<H: Host> QueryCoord for Service<H> {
         &self,
         request: Request<GetPartitionStatesRequest>,
     ) -> Answer<GetPartitionStatesResponse> {
-        let asked = request.into_inner();
-        let state = self.cluster.host.state();
-        let answer = answers::partition_states(&state, asked.collection_id, &asked.partition_i_ds);
+        let (asked, host) = (request.into_inner(), &*self.cluster.host);
+        let answer = progress::states(host, asked.collection_id, &asked.partition_i_ds).await;
         Ok(Response::new(answer))
     }
 
@@ -148,14 +149,24 @@ impl<H: Host> QueryCoord for Service<H> {
         request: Request<GetSegmentInfoRequest>,
     ) -> Answer<GetSegmentInfoResponse> {
         let asked = request.into_inner();
-        let state = self.cluster.host.state();
-        let answer = answers::segments(&state, asked.collection_id, &asked.segment_i_ds);
+        let answer = self.cluster.served_segments(asked.collection_id, &asked.segment_i_ds).await;
         Ok(Response::new(answer))
     }
 
-    async fn load_balance(&self, _: Request<LoadBalanceRequest>) -> Answer<Status> {
-        let text = "segments are moved by Quorate: use `quorate pin` or `quorate node drain`";
-        Ok(Response::new(refuse(NOT_SUPPORTED, text)))
+    async fn load_balance(&self, request: Request<LoadBalanceRequest>) -> Answer<Status> {
+        let (asked, host) = (request.into_inner(), &*self.cluster.host);
+        if host.state().level() < level::MILVUS_LOADS {
+            let text = "load_balance needs behaviour level 7 (`quorate member raise-level 7`); \
+                until then, use `quorate move segment`";
+            return Ok(Response::new(refuse(NOT_SUPPORTED, text)));
+        }
+        let collection = CollectionId(id(asked.collection_id));
+        let answer = self.write(Write::LoadBalance(asked)).await?;
+        if answer.get_ref().code != 0 {
+            return Ok(answer);
+        }
+        // Here, since a large segment takes longer than a member waits for its leader.
+        Ok(Response::new(balance::arrived(host, collection).await))
     }
 
     async fn show_configurations(
@@ -174,8 +185,8 @@ impl<H: Host> QueryCoord for Service<H> {
         &self,
         request: Request<GetReplicasRequest>,
     ) -> Answer<GetReplicasResponse> {
-        let asked = request.into_inner().collection_id;
-        Ok(Response::new(answers::replicas(&self.cluster.host.state(), asked)))
+        let (asked, state) = (request.into_inner(), self.cluster.host.state());
+        Ok(Response::new(groups::replicas(&state, asked.collection_id, asked.with_shard_nodes)))
     }
 
     async fn get_shard_leaders(
@@ -187,9 +198,7 @@ impl<H: Host> QueryCoord for Service<H> {
     }
 
     async fn check_health(&self, _: Request<CheckHealthRequest>) -> Answer<CheckHealthResponse> {
-        let answer =
-            CheckHealthResponse { status: success(), is_healthy: true, reasons: Vec::new() };
-        Ok(Response::new(answer))
+        Ok(Response::new(answers::health(&self.cluster.host.state())))
     }
 
     async fn create_resource_group(
@@ -218,7 +227,7 @@ impl<H: Host> QueryCoord for Service<H> {
         &self,
         _: Request<ListResourceGroupsRequest>,
     ) -> Answer<ListResourceGroupsResponse> {
-        Ok(Response::new(answers::groups(&self.cluster.host.state())))
+        Ok(Response::new(groups::list(&self.cluster.host.state())))
     }
 
     async fn describe_resource_group(
@@ -226,6 +235,6 @@ impl<H: Host> QueryCoord for Service<H> {
         request: Request<DescribeResourceGroupRequest>,
     ) -> Answer<DescribeResourceGroupResponse> {
         let asked = request.into_inner().resource_group;
-        Ok(Response::new(answers::group(&self.cluster.host.state(), &asked)))
+        Ok(Response::new(groups::describe(&self.cluster.host.state(), &asked)))
     }
 }

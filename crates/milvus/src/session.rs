@@ -12,6 +12,9 @@ use state::node::{Node, NodeStatus, Registration, Role};
 /// The label of nodes that run Milvus; its value is the root of their cluster in the key space.
 pub const LABEL: &str = "milvus";
 
+/// Major and minor number of the Milvus whose query coordinator we can be.
+const SERVED: (u32, u32) = (2, 3);
+
 /// The number that a Milvus process has from its start to its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ServerId(pub i64);
@@ -58,13 +61,16 @@ impl Session {
         })
     }
 
-    /// Whether this is a version whose query nodes can be driven: 2.3 to 2.5.
+    /// Whether this is the version whose query nodes can be driven: 2.3.
     #[must_use]
     pub fn is_served(&self) -> bool {
-        let mut parts = self.version.trim_start_matches('v').split('.');
-        let major = parts.next().and_then(|part| part.parse::<u32>().ok());
-        let minor = parts.next().and_then(|part| part.parse::<u32>().ok());
-        !self.streaming && major == Some(2) && minor.is_some_and(|minor| (3..=5).contains(&minor))
+        !self.streaming && is_served(&self.version)
+    }
+
+    /// Whether it is of Milvus 2.4 or later, which keeps files and deletes in another way.
+    #[must_use]
+    pub fn is_newer(&self) -> bool {
+        self.streaming || release(&self.version).is_some_and(|release| release > SERVED)
     }
 
     /// The query node as one of ours. Its name outlives a restart, its incarnation does not.
@@ -79,6 +85,23 @@ impl Session {
             incarnation: Incarnation::new(&self.server.to_string()).ok()?,
         })
     }
+}
+
+fn release(version: &str) -> Option<(u32, u32)> {
+    let mut parts = version.trim_start_matches('v').split('.').map(|part| part.parse().ok());
+    parts.next().flatten().zip(parts.next().flatten())
+}
+
+/// Whether a query node of this version may be called.
+pub(crate) fn is_served(version: &str) -> bool {
+    release(version) == Some(SERVED)
+}
+
+/// The sessions under this root whose role begins so.
+pub(crate) fn sessions(state: &State, root: &str, role: &str) -> Vec<Session> {
+    let prefix = format!("{root}/session/{role}");
+    let entries = state.keys().with_prefix(prefix.as_bytes());
+    entries.filter_map(|(key, entry)| Session::read(key, &entry.value)).collect()
 }
 
 /// The number that Milvus knows a node by; none: it does not run Milvus.
@@ -142,9 +165,10 @@ mod tests {
             let value = format!(r#"{{"ServerID":1,"Address":"a:1","Version":"{version}"}}"#);
             session(&value).is_served()
         };
-        assert!(of("2.3.5") && of("2.5.27") && of("v2.4.0"));
+        assert!(of("2.3.5") && of("2.3.21") && of("v2.3.5-lite"));
+        assert!(!of("2.4.0") && !of("2.5.27") && !of("2.30.1"));
         assert!(!of("2.6.0") && !of("3.0.1") && !of("2.2.9") && !of(""));
-        let streaming = r#"{"ServerID":1,"Address":"a:1","Version":"2.5.0",
+        let streaming = r#"{"ServerID":1,"Address":"a:1","Version":"2.3.0",
             "ServerLabels":{"STREAMING-EMBEDDED":"1"}}"#;
         assert!(!session(streaming).is_served());
     }

@@ -11,18 +11,20 @@ use proto::milvus::query::GetDataDistributionRequest;
 use state::State;
 use state::command::Command;
 use state::ids::NodeId;
+use state::level;
 use state::node::{Node, NodeStatus};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::cluster::{Cluster, base};
 use crate::error::{Error, check, codes};
 use crate::found::Found;
 use crate::host::Host;
 use crate::peers::{answer, within};
-use crate::session::{ServerId, Session, newest, nodes, server_of};
+use crate::place::is_driven;
+use crate::session::{ServerId, Session, is_served, newest, nodes, server_of, sessions};
 
 /// Between two questions to a node.
 const EVERY: Duration = Duration::from_millis(250);
@@ -57,8 +59,10 @@ pub(crate) struct Watching<H> {
     asking: BTreeMap<ServerId, Asking>,
     /// Sessions as last seen, the newest of each address.
     sessions: BTreeMap<ServerId, Session>,
-    /// Versions that can't be served, as last said.
-    refused: BTreeSet<(ServerId, String)>,
+    /// Processes that have a session and have not said that they stop.
+    running: BTreeSet<ServerId>,
+    /// Those of another version, of which the log has told.
+    refused: BTreeSet<ServerId>,
 }
 
 impl<H: Host> Watching<H> {
@@ -68,24 +72,32 @@ impl<H: Host> Watching<H> {
             questions: JoinSet::new(),
             asking: BTreeMap::new(),
             sessions: BTreeMap::new(),
+            running: BTreeSet::new(),
             refused: BTreeSet::new(),
         }
     }
 
     /// Looks at the sessions, and begins to ask those that are new.
     pub(crate) fn follow(&mut self, state: &State) -> Vec<Command> {
-        let found = newest(self.cluster.sessions("querynode"));
+        let is_driven = is_driven(state, &self.cluster.root);
+        let all = sessions(state, &self.cluster.root, "querynode");
+        self.running = all.iter().filter(|it| !it.stopping).map(|it| it.server).collect();
         self.sessions.clear();
-        for session in found.into_values() {
+        let mut refused = BTreeSet::new();
+        for session in newest(all).into_values().filter(|_| is_driven) {
             if session.is_served() {
                 self.sessions.insert(session.server, session);
-            } else if self.refused.insert((session.server, session.version.clone())) {
+            } else if refused.insert(session.server) && !self.refused.contains(&session.server) {
                 let Session { server, address, version, .. } = session;
-                tracing::warn!(%server, address, version, "this version of Milvus can't be served");
+                warn!(%server, address, version, "only query nodes of Milvus 2.3 are driven");
             }
         }
-        let known = nodes(state)
-            .map(|(node, server)| (server, node.registration.address.as_str().to_owned()));
+        self.refused = refused;
+        // An earlier version of ours registered nodes of 2.4 and 2.5 as well.
+        let (known, unwanted): (Vec<_>, Vec<_>) = nodes(state)
+            .partition(|(node, _)| is_driven && is_served(node.registration.version.as_str()));
+        let known = known.into_iter();
+        let known = known.map(|(node, server)| (server, node.registration.address.to_string()));
         let seen = self.sessions.values().map(|found| (found.server, found.address.clone()));
         let wanted: BTreeMap<ServerId, String> = known.chain(seen).collect();
         let before = self.asking.len();
@@ -107,12 +119,20 @@ impl<H: Host> Watching<H> {
                 self.ask(server, Duration::ZERO);
             }
         }
-        let stops = |(node, server): (&Node, ServerId)| {
-            let stopping = self.sessions.get(&server).is_some_and(|session| session.stopping);
-            (stopping && node.status == NodeStatus::Up)
-                .then(|| Command::SetStopping { node: node.node_ref() })
-        };
-        nodes(state).filter_map(stops).collect()
+        let stopping = self.stopping(state).filter(|node| node.status == NodeStatus::Up);
+        let stops = stopping.map(|node| Command::SetStopping { node: node.node_ref() });
+        let ends = unwanted.into_iter().map(|(node, _)| Command::Revoke { node: node.node_ref() });
+        stops.chain(ends).collect()
+    }
+
+    /// Nodes whose process waits until it is empty.
+    pub(crate) fn exiting(&self, state: &State) -> BTreeSet<NodeId> {
+        self.stopping(state).map(|node| node.node).collect()
+    }
+
+    fn stopping<'a>(&'a self, state: &'a State) -> impl Iterator<Item = &'a Node> {
+        let stops = |server: &ServerId| self.sessions.get(server).is_some_and(|it| it.stopping);
+        nodes(state).filter(move |(_, server)| stops(server)).map(|(node, _)| node)
     }
 
     /// Asks these nodes at once.
@@ -167,9 +187,14 @@ impl<H: Host> Watching<H> {
             (None, Some(session), Ok(_)) => {
                 session.registration(&self.cluster.root).map(Command::RegisterSession)
             }
-            (Some(node), _, Err(error)) if self.is_gone(session, error) => {
+            (Some(node), _, Err(error)) if self.is_gone(node, session, error) => {
                 info!(node = %node.registration.name, %server, %error, "the Milvus node is gone");
-                Some(Command::Revoke { node: node.node_ref() })
+                let (node, crashed) = (node.node_ref(), self.running.contains(&server));
+                Some(if crashed && state.level() >= level::EXITS {
+                    Command::NodeExited { node }
+                } else {
+                    Command::Revoke { node }
+                })
             }
             _ => None,
         };
@@ -179,8 +204,10 @@ impl<H: Host> Watching<H> {
 
     /// Two signs are needed at once: a node that is slow, or that only we can't reach, keeps all it
     /// has until its silence is accounted.
-    fn is_gone(&self, session: Option<&Session>, error: &Error) -> bool {
-        if error.code() == Some(codes::NODE_NOT_MATCH) {
+    fn is_gone(&self, node: &Node, session: Option<&Session>, error: &Error) -> bool {
+        let has_address = |other: &Session| other.address == node.registration.address.as_str();
+        let is_replaced = session.is_none() && self.sessions.values().any(has_address);
+        if is_replaced || error.code() == Some(codes::NODE_NOT_MATCH) {
             return true;
         }
         let ended = |session: &Session| self.cluster.host.is_left(&session.key);
@@ -189,13 +216,19 @@ impl<H: Host> Watching<H> {
 }
 
 impl<H: Host> Cluster<H> {
-    async fn distribution(&self, address: &str, server: ServerId) -> Result<Found, Error> {
+    /// What a node has.
+    pub(crate) async fn distribution(&self, address: &str, of: ServerId) -> Result<Found, Error> {
         let call = "GetDataDistribution";
-        let request = GetDataDistributionRequest { base: base(0, server.0) };
+        let request = GetDataDistributionRequest { base: base(0, of.0) };
         let mut client = self.peers.node(address)?;
         let asked = client.get_data_distribution(within(DEADLINE, request));
         let found = answer(call, address, DEADLINE, asked).await?;
         check(call, found.status.as_ref())?;
+        // From 2.4 on a node answers whoever was meant: its predecessor at this address, too.
+        if found.node_id != of.0 {
+            let reason = format!("node {} answers at {address}", found.node_id);
+            return Err(Error::Refused { call, code: codes::NODE_NOT_MATCH, reason });
+        }
         Ok(Found::read(&found))
     }
 

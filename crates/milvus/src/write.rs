@@ -7,7 +7,7 @@ use proto::milvus::milvus::{
     CreateResourceGroupRequest, DropResourceGroupRequest, TransferNodeRequest,
 };
 use proto::milvus::query::{
-    LoadCollectionRequest, LoadPartitionsRequest, ReleaseCollectionRequest,
+    LoadBalanceRequest, LoadCollectionRequest, LoadPartitionsRequest, ReleaseCollectionRequest,
     ReleasePartitionsRequest, SyncNewCreatedPartitionRequest, TransferReplicaRequest,
 };
 
@@ -23,6 +23,10 @@ pub(crate) enum Write {
     DropResourceGroup(DropResourceGroupRequest),
     TransferNode(TransferNodeRequest),
     TransferReplica(TransferReplicaRequest),
+    /// From level 7 on, as is the next.
+    LoadBalance(LoadBalanceRequest),
+    /// Changes nothing: asks why the catalogue is not refreshed, which only the leader knows.
+    Staleness,
 }
 
 impl Write {
@@ -37,6 +41,8 @@ impl Write {
             Self::DropResourceGroup(message) => (7, message.encode_to_vec()),
             Self::TransferNode(message) => (8, message.encode_to_vec()),
             Self::TransferReplica(message) => (9, message.encode_to_vec()),
+            Self::LoadBalance(message) => (10, message.encode_to_vec()),
+            Self::Staleness => (11, Vec::new()),
         };
         let mut bytes = BytesMut::with_capacity(message.len().saturating_add(1));
         bytes.put_u8(number);
@@ -56,6 +62,8 @@ impl Write {
             Some(7) => Message::decode(message).map(Self::DropResourceGroup),
             Some(8) => Message::decode(message).map(Self::TransferNode),
             Some(9) => Message::decode(message).map(Self::TransferReplica),
+            Some(10) => Message::decode(message).map(Self::LoadBalance),
+            Some(11) => Ok(Self::Staleness),
             number => return Err(format!("no call has the number {number:?}")),
         };
         decoded.map_err(|error| error.to_string())

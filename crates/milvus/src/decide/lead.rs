@@ -3,188 +3,209 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use state::ids::{NodeId, SegmentId};
+use state::epoch::Revision;
+use state::ids::{NodeId, PartitionId, SegmentId};
 use state::items::{ItemKey, ShardKey};
 use state::loads::{Load, Target};
 
-use super::{At, Call, Channel, Shown};
-use crate::found::{View, Watched};
-use crate::session::server;
+use super::growing::{Growing, Judged};
+use super::{At, Call, Channel, Shown, Slot};
+use crate::found::View;
+use crate::readers::{needs, visible};
+use crate::session::{ServerId, nodes, server};
 use crate::version::{above, revision_of};
 
 /// A segment of a shard, as its leader has it.
 #[derive(Clone, Copy)]
 enum Known {
     /// Where it is, under this version.
-    Right(i64),
+    Right(NodeId, i64),
     /// Not, or elsewhere than it is: this node holds it.
     Wrong(NodeId),
-    /// Nobody holds it.
+    /// Nobody holds it, or it cannot be told any more.
     Nowhere,
 }
 
-impl At<'_> {
-    pub(super) fn lead(
-        &mut self,
-        shard: ShardKey,
-        channel: &Channel,
-        watched: Watched,
-        view: &View,
-    ) {
-        let state = self.state;
-        let Some(load) = state.load(channel.collection) else { return };
-        let targets = || load.current.iter().chain(&load.next);
-        let of_shard = state.segments_of(channel.collection).filter(|(_, segment)| {
-            segment.shard == shard.shard && targets().any(|target| target.has(segment))
+/// A shard at the node that leads it, or is about to.
+pub(super) struct Led<'a> {
+    pub(super) shard: ShardKey,
+    pub(super) channel: &'a Channel,
+    pub(super) load: &'a Load,
+    pub(super) view: &'a View,
+    /// The catalogue version with which the node began to consume the channel.
+    pub(super) begun: Revision,
+}
+
+/// A target that a leader can show.
+struct Readable<'a> {
+    target: &'a Target,
+    /// The newest version under which it learned of a segment of it.
+    learned: i64,
+    growing: Judged,
+}
+
+impl<'a> At<'a> {
+    /// Decides the next call to a shard leader. False: a node that its searches reach does not know
+    /// the partitions, so what the leader shows is not to be acknowledged yet.
+    pub(super) fn lead(&mut self, led: &Led<'_>) -> bool {
+        let (state, collection) = (self.state, led.channel.collection);
+        let targets = || led.load.current.iter().chain(&led.load.next);
+        let of_shard = state.segments_of(collection).filter(|(_, segment)| {
+            segment.shard == led.shard.shard && targets().any(|target| target.has(segment))
         });
-        let known: BTreeMap<SegmentId, Known> = of_shard
-            .map(|(segment, _)| (segment, self.known(shard, channel, view, segment)))
-            .collect();
-        let entries = view.segments.values().map(|(_, version)| *version);
-        let newest = entries.max().unwrap_or_default().max(view.target);
-        let wrong: Vec<(SegmentId, NodeId)> = known
-            .iter()
-            .filter_map(|(segment, known)| match known {
-                Known::Wrong(node) => Some((*segment, *node)),
-                Known::Right(_) | Known::Nowhere => None,
-            })
-            .collect();
-        let (leader, replica) = (self.node, shard.replica);
-        let Some(version) = above(state.revision(), newest) else { return };
-        if !wrong.is_empty() {
-            let channel = channel.clone();
-            let tell = Call::Tell { leader, replica, channel, segments: wrong, version };
-            return self.decided.calls.push(tell);
-        }
-        let Some((target, learned)) = self.readable(load, shard, channel, watched, &known) else {
-            return;
-        };
-        let needs = state.shard_view(shard);
-        let needs = needs.changed.max(needs.must).max(needs.prepared);
-        if revision_of(view.target) >= needs && view.target > learned {
-            // Another target than the current one may be readable now without having been shown.
-            if load.current.as_ref() == Some(target) {
-                self.shed(target, shard, channel, view);
+        let known: BTreeMap<SegmentId, Known> =
+            of_shard.map(|(segment, _)| (segment, self.known(led, segment))).collect();
+        let (mut reached, mut wrong) = (BTreeSet::from([self.node]), Vec::new());
+        for (segment, known) in &known {
+            match known {
+                Known::Right(node, _) => drop(reached.insert(*node)),
+                Known::Wrong(node) => wrong.push((*segment, *node)),
+                Known::Nowhere => {}
             }
-            return;
         }
-        let growing = self.growing(target, shard, channel, view);
-        let sealed = self.sealed(target, shard, channel).collect();
-        let shown = Shown { version, catalogue: target.version, sealed, growing };
-        let show = Call::Show { leader, replica, channel: channel.clone(), shown };
-        self.decided.calls.push(show);
+        let visible = visible(led.load);
+        let told = reached.iter().all(|it| self.seen.partitions.knows(*it, collection, &visible));
+        let entries = led.view.segments.values().map(|(_, version)| *version);
+        let newest = entries.max().unwrap_or_default().max(led.view.target);
+        let Some(version) = above(state.revision(), newest) else { return told };
+        if !wrong.is_empty() {
+            let (leader, replica, channel) = (self.node, led.shard.replica, led.channel.clone());
+            let tell = Call::Tell { leader, replica, channel, segments: wrong, version };
+            self.decided.calls.push(tell);
+        } else if told && let Some(readable) = self.readable(led, &known) {
+            let is_shown = revision_of(led.view.target) >= needs(state, led.load, led.shard)
+                && led.view.target > readable.learned;
+            if !is_shown {
+                self.show(led, readable, &visible, version);
+            } else if led.load.current.as_ref() == Some(readable.target) {
+                // Another target than the current one may be readable without having been shown.
+                self.tidy(led, &known, readable.growing.replaced);
+            }
+        }
+        told
     }
 
-    /// What was flushed is in memory twice until the leader lets go of what it filled itself.
-    fn shed(&mut self, target: &Target, shard: ShardKey, channel: &Channel, view: &View) {
-        let sealed: BTreeSet<SegmentId> = self.sealed(target, shard, channel).collect();
-        let twice = view.growing.iter().copied().filter(|segment| sealed.contains(segment));
-        let segments: Vec<SegmentId> = twice.collect();
-        if !segments.is_empty() {
-            let (leader, channel) = (self.node, channel.clone());
-            self.decided.calls.push(Call::Shed { leader, channel, segments });
+    fn show(&mut self, led: &Led<'_>, next: Readable<'_>, visible: &[PartitionId], version: i64) {
+        let Readable { target, growing: Judged { live, replaced }, .. } = next;
+        // A worker fails the whole search for a segment of a partition that it does not list.
+        let searched = self.sealed(led, target).filter(|(_, at)| visible.binary_search(at).is_ok());
+        let sealed = searched.map(|(segment, _)| segment).collect();
+        // The next target may be given up: what grew for the current one has to go on growing.
+        let is_current = led.load.current.as_ref() == Some(target);
+        let final_since = if is_current { target.version } else { led.begun };
+        let dropped: BTreeSet<_> = self.growing(led).ended(final_since).chain(replaced).collect();
+        let shown =
+            Shown { version, sealed, growing: live, dropped: dropped.into_iter().collect() };
+        let (leader, replica, channel) = (self.node, led.shard.replica, led.channel.clone());
+        self.decided.calls.push(Call::Show { leader, replica, channel, shown });
+    }
+
+    /// Frees what readers no longer see: growing segments that were flushed, which are in memory
+    /// twice until then, and entries for segments that went with their node.
+    fn tidy(&mut self, led: &Led<'_>, known: &BTreeMap<SegmentId, Known>, twice: Vec<SegmentId>) {
+        let (leader, replica, channel) = (self.node, led.shard.replica, led.channel.clone());
+        if !twice.is_empty() {
+            return self.decided.calls.push(Call::Shed { leader, channel, segments: twice });
         }
+        let entries = led.view.segments.iter().map(|(segment, (at, _))| (*segment, *at));
+        let unneeded = entries.filter(|(segment, _)| !known.contains_key(segment));
+        let segments: Vec<_> = unneeded.filter(|entry| self.is_absent(led, *entry)).collect();
+        if !segments.is_empty() {
+            self.decided.calls.push(Call::Forget { leader, replica, channel, segments });
+        }
+    }
+
+    fn is_absent(&self, led: &Led<'_>, (segment, at): (SegmentId, ServerId)) -> bool {
+        let collection = led.channel.collection;
+        let Some((node, _)) = nodes(self.state).find(|(_, server)| *server == at) else {
+            return true;
+        };
+        let has = self.seen.found.get(&node.node);
+        has.is_some_and(|has| !has.segments.contains_key(&(collection, segment)))
+            && !self.busy.contains(&Slot::Segment(node.node, collection, segment))
     }
 
     /// What the leader knows of a segment. While one moves, both places are right.
-    fn known(&self, shard: ShardKey, channel: &Channel, view: &View, segment: SegmentId) -> Known {
+    fn known(&self, led: &Led<'_>, segment: SegmentId) -> Known {
         let state = self.state;
-        let Some(item) = state.item(ItemKey::segment(shard.replica, segment)) else {
+        let Some(item) = state.item(ItemKey::segment(led.shard.replica, segment)) else {
             return Known::Nowhere;
         };
-        let key = (channel.collection, segment);
-        let holds =
-            |node: &NodeId| self.found.get(node).is_some_and(|has| has.segments.contains_key(&key));
+        let key = (led.channel.collection, segment);
+        let holds = |node: &NodeId| {
+            self.seen.found.get(node).is_some_and(|has| has.segments.contains_key(&key))
+        };
         let places = [item.place.serving(), item.place.loading()];
-        let mut there = places.iter().flatten().filter(|node| holds(node));
-        if let Some((at, version)) = view.segments.get(&segment)
-            && there.clone().any(|node| server(state, *node) == Some(*at))
+        let mut there = places.into_iter().flatten().filter(holds);
+        if let Some((at, version)) = led.view.segments.get(&segment)
+            && let Some(node) = there.find(|node| server(state, *node) == Some(*at))
         {
-            return Known::Right(*version);
+            return Known::Right(node, *version);
         }
         // What is being loaded is told to the leader by the load itself.
-        let served = item.place.serving();
-        there.find(|node| Some(**node) == served).map_or(Known::Nowhere, |node| Known::Wrong(*node))
+        let served = item.place.serving().filter(holds);
+        served
+            .filter(|_| self.is_present(led.channel, segment))
+            .map_or(Known::Nowhere, Known::Wrong)
     }
 
-    /// The target that readers may see at this leader, and the newest version under which it
-    /// learned of a segment of it. None: it does not know all of any.
+    /// The target that readers may see at this leader; none: it does not know all of any.
     ///
     /// 1. A leader dies. Its successor begins with what is growing now, as a newer catalogue says.
     /// 2. A segment that was flushed in between is not growing there, nor in the current target.
     /// 3. Shown the current target, the successor would answer without the rows of that segment.
     fn readable<'t>(
-        &self,
-        load: &'t Load,
-        shard: ShardKey,
-        channel: &Channel,
-        watched: Watched,
+        &mut self,
+        led: &Led<'t>,
         known: &BTreeMap<SegmentId, Known>,
-    ) -> Option<(&'t Target, i64)> {
-        let place = self.state.collection(channel.collection)?.channels.get(shard.shard.index())?;
-        let begun = revision_of(watched.version);
-        let usable = |target: &&Target| target.has_channel(place) && target.version >= begun;
-        let learned = |target: &Target| {
-            let mut newest = 0;
-            for segment in self.sealed(target, shard, channel) {
-                match known.get(&segment) {
-                    Some(Known::Right(version)) => newest = newest.max(*version),
-                    _ => return Err(segment),
+    ) -> Option<Readable<'t>> {
+        let found = self.state.collection(led.channel.collection)?;
+        let place = found.channels.get(led.shard.shard.index())?;
+        for target in led.load.current.iter().chain(&led.load.next) {
+            if !target.has_channel(place) || target.version < led.begun {
+                continue;
+            }
+            let (mut learned, mut lacks, mut is_lost) = (0, false, false);
+            for (segment, _) in self.sealed(led, target) {
+                if let Some(Known::Right(_, version)) = known.get(&segment) {
+                    learned = learned.max(*version);
+                } else {
+                    lacks = true;
+                    is_lost |= !self.is_present(led.channel, segment);
                 }
             }
-            Ok(newest)
-        };
-        if let Some(current) = load.current.as_ref().filter(usable) {
-            match learned(current) {
-                Ok(newest) => return Some((current, newest)),
-                // It will be loaded again. Readers are not shown another target meanwhile and then
-                // this one again: segments that grew in between would be lost to them.
-                Err(segment) if self.is_present(channel, segment) => return None,
-                Err(_) => {}
+            // It will be loaded again. Readers are not shown another target meanwhile and then
+            // this one again: segments that grew in between would be lost to them.
+            if lacks && !is_lost {
+                return None;
+            }
+            if !lacks && let Some(growing) = self.growing(led).judge(target, led.view) {
+                return Some(Readable { target, learned, growing });
             }
         }
-        let next = load.next.as_ref().filter(usable)?;
-        Some((next, learned(next).ok()?))
+        let newest = led.load.next.as_ref().or(led.load.current.as_ref());
+        if newest.is_some_and(|newest| newest.version < found.version) {
+            self.decided.retarget.insert(led.channel.collection);
+        }
+        None
     }
 
-    /// Whether the catalogue still has a segment: one that it does not may never be loaded again.
-    fn is_present(&self, channel: &Channel, segment: SegmentId) -> bool {
-        self.state.segment(channel.collection, segment).is_some_and(|found| found.is_present())
-    }
-
-    /// Segments that grow at the leader and have rows that are in no sealed segment of the target:
-    /// also those that began to grow, or were flushed, after it was made.
-    fn growing(
-        &self,
-        target: &Target,
-        shard: ShardKey,
-        channel: &Channel,
-        view: &View,
-    ) -> Vec<SegmentId> {
-        let collection = channel.collection;
-        let growing = self.state.growing_of(collection);
-        let growing = growing.filter(|(_, found)| found.shard == shard.shard);
-        let mut wanted: BTreeSet<SegmentId> = growing
-            .filter(|(_, found)| found.until > target.version)
-            .map(|(segment, _)| segment)
-            .collect();
-        let flushed = |segment: &SegmentId| {
-            let found = self.state.segment(collection, *segment);
-            found.is_some_and(|found| found.since > target.version)
-        };
-        wanted.extend(view.growing.iter().copied().filter(flushed));
-        wanted.into_iter().collect()
+    fn growing<'l>(&self, led: &Led<'l>) -> Growing<'l>
+    where
+        'a: 'l,
+    {
+        let dropped = self.seen.dropped.get(&led.channel.collection).map(AsRef::as_ref);
+        Growing { state: self.state, channel: led.channel, shard: led.shard.shard, dropped }
     }
 
     fn sealed(
         &self,
+        led: &Led<'_>,
         target: &Target,
-        shard: ShardKey,
-        channel: &Channel,
-    ) -> impl Iterator<Item = SegmentId> {
-        let segments = self.state.segments_of(channel.collection);
+    ) -> impl Iterator<Item = (SegmentId, PartitionId)> {
+        let (segments, shard) = (self.state.segments_of(led.channel.collection), led.shard.shard);
         let of_target =
-            segments.filter(move |(_, found)| found.shard == shard.shard && target.has(found));
-        of_target.map(|(segment, _)| segment)
+            segments.filter(move |(_, found)| found.shard == shard && target.has(found));
+        of_target.map(|(segment, found)| (segment, found.partition))
     }
 }

@@ -2,6 +2,7 @@
 //! of our catalogue is released: a group that knows nothing must not empty nodes that serve.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use state::State;
 use state::ids::{CollectionId, NodeId, SegmentId};
@@ -21,16 +22,12 @@ pub struct Stray {
 
 /// All of these, ascending.
 #[must_use]
-pub fn strays(state: &State, found: &BTreeMap<NodeId, Found>) -> Vec<Stray> {
-    let of_node = |(node, has): (&NodeId, &Found)| {
-        let node = *node;
-        let segments = has.segments.keys().map(|(collection, _)| *collection);
-        let channels = has.channels.values().map(|watched| watched.collection);
-        let all: BTreeSet<CollectionId> = segments.chain(channels).collect();
-        all.into_iter().map(move |collection| Stray { node, collection })
-    };
+pub fn strays(state: &State, found: &BTreeMap<NodeId, Arc<Found>>) -> Vec<Stray> {
+    let all = found.iter().flat_map(|(node, has)| {
+        has.collections.keys().map(|collection| Stray { node: *node, collection: *collection })
+    });
     let unknown = |stray: &Stray| state.collection(stray.collection).is_none();
-    found.iter().flat_map(of_node).filter(unknown).collect()
+    all.filter(unknown).collect()
 }
 
 impl At<'_> {

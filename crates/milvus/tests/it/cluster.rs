@@ -22,8 +22,9 @@ use proto::milvus::milvus::{
 };
 use proto::milvus::query::query_node_server::{QueryNode, QueryNodeServer};
 use proto::milvus::query::{
-    GetDataDistributionRequest, GetDataDistributionResponse, LoadSegmentsRequest,
-    ReleaseSegmentsRequest, SyncDistributionRequest, UnsubDmChannelRequest, WatchDmChannelsRequest,
+    GetDataDistributionRequest, GetDataDistributionResponse, LoadPartitionsRequest,
+    LoadSegmentsRequest, ReleasePartitionsRequest, ReleaseSegmentsRequest, SyncDistributionRequest,
+    UnsubDmChannelRequest, WatchDmChannelsRequest,
 };
 use proto::milvus::rootcoord::root_coord_server::{RootCoord, RootCoordServer};
 use tokio::net::TcpListener;
@@ -36,11 +37,17 @@ use crate::world::{Outcome, World};
 
 type Answer<T> = Result<Response<T>, tonic::Status>;
 
-/// One collection: channels with their sealed segments.
-#[derive(Debug, Clone)]
+pub(crate) const FIRST_PARTITION: i64 = 7;
+
+/// One collection.
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Stored {
     pub collection: i64,
+    /// With their sealed segments, which are all in the first partition.
     pub channels: BTreeMap<String, Vec<i64>>,
+    pub partitions: Vec<i64>,
+    /// The root coordinator runs one task at a time, questions among them.
+    pub task: Arc<tokio::sync::Mutex<()>>,
 }
 
 fn refused(code: i32, reason: &str) -> Status {
@@ -76,7 +83,12 @@ impl QueryNode for Served {
         let info = VchannelInfo::decode(asked.infos[0].clone()).expect("a channel");
         let channel = (asked.collection_id, info.channel_name.as_str());
         let mut world = self.world.lock().unwrap();
-        status(world.watch(self.server, channel, &info.unflushed_segment_ids, asked.version))
+        status(world.watch(
+            self.server,
+            channel,
+            &info.unflushed_segment_ids,
+            (asked.version, &meta.partition_i_ds),
+        ))
     }
 
     async fn unsub_dm_channel(&self, request: Request<UnsubDmChannelRequest>) -> Answer<Status> {
@@ -92,7 +104,33 @@ impl QueryNode for Served {
         let info = &asked.infos[0];
         let segment = (info.insert_channel.as_str(), info.segment_id);
         let mut world = self.world.lock().unwrap();
-        status(world.load(self.server, asked.dst_node_id, segment, asked.version, true))
+        let partitions = asked.load_meta.expect("load_meta is set").partition_i_ds;
+        status(world.load(
+            self.server,
+            asked.dst_node_id,
+            segment,
+            asked.version,
+            Some(&partitions),
+        ))
+    }
+
+    async fn load_partitions(&self, request: Request<LoadPartitionsRequest>) -> Answer<Status> {
+        let asked = request.into_inner();
+        self.check(asked.base.as_ref())?;
+        let mut world = self.world.lock().unwrap();
+        let done = world.list(self.server, asked.collection_id, &asked.partition_i_ds, &[]);
+        Ok(Response::new(done.map_or_else(|why| refused(101, &why), |()| Status::default())))
+    }
+
+    async fn release_partitions(
+        &self,
+        request: Request<ReleasePartitionsRequest>,
+    ) -> Answer<Status> {
+        let asked = request.into_inner();
+        self.check(asked.base.as_ref())?;
+        let mut world = self.world.lock().unwrap();
+        let _ = world.list(self.server, asked.collection_id, &[], &asked.partition_i_ds);
+        status(Ok(()))
     }
 
     async fn release_segments(&self, request: Request<ReleaseSegmentsRequest>) -> Answer<Status> {
@@ -131,9 +169,10 @@ impl QueryNode for Served {
         let mut world = self.world.lock().unwrap();
         for action in &asked.actions {
             let done = match action.r#type {
+                0 => world.forget(self.server, &asked.channel, (action.segment_id, action.node_id)),
                 1 => {
                     let segment = (asked.channel.as_str(), action.segment_id);
-                    world.load(self.server, action.node_id, segment, action.version, false)
+                    world.load(self.server, action.node_id, segment, action.version, None)
                 }
                 3 => world.show(
                     self.server,
@@ -164,7 +203,7 @@ impl Coordinators {
         Some(SegmentInfo {
             id,
             collection_id: stored.collection,
-            partition_id: 7,
+            partition_id: FIRST_PARTITION,
             insert_channel: channel.clone(),
             num_of_rows: 1,
             ..SegmentInfo::default()
@@ -174,13 +213,14 @@ impl Coordinators {
 
 #[tonic::async_trait]
 impl RootCoord for Coordinators {
-    async fn describe_collection_internal(
+    async fn describe_collection(
         &self,
         request: Request<DescribeCollectionRequest>,
     ) -> Answer<DescribeCollectionResponse> {
         let asked = request.into_inner();
         assert!(asked.base.is_some(), "the root coordinator would end of a nil pointer");
         let stored = self.0.lock().unwrap().clone();
+        drop(stored.task.lock().await);
         if asked.collection_id != stored.collection {
             let status = Some(refused(100, "collection not found"));
             return Ok(Response::new(DescribeCollectionResponse { status, ..Default::default() }));
@@ -191,20 +231,22 @@ impl RootCoord for Coordinators {
             collection_id: stored.collection,
             virtual_channel_names: stored.channels.into_keys().collect(),
             collection_name: "books".to_owned(),
-            db_name: "default".to_owned(),
             ..DescribeCollectionResponse::default()
         }))
     }
 
-    async fn show_partitions_internal(
+    async fn show_partitions(
         &self,
         request: Request<ShowPartitionsRequest>,
     ) -> Answer<ShowPartitionsResponse> {
         assert!(request.into_inner().base.is_some());
+        let task = Arc::clone(&self.0.lock().unwrap().task);
+        drop(task.lock().await);
+        let partition_i_ds = self.0.lock().unwrap().partitions.clone();
         Ok(Response::new(ShowPartitionsResponse {
             status: Some(Status::default()),
-            partition_names: vec!["_default".to_owned()],
-            partition_i_ds: vec![7],
+            partition_names: partition_i_ds.iter().map(|id| format!("p{id}")).collect(),
+            partition_i_ds,
         }))
     }
 }
@@ -217,9 +259,8 @@ impl DataCoord for Coordinators {
     ) -> Answer<GetRecoveryInfoResponseV2> {
         let stored = self.0.lock().unwrap().clone();
         let ids: Vec<i64> = stored.channels.values().flatten().copied().collect();
-        let channels = stored.channels.keys().map(|name| {
-            let info = VchannelInfo { channel_name: name.clone(), ..VchannelInfo::default() };
-            info.encode_to_vec().into()
+        let channels = stored.channels.into_iter().map(|(channel_name, flushed_segment_ids)| {
+            VchannelInfo { channel_name, flushed_segment_ids, ..VchannelInfo::default() }
         });
         Ok(Response::new(GetRecoveryInfoResponseV2 {
             status: Some(Status::default()),

@@ -2,15 +2,16 @@
 //! state wants, and no search that succeeds misses a row or has it twice.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use milvus::decide::{Call, Slot, decide};
+use milvus::decide::{Call, Seen, Slot, decide};
 use milvus::found::Found;
+use milvus::readers::Awaited;
 use milvus::session::{LABEL, nodes, server};
-use milvus::version::above;
 use planner::{Budget, View, plan_query};
 use state::command::{Command, Request};
-use state::epoch::{Revision, Term, Timestamp};
-use state::ids::{Address, CollectionId, Incarnation, NodeId, NodeName, SegmentId, Shard, Text};
+use state::epoch::{Term, Timestamp};
+use state::ids::{Address, CollectionId, Incarnation, NodeId, NodeName, PartitionId, Shard, Text};
 use state::items::ShardKey;
 use state::loads::LoadRequest;
 use state::loads::replica::Priority;
@@ -23,6 +24,8 @@ use crate::world::{self, World};
 
 const TERM: Term = Term(1);
 const COLLECTIONS: [i64; 2] = [10, 11];
+/// The second one is released and loaded again.
+const PARTITIONS: [i64; 2] = [1, 2];
 /// Nobody ever told the group of this one.
 const UNKNOWN: i64 = 99;
 
@@ -56,6 +59,7 @@ impl Truth {
     }
 }
 
+mod calls;
 mod catalogue;
 
 struct Run {
@@ -66,9 +70,9 @@ struct Run {
     truth: BTreeMap<(i64, String), Truth>,
     /// Rows of each segment there ever was.
     rows: BTreeMap<i64, BTreeSet<i64>>,
-    /// What each catalogue said had been dropped.
-    dropped: BTreeMap<Revision, BTreeMap<String, BTreeSet<i64>>>,
-    found: BTreeMap<NodeId, Found>,
+    seen: Seen,
+    /// Whether callers were told that the second partition is loaded, or that it is released.
+    promised: BTreeMap<i64, bool>,
     flight: BTreeMap<Slot, Call>,
     next: i64,
     checked: u32,
@@ -91,8 +95,8 @@ impl Run {
             world: World::default(),
             truth: BTreeMap::new(),
             rows: BTreeMap::new(),
-            dropped: BTreeMap::new(),
-            found: BTreeMap::new(),
+            seen: Seen::default(),
+            promised: BTreeMap::new(),
             flight: BTreeMap::new(),
             next: 1_000,
             checked: 0,
@@ -165,12 +169,13 @@ impl Run {
                     // It has consumed everything since there was a channel.
                     let growing: Vec<i64> = sealed.iter().chain(&truth.growing).copied().collect();
                     let channel = (collection, channel.as_str());
-                    self.world.watch(server, channel, &growing, version).unwrap();
+                    self.world.watch(server, channel, &growing, (version, &[1])).unwrap();
                 }
                 for segment in sealed.into_iter().chain([1, 2]) {
                     if self.dice.one_in(3) || collection == UNKNOWN {
                         let node = self.world.nodes.get_mut(&server).unwrap();
                         node.segments.insert((collection, segment), (channel.clone(), version));
+                        node.partitions.entry(collection).or_insert_with(|| [2].into());
                     }
                 }
             }
@@ -181,6 +186,7 @@ impl Run {
         self.next += 1;
         let segment = self.next;
         self.rows.insert(segment, BTreeSet::from([segment]));
+        self.world.partition_of.insert(segment, PARTITIONS[self.dice.below(2)]);
         let truth = self.truth.get_mut(&(collection, channel.to_owned())).unwrap();
         truth.growing.insert(segment);
         self.world.grow(channel, segment);
@@ -196,12 +202,14 @@ impl Run {
     fn compact(&mut self, collection: i64, channel: &str) {
         self.next += 1;
         let truth = self.truth.get_mut(&(collection, channel.to_owned())).unwrap();
-        if truth.sealed.len() < 2 {
-            return;
-        }
+        let partition = PARTITIONS[self.dice.below(2)];
+        let of_partition =
+            truth.sealed.keys().filter(|it| self.world.partition_of[it] == partition);
+        let [one, other, ..] = of_partition.copied().collect::<Vec<i64>>()[..] else { return };
+        self.world.partition_of.insert(self.next, partition);
         let mut rows = BTreeSet::new();
-        for _ in 0..2 {
-            let (segment, some) = truth.sealed.pop_first().expect("there are two");
+        for segment in [one, other] {
+            let some = truth.sealed.remove(&segment).expect("it was listed");
             rows.extend(some);
             truth.dropped.insert(segment);
         }
@@ -213,95 +221,38 @@ impl Run {
         server(&self.state, node).map(|server| server.0).ok_or_else(|| "gone".to_owned())
     }
 
-    fn carry_out(&mut self, call: &Call) -> Result<(), String> {
-        let wire = |segment: &SegmentId| i64::try_from(segment.0).expect("small");
-        match call {
-            Call::Watch { node, channel, .. } => {
-                let collection = i64::try_from(channel.collection.0).expect("small");
-                let version = self.refresh(collection);
-                let load = self.state.load(channel.collection).ok_or("released")?;
-                let mut targets = load.current.iter().chain(&load.next);
-                if !targets.any(|target| target.version >= version) {
-                    let collection = channel.collection;
-                    self.done(Command::Query(QueryCommand::RefreshTarget { collection }));
-                }
-                let truth = &self.truth[&(collection, channel.name.clone())];
-                let growing: Vec<i64> = truth.growing.iter().copied().collect();
-                let node = self.server(*node)?;
-                let version = above(version, 0).ok_or("no version")?;
-                self.world.watch(node, (collection, &channel.name), &growing, version)
-            }
-            Call::Unwatch { node, channel } => {
-                self.world.unwatch(self.server(*node)?, &channel.name)
-            }
-            Call::Load { leader, node, channel, segment, version, .. } => {
-                let (leader, node) = (self.server(*leader)?, self.server(*node)?);
-                let segment = (channel.name.as_str(), wire(segment));
-                self.world.load(leader, node, segment, *version, true)
-            }
-            Call::Tell { leader, channel, segments, version, .. } => {
-                for (segment, node) in segments {
-                    let (leader, node) = (self.server(*leader)?, self.server(*node)?);
-                    let segment = (channel.name.as_str(), wire(segment));
-                    self.world.load(leader, node, segment, *version, false)?;
-                }
-                Ok(())
-            }
-            Call::Show { leader, channel, shown, .. } => {
-                let leader = self.server(*leader)?;
-                let known = self.dropped.get(&shown.catalogue);
-                let dropped = known.and_then(|known| known.get(&channel.name));
-                let dropped: Vec<i64> = dropped.into_iter().flatten().copied().collect();
-                let sealed: Vec<i64> = shown.sealed.iter().map(wire).collect();
-                let growing: Vec<i64> = shown.growing.iter().map(wire).collect();
-                let name = &channel.name;
-                let done =
-                    self.world.show(leader, name, shown.version, &sealed, &growing, &dropped);
-                if let Err(error) = &done {
-                    assert!(
-                        !error.contains("was shown"),
-                        "a partial view was made readable: {error}"
-                    );
-                }
-                done
-            }
-            Call::Shed { leader, channel, segments } => {
-                let leader = self.server(*leader)?;
-                let segments: Vec<i64> = segments.iter().map(wire).collect();
-                self.world.shed(leader, &channel.name, &segments)
-            }
-            Call::Release { leader, node, channel, segment } => {
-                let collection = i64::try_from(channel.collection.0).expect("small");
-                assert_ne!(collection, UNKNOWN, "released what is not of the catalogue");
-                let leader = leader.map(|leader| self.server(leader)).transpose()?;
-                let segment = (collection, channel.name.as_str(), wire(segment));
-                self.world.release(leader, self.server(*node)?, segment)
-            }
-        }
-    }
-
     fn poll(&mut self, node: NodeId) {
         let answer = self.server(node).ok().and_then(|server| self.world.distribution(server));
         if let Some(answer) = answer {
-            self.found.insert(node, Found::read(&answer));
+            let found = Found::read(&answer);
+            self.seen.partitions.observe(node, &found);
+            self.seen.found.insert(node, Arc::new(found));
         }
     }
 
     /// One turn of the driver.
     fn drive(&mut self) {
         let live: BTreeSet<NodeId> = nodes(&self.state).map(|(node, _)| node.node).collect();
-        self.found.retain(|node, _| live.contains(node));
-        self.flight.retain(|_, call| call.nodes().is_subset(&live));
+        self.seen.found.retain(|node, _| live.contains(node));
+        for (_, call) in self.flight.extract_if(.., |_, call| !call.nodes().is_subset(&live)) {
+            self.seen.partitions.ended(&call, false);
+        }
         let busy: BTreeSet<Slot> = self.flight.keys().cloned().collect();
-        let decided = decide(&self.state, &self.found, &busy, Timestamp(self.now));
+        let decided = decide(&self.state, &self.seen, &busy, Timestamp(self.now));
         for (node, report) in decided.reports {
             let node = self.state.node_ref(node).expect("it is live");
             let (acks, views) = (report.acks, report.views);
             self.done(Command::Query(QueryCommand::Report { node, acks, views }));
         }
-        let decided = decide(&self.state, &self.found, &busy, Timestamp(self.now));
+        for collection in decided.retarget {
+            self.done(Command::Query(QueryCommand::RefreshTarget { collection }));
+        }
+        let decided = decide(&self.state, &self.seen, &busy, Timestamp(self.now));
         for call in decided.calls {
-            self.flight.entry(call.slot()).or_insert(call);
+            if !self.flight.contains_key(&call.slot()) {
+                self.seen.partitions.begun(&call);
+                self.flight.insert(call.slot(), call);
+            }
         }
     }
 
@@ -312,7 +263,8 @@ impl Run {
         }
         let slot = &slots[self.dice.below(slots.len())];
         let call = self.flight.remove(slot).expect("it was listed");
-        let _ = self.carry_out(&call);
+        let succeeded = self.carry_out(&call).is_ok();
+        self.seen.partitions.ended(&call, succeeded);
         call.nodes().into_iter().for_each(|node| self.poll(node));
     }
 
@@ -333,6 +285,12 @@ impl Run {
         for collection in COLLECTIONS {
             let key = CollectionId(id(collection));
             let Some(load) = self.state.load(key) else { continue };
+            if self.state.progress(key) == Some(100)
+                && Awaited::of(&self.state, key).is_met(&self.state)
+            {
+                self.promised.insert(collection, load.partitions.contains_key(&PartitionId(2)));
+            }
+            let promised = self.promised.get(&collection).copied();
             for replica in &load.replicas {
                 for (shard, name) in (0_u16..).map(Shard).zip(names(collection)) {
                     let lead = ShardKey { replica: *replica, shard };
@@ -345,8 +303,11 @@ impl Run {
                     let mut rows: Vec<i64> =
                         found.iter().flat_map(|segment| self.rows[segment].clone()).collect();
                     rows.sort_unstable();
-                    let all: Vec<i64> =
-                        self.truth[&(collection, name.clone())].rows().into_iter().collect();
+                    let is_first = |row: &i64| self.world.partition_of[row] == PARTITIONS[0];
+                    let mut all = Vec::from_iter(self.truth[&(collection, name.clone())].rows());
+                    // While the second partition comes or goes, nothing is promised of it.
+                    all.retain(|row| is_first(row) || promised == Some(true));
+                    rows.retain(|row| is_first(row) || promised.is_some());
                     assert_eq!(rows, all, "{name} at {leader} answers {found:?}");
                     self.checked += 1;
                 }
@@ -358,7 +319,7 @@ impl Run {
         let collection = COLLECTIONS[self.dice.below(2)];
         let key = CollectionId(id(collection));
         let channel = names(collection)[self.dice.below(2)].clone();
-        match self.dice.below(12) {
+        match self.dice.below(13) {
             0 => {
                 let servers: Vec<i64> = self.world.nodes.keys().copied().collect();
                 let server = servers[self.dice.below(servers.len())];
@@ -381,9 +342,15 @@ impl Run {
             6 => self.compact(collection, &channel),
             7 | 8 => drop(self.refresh(collection)),
             9 => self.load(key),
+            11 => {
+                let partitions = vec![PartitionId(2)];
+                self.promised.remove(&collection);
+                let exclude = QueryCommand::ExcludePartitions { collection: key, partitions };
+                self.done(Command::Query(exclude));
+            }
             // Another leader: it knows nothing, and some calls of the old one still arrive.
             10 => {
-                self.found.clear();
+                self.seen = Seen::default();
                 let late = std::mem::take(&mut self.flight);
                 for call in late.values() {
                     if self.dice.one_in(2) {
@@ -393,6 +360,7 @@ impl Run {
             }
             _ if self.dice.one_in(3) => {
                 let partitions = Vec::new();
+                self.promised.remove(&collection);
                 self.done(Command::Query(QueryCommand::Release { collection: key, partitions }));
             }
             _ => self.now += 6_000,
@@ -401,6 +369,7 @@ impl Run {
 
     /// Refused while no node is in its group yet.
     fn load(&mut self, collection: CollectionId) {
+        self.promised.retain(|of, is_loaded| id(*of) != collection.0 || *is_loaded);
         self.apply(Command::Query(QueryCommand::Load(LoadRequest {
             collection,
             partitions: Vec::new(),
@@ -444,7 +413,10 @@ impl Run {
     }
 
     fn is_exact(&self) -> bool {
-        if self.world.has_twice() {
+        let is_freed = |((_, name), truth): (&(i64, String), &Truth)| {
+            self.world.growing(name).is_subset(&truth.growing)
+        };
+        if !self.truth.iter().all(is_freed) {
             return false;
         }
         let exact = |collection: &i64| {

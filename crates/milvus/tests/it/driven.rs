@@ -1,23 +1,28 @@
 //! Driver and service against a simulated cluster over real gRPC: a collection is loaded, counted,
-//! survives the death of a node, and is released.
+//! gets and loses a partition, survives the death of a node, and is released.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use crate::cluster::{Coordinators, Served, Stored, start_coordinators, start_node};
+use crate::cluster::{
+    Coordinators, FIRST_PARTITION, Served, Stored, start_coordinators, start_node,
+};
 use crate::world::{self, World};
 use bytes::Bytes;
 use milvus::{Host, Leader, Service, Unavailable};
 use planner::{Budget, View, plan_query};
+use proto::milvus::common::Status;
 use proto::milvus::query::query_coord_server::QueryCoord;
 use proto::milvus::query::{
-    GetShardLeadersRequest, LoadCollectionRequest, ReleaseCollectionRequest, ShowCollectionsRequest,
+    GetShardLeadersRequest, LoadCollectionRequest, ReleaseCollectionRequest,
+    ReleasePartitionsRequest, ShowCollectionsRequest, SyncNewCreatedPartitionRequest,
 };
 use state::command::{Command, Request};
 use state::epoch::{Revision, Term, Timestamp};
-use state::ids::{MemberId, Text};
+use state::ids::{GroupName, MemberId, Text};
 use state::keys::command::KeysCommand;
 use state::node::NodeRef;
 use state::octets::Octets;
@@ -26,6 +31,7 @@ use state::serving::command::QueryCommand;
 use state::{Context, State, level};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
+use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 const TERM: Term = Term(1);
@@ -166,52 +172,98 @@ async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     }
 }
 
+/// Three query nodes that have loaded five segments.
+struct Loaded {
+    host: Arc<Alone>,
+    service: Service<Alone>,
+    world: Arc<Mutex<World>>,
+    stored: Arc<Mutex<Stored>>,
+    nodes: BTreeMap<i64, Runtime>,
+    duties: AbortHandle,
+}
+
+impl Drop for Loaded {
+    fn drop(&mut self) {
+        self.duties.abort();
+        std::mem::take(&mut self.nodes).into_values().for_each(Runtime::shutdown_background);
+    }
+}
+
+fn channel(shard: u8) -> String {
+    format!("by-dev-rootcoord-dml_{shard}_{COLLECTION}v{shard}")
+}
+
+impl Loaded {
+    async fn start() -> Self {
+        let channels = [(channel(0), vec![101, 102, 103]), (channel(1), vec![201, 202])];
+        let segments = channels.iter().flat_map(|(_, segments)| segments);
+        let partition_of = segments.map(|segment| (*segment, FIRST_PARTITION)).collect();
+        let world = Arc::new(Mutex::new(World { partition_of, ..World::default() }));
+        let (channels, partitions) = (channels.into(), vec![FIRST_PARTITION]);
+        let stored = Stored { collection: COLLECTION, channels, partitions, ..Stored::default() };
+        let stored = Arc::new(Mutex::new(stored));
+        let coordinators = start_coordinators(Coordinators(Arc::clone(&stored))).await;
+        let host = Arc::new(Alone::new());
+        host.put("rootcoord", 1, &coordinators.to_string());
+        host.put("datacoord", 1, &coordinators.to_string());
+        let mut nodes = BTreeMap::new();
+        for server in 2..5 {
+            world.lock().unwrap().nodes.insert(server, world::Node::default());
+            let (address, task) = start_node(Served { server, world: Arc::clone(&world) });
+            host.put(&format!("querynode-{server}"), server, &address.to_string());
+            nodes.insert(server, task);
+        }
+        let root = "by-dev/meta".to_owned();
+        let leader = Arc::new(Leader::new(Arc::clone(&host), root.clone()));
+        assert!(host.leader.set(Arc::clone(&leader)).is_ok());
+        let planned = Arc::clone(&host);
+        let duties = tokio::spawn(async move { tokio::join!(leader.run(), planned.plan()) });
+        let (service, duties) = (Service::new(Arc::clone(&host), root), duties.abort_handle());
+        let loaded = Self { host, service, world, stored, nodes, duties };
+        let joined = async || loaded.host.state().nodes_in(&GroupName::default_group()).len() == 3;
+        until("nodes are registered", joined).await;
+        loaded.load(false).await;
+        assert_eq!(loaded.count().await, Ok(5));
+        loaded
+    }
+
+    /// As pymilvus does it.
+    async fn load(&self, refresh: bool) {
+        let asked =
+            LoadCollectionRequest { collection_id: COLLECTION, refresh, ..Default::default() };
+        succeeds(self.service.load_collection(tonic::Request::new(asked)).await);
+        until("it is loaded", async || {
+            let asked =
+                ShowCollectionsRequest { collection_i_ds: vec![COLLECTION], ..Default::default() };
+            let found = self.service.show_collections(tonic::Request::new(asked)).await;
+            let found = found.unwrap().into_inner();
+            [100] == *if refresh { found.refresh_progress } else { found.in_memory_percentages }
+        })
+        .await;
+    }
+
+    async fn count(&self) -> Result<usize, String> {
+        count(&self.service, &self.world).await
+    }
+
+    fn are_empty(&self) -> bool {
+        let world = self.world.lock().unwrap();
+        world.nodes.values().all(|node| node.segments.is_empty() && node.channels.is_empty())
+    }
+}
+
+fn succeeds(answer: Result<tonic::Response<Status>, tonic::Status>) {
+    assert_eq!(answer.unwrap().into_inner(), Status::default());
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_is_driven_from_load_to_release() {
-    let world = Arc::new(Mutex::new(World::default()));
-    let channels = BTreeMap::from([
-        (format!("by-dev-rootcoord-dml_0_{COLLECTION}v0"), vec![101, 102, 103]),
-        (format!("by-dev-rootcoord-dml_1_{COLLECTION}v1"), vec![201, 202]),
-    ]);
-    let stored = Arc::new(Mutex::new(Stored { collection: COLLECTION, channels }));
-    let coordinators = start_coordinators(Coordinators(Arc::clone(&stored))).await;
-    let host = Arc::new(Alone::new());
-    host.put("rootcoord", 1, &coordinators.to_string());
-    host.put("datacoord", 1, &coordinators.to_string());
-    let mut nodes = BTreeMap::new();
-    for server in 2..5 {
-        world.lock().unwrap().nodes.insert(server, world::Node::default());
-        let (address, task) = start_node(Served { server, world: Arc::clone(&world) });
-        host.put(&format!("querynode-{server}"), server, &address.to_string());
-        nodes.insert(server, task);
-    }
-    let root = "by-dev/meta".to_owned();
-    let leader = Arc::new(Leader::new(Arc::clone(&host), root.clone()));
-    assert!(host.leader.set(Arc::clone(&leader)).is_ok());
-    let planned = Arc::clone(&host);
-    let duties = tokio::spawn(async move { tokio::join!(leader.run(), planned.plan()) });
-    let service = Service::new(Arc::clone(&host), root);
-
-    until("nodes are registered", async || host.state().nodes().count() == 3).await;
-    let request = LoadCollectionRequest { collection_id: COLLECTION, ..Default::default() };
-    let answer = service.load_collection(tonic::Request::new(request)).await.unwrap().into_inner();
-    assert_eq!(answer.code, 0, "{}", answer.reason);
-    until("it is loaded", async || {
-        let asked =
-            ShowCollectionsRequest { collection_i_ds: vec![COLLECTION], ..Default::default() };
-        let found =
-            service.show_collections(tonic::Request::new(asked)).await.unwrap().into_inner();
-        found.in_memory_percentages == [100] && found.query_service_available == [true]
-    })
-    .await;
-    assert_eq!(count(&service, &world).await, Ok(5));
-
-    // The node that leads the first shard is killed.
-    let victim = leader_of_first(&service).await;
-    nodes.remove(&victim).expect("it runs").shutdown_background();
-    world.lock().unwrap().nodes.remove(&victim);
-    host.ended.lock().unwrap().push(format!("by-dev/meta/session/querynode-{victim}"));
-    until("it is whole again", async || match count(&service, &world).await {
+    let mut loaded = Loaded::start().await;
+    let victim = leader_of_first(&loaded.service).await;
+    loaded.nodes.remove(&victim).expect("it runs").shutdown_background();
+    loaded.world.lock().unwrap().nodes.remove(&victim);
+    loaded.host.ended.lock().unwrap().push(format!("by-dev/meta/session/querynode-{victim}"));
+    until("it is whole again", async || match loaded.count().await {
         Ok(rows) => {
             assert_eq!(rows, 5, "a part of the rows, and a success");
             true
@@ -221,18 +273,45 @@ async fn a_cluster_is_driven_from_load_to_release() {
     .await;
 
     // A leader that has a successor, and does not know it yet, must leave nodes alone.
-    host.is_replaced.store(true, Ordering::Relaxed);
+    loaded.host.is_replaced.store(true, Ordering::Relaxed);
     let request = ReleaseCollectionRequest { collection_id: COLLECTION, ..Default::default() };
-    let answer = service.release_collection(tonic::Request::new(request)).await.unwrap();
-    assert_eq!(answer.into_inner().code, 0);
-    let are_empty = async || {
-        let world = world.lock().unwrap();
-        world.nodes.values().all(|node| node.segments.is_empty() && node.channels.is_empty())
-    };
-    let early = timeout(Duration::from_millis(500), until("nodes are empty", are_empty)).await;
-    assert!(early.is_err(), "a leader that nobody confirms told nodes what to do");
-    host.is_replaced.store(false, Ordering::Relaxed);
-    until("nodes are empty", are_empty).await;
-    duties.abort();
-    nodes.into_values().for_each(Runtime::shutdown_background);
+    let mut release = pin!(loaded.service.release_collection(tonic::Request::new(request)));
+    let early = timeout(Duration::from_millis(500), &mut release).await;
+    assert!(early.is_err() && !loaded.are_empty(), "nobody confirmed the leader: {early:?}");
+    loaded.host.is_replaced.store(false, Ordering::Relaxed);
+    succeeds(release.await);
+    assert!(loaded.are_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_know_of_a_partition_before_its_creation_or_release_is_answered() {
+    let loaded = Loaded::start().await;
+    let (collection_id, partition_id) = (COLLECTION, 8);
+    let task = Arc::clone(&loaded.stored.lock().unwrap().task);
+    let creating = task.lock().await;
+    let asked = SyncNewCreatedPartitionRequest { base: None, collection_id, partition_id };
+    succeeds(loaded.service.sync_new_created_partition(tonic::Request::new(asked)).await);
+    loaded.stored.lock().unwrap().partitions.push(partition_id);
+    drop(creating);
+    loaded.world.lock().unwrap().partition_of.insert(301, partition_id);
+    loaded.world.lock().unwrap().grow(&channel(0), 301);
+    assert_eq!(loaded.count().await, Ok(6));
+
+    let partition_i_ds = vec![partition_id];
+    let asked = ReleasePartitionsRequest { collection_id, partition_i_ds, ..Default::default() };
+    succeeds(loaded.service.release_partitions(tonic::Request::new(asked)).await);
+    assert_eq!(loaded.count().await, Ok(5));
+    loaded.load(false).await;
+    assert_eq!(loaded.count().await, Ok(6));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refresh_is_done_when_readers_have_what_was_imported() {
+    let loaded = Loaded::start().await;
+    for (segment, rows) in (104..110).zip(6..) {
+        loaded.world.lock().unwrap().partition_of.insert(segment, FIRST_PARTITION);
+        loaded.stored.lock().unwrap().channels.get_mut(&channel(0)).unwrap().push(segment);
+        loaded.load(true).await;
+        assert_eq!(loaded.count().await, Ok(rows));
+    }
 }

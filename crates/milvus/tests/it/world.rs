@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use proto::milvus::common::MsgPosition;
 use proto::milvus::query::{
     ChannelVersionInfo, GetDataDistributionResponse, LeaderView, SegmentDist, SegmentVersionInfo,
 };
@@ -33,6 +34,25 @@ pub(crate) struct Node {
     /// Segments by collection and id, with channel and version.
     pub segments: BTreeMap<(i64, i64), (String, i64)>,
     pub channels: BTreeMap<String, Delegator>,
+    /// By collection: taken from the first call that gives it anything, and never reported.
+    pub partitions: BTreeMap<i64, BTreeSet<i64>>,
+}
+
+impl Node {
+    fn take(&mut self, collection: i64, partitions: &[i64]) {
+        self.partitions.entry(collection).or_insert_with(|| partitions.iter().copied().collect());
+    }
+
+    fn forget_what_it_lacks(&mut self) {
+        self.partitions.retain(|collection, _| {
+            self.segments.keys().any(|(of, _)| of == collection)
+                || self.channels.values().any(|leader| leader.collection == *collection)
+        });
+    }
+
+    fn lists(&self, collection: i64, partition: i64) -> bool {
+        self.partitions.get(&collection).is_some_and(|list| list.contains(&partition))
+    }
 }
 
 #[derive(Debug, Default)]
@@ -40,6 +60,8 @@ pub(crate) struct World {
     pub nodes: BTreeMap<i64, Node>,
     /// Loads that were carried out, by segment: nothing is to be loaded twice without need.
     pub loads: BTreeMap<i64, u32>,
+    /// The partition of each segment.
+    pub partition_of: BTreeMap<i64, i64>,
 }
 
 pub(crate) type Outcome = Result<(), String>;
@@ -59,9 +81,10 @@ impl World {
         node: i64,
         (collection, channel): (i64, &str),
         growing: &[i64],
-        version: i64,
+        (version, partitions): (i64, &[i64]),
     ) -> Outcome {
         let node = self.nodes.get_mut(&node).ok_or_else(|| lost("node"))?;
+        node.take(collection, partitions);
         node.channels.entry(channel.to_owned()).or_insert_with(|| Delegator {
             collection,
             version,
@@ -74,21 +97,51 @@ impl World {
     pub(crate) fn unwatch(&mut self, node: i64, channel: &str) -> Outcome {
         let node = self.nodes.get_mut(&node).ok_or_else(|| lost("node"))?;
         node.channels.remove(channel);
+        node.forget_what_it_lacks();
         Ok(())
     }
 
-    /// `new`: the segment is loaded; else the leader only learns where it is.
+    /// The only calls that change a node's list. It refuses them if it has none.
+    pub(crate) fn list(
+        &mut self,
+        node: i64,
+        collection: i64,
+        add: &[i64],
+        drop: &[i64],
+    ) -> Outcome {
+        let node = self.nodes.get_mut(&node).ok_or_else(|| lost("node"))?;
+        let list = node.partitions.get_mut(&collection).ok_or_else(|| lost("collection"))?;
+        list.extend(add);
+        list.retain(|partition| !drop.contains(partition));
+        Ok(())
+    }
+
+    pub(crate) fn forget(
+        &mut self,
+        leader: i64,
+        channel: &str,
+        (segment, at): (i64, i64),
+    ) -> Outcome {
+        let entries = &mut self.leader(leader, channel)?.sealed;
+        entries.retain(|known, entry| (*known, entry.node) != (segment, at));
+        Ok(())
+    }
+
+    /// With partitions the segment is loaded; without, the leader only learns where it is.
     pub(crate) fn load(
         &mut self,
         leader: i64,
         node: i64,
         (channel, segment): (&str, i64),
         version: i64,
-        new: bool,
+        partitions: Option<&[i64]>,
     ) -> Outcome {
         let collection = self.leader(leader, channel)?.collection;
         let worker = self.nodes.get_mut(&node).ok_or_else(|| lost("worker"))?;
-        if new && !worker.segments.contains_key(&(collection, segment)) {
+        if let Some(partitions) = partitions
+            && !worker.segments.contains_key(&(collection, segment))
+        {
+            worker.take(collection, partitions);
             worker.segments.insert((collection, segment), (channel.to_owned(), version));
             *self.loads.entry(segment).or_default() += 1;
         }
@@ -142,6 +195,7 @@ impl World {
         }
         let worker = self.nodes.get_mut(&node).ok_or_else(|| lost("worker"))?;
         worker.segments.remove(&(collection, segment));
+        worker.forget_what_it_lacks();
         Ok(())
     }
 
@@ -151,10 +205,10 @@ impl World {
         Ok(())
     }
 
-    /// Whether a leader has a segment both as it filled it and as it was flushed.
-    pub(crate) fn has_twice(&self) -> bool {
-        let mut all = self.nodes.values().flat_map(|node| node.channels.values());
-        all.any(|leader| leader.growing.keys().any(|segment| leader.sealed.contains_key(segment)))
+    /// What the leaders of a channel have filled from it.
+    pub(crate) fn growing(&self, channel: &str) -> BTreeSet<i64> {
+        let leaders = self.nodes.values().filter_map(|node| node.channels.get(channel));
+        leaders.flat_map(|leader| leader.growing.keys().copied()).collect()
     }
 
     /// A segment begins to grow: whoever consumes the channel has it.
@@ -175,9 +229,15 @@ impl World {
             let worker = self.nodes.get(&entry.node).ok_or_else(|| lost("worker"))?;
             let key = (delegator.collection, *segment);
             worker.segments.get(&key).ok_or_else(|| lost("segment"))?;
+            if !worker.lists(delegator.collection, self.partition_of[segment]) {
+                return Err(lost("partition"));
+            }
             found.push(*segment);
         }
-        let growing = delegator.growing.iter().filter(|(_, target)| reads(**target));
+        // Rows of a partition that it does not list are left out without a word.
+        let growing = delegator.growing.iter().filter(|(segment, target)| {
+            reads(**target) && node.lists(delegator.collection, self.partition_of[segment])
+        });
         found.extend(growing.map(|(segment, _)| *segment));
         Ok(found)
     }
@@ -186,7 +246,8 @@ impl World {
         let node = self.nodes.get(&server)?;
         let segments = node.segments.iter().map(|((collection, segment), (channel, version))| {
             let (collection, version, channel) = (*collection, *version, channel.clone());
-            SegmentVersionInfo { id: *segment, collection, channel, version, ..Default::default() }
+            let (id, partition) = (*segment, self.partition_of.get(segment).map_or(0, |it| *it));
+            SegmentVersionInfo { id, collection, partition, channel, version, ..Default::default() }
         });
         let channels = node.channels.iter().map(|(channel, delegator)| ChannelVersionInfo {
             channel: channel.clone(),
@@ -197,11 +258,13 @@ impl World {
             let entry = |(segment, entry): (&i64, &Entry)| {
                 (*segment, SegmentDist { node_id: entry.node, version: entry.version })
             };
+            let began = |id: &i64| (*id, MsgPosition { timestamp: id.unsigned_abs() });
             LeaderView {
                 collection: delegator.collection,
                 channel: channel.clone(),
                 segment_dist: delegator.sealed.iter().map(entry).collect(),
-                growing_segment_i_ds: delegator.growing.keys().copied().collect(),
+                growing_segments: delegator.growing.keys().map(began).collect(),
+                num_of_growing_rows: delegator.growing.len().try_into().unwrap(),
                 target_version: delegator.target,
             }
         });

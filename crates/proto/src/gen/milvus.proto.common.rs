@@ -32,3 +32,9 @@ pub struct KeyValuePair {
     #[prost(string, tag = "2")]
     pub value: ::prost::alloc::string::String,
 }
+/// What is read of one; the whole is passed on.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MsgPosition {
+    #[prost(uint64, tag = "4")]
+    pub timestamp: u64,
+}

@@ -12,13 +12,11 @@ pub struct GetRecoveryInfoRequestV2 {
 pub struct GetRecoveryInfoResponseV2 {
     #[prost(message, optional, tag = "1")]
     pub status: ::core::option::Option<super::common::Status>,
-    /// Each a VchannelInfo.
-    #[prost(bytes = "bytes", repeated, tag = "2")]
-    pub channels: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(message, repeated, tag = "2")]
+    pub channels: ::prost::alloc::vec::Vec<VchannelInfo>,
     #[prost(message, repeated, tag = "3")]
     pub segments: ::prost::alloc::vec::Vec<SegmentInfo>,
 }
-/// What is read of one; the whole is passed on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VchannelInfo {
     #[prost(int64, tag = "1")]
@@ -33,10 +31,6 @@ pub struct VchannelInfo {
     pub flushed_segment_ids: ::prost::alloc::vec::Vec<i64>,
     #[prost(int64, repeated, tag = "9")]
     pub dropped_segment_ids: ::prost::alloc::vec::Vec<i64>,
-    #[prost(int64, repeated, tag = "12")]
-    pub level_zero_segment_ids: ::prost::alloc::vec::Vec<i64>,
-    #[prost(bytes = "bytes", tag = "14")]
-    pub delete_checkpoint: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetSegmentInfoRequest {
@@ -81,20 +75,6 @@ pub struct SegmentInfo {
     pub statslogs: ::prost::alloc::vec::Vec<FieldBinlog>,
     #[prost(message, repeated, tag = "13")]
     pub deltalogs: ::prost::alloc::vec::Vec<FieldBinlog>,
-    #[prost(bool, tag = "18")]
-    pub is_fake: bool,
-    #[prost(int32, tag = "20")]
-    pub level: i32,
-    #[prost(int64, tag = "21")]
-    pub storage_version: i64,
-    #[prost(bool, tag = "25")]
-    pub is_sorted: bool,
-    #[prost(map = "int64, bytes", tag = "26")]
-    pub text_stats_logs: ::std::collections::HashMap<i64, ::prost::bytes::Bytes>,
-    #[prost(message, repeated, tag = "27")]
-    pub bm25statslogs: ::prost::alloc::vec::Vec<FieldBinlog>,
-    #[prost(bool, tag = "28")]
-    pub is_invisible: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FieldBinlog {
@@ -109,8 +89,6 @@ pub struct FieldBinlog {
 pub struct Binlog {
     #[prost(int64, tag = "5")]
     pub log_size: i64,
-    #[prost(int64, tag = "7")]
-    pub memory_size: i64,
 }
 /// Generated client implementations.
 pub mod data_coord_client {

@@ -55,6 +55,19 @@ pub struct DescribeCollectionResponse {
     #[prost(string, tag = "14")]
     pub db_name: ::prost::alloc::string::String,
 }
+/// What is read of one; the whole is passed on.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CollectionSchema {
+    #[prost(message, repeated, tag = "4")]
+    pub fields: ::prost::alloc::vec::Vec<FieldSchema>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FieldSchema {
+    #[prost(int64, tag = "1")]
+    pub field_id: i64,
+    #[prost(int32, tag = "5")]
+    pub data_type: i32,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShowPartitionsRequest {
     #[prost(message, optional, tag = "1")]
@@ -134,6 +147,9 @@ pub struct ReplicaInfo {
     pub node_ids: ::prost::alloc::vec::Vec<i64>,
     #[prost(string, tag = "6")]
     pub resource_group_name: ::prost::alloc::string::String,
+    /// Its nodes in other resource groups, by group.
+    #[prost(map = "string, int32", tag = "7")]
+    pub num_outbound_node: ::std::collections::HashMap<::prost::alloc::string::String, i32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShardReplica {

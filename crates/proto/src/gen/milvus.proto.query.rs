@@ -12,7 +12,7 @@ pub struct ShowCollectionsRequest {
     #[prost(int64, repeated, tag = "3")]
     pub collection_i_ds: ::prost::alloc::vec::Vec<i64>,
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShowCollectionsResponse {
     #[prost(message, optional, tag = "1")]
     pub status: ::core::option::Option<super::common::Status>,
@@ -24,14 +24,6 @@ pub struct ShowCollectionsResponse {
     pub query_service_available: ::prost::alloc::vec::Vec<bool>,
     #[prost(int64, repeated, tag = "5")]
     pub refresh_progress: ::prost::alloc::vec::Vec<i64>,
-    /// Fields that were asked for, by collection; none: all.
-    #[prost(message, repeated, tag = "6")]
-    pub load_fields: ::prost::alloc::vec::Vec<LongArray>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LongArray {
-    #[prost(int64, repeated, tag = "1")]
-    pub data: ::prost::alloc::vec::Vec<i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShowPartitionsRequest {
@@ -69,8 +61,6 @@ pub struct LoadCollectionRequest {
     pub refresh: bool,
     #[prost(string, repeated, tag = "8")]
     pub resource_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(int64, repeated, tag = "9")]
-    pub load_fields: ::prost::alloc::vec::Vec<i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LoadPartitionsRequest {
@@ -88,8 +78,6 @@ pub struct LoadPartitionsRequest {
     pub refresh: bool,
     #[prost(string, repeated, tag = "9")]
     pub resource_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(int64, repeated, tag = "11")]
-    pub load_fields: ::prost::alloc::vec::Vec<i64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReleaseCollectionRequest {
@@ -177,6 +165,10 @@ pub struct SegmentInfo {
     pub mem_size: i64,
     #[prost(int64, tag = "6")]
     pub num_rows: i64,
+    #[prost(string, tag = "7")]
+    pub index_name: ::prost::alloc::string::String,
+    #[prost(int64, tag = "8")]
+    pub index_id: i64,
     #[prost(string, tag = "9")]
     pub dm_channel: ::prost::alloc::string::String,
     #[prost(int32, tag = "12")]
@@ -274,6 +266,11 @@ pub struct ResourceGroupInfo {
     /// Replicas by collection.
     #[prost(map = "int64, int32", tag = "4")]
     pub num_loaded_replica: ::std::collections::HashMap<i64, i32>,
+    /// By collection: nodes of other groups that serve its replicas, and its nodes that serve theirs.
+    #[prost(map = "int64, int32", tag = "5")]
+    pub num_outgoing_node: ::std::collections::HashMap<i64, i32>,
+    #[prost(map = "int64, int32", tag = "6")]
+    pub num_incoming_node: ::std::collections::HashMap<i64, i32>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WatchDmChannelsRequest {
@@ -312,12 +309,6 @@ pub struct LoadMetaInfo {
     pub partition_i_ds: ::prost::alloc::vec::Vec<i64>,
     #[prost(string, tag = "4")]
     pub metric_type: ::prost::alloc::string::String,
-    #[prost(string, tag = "5")]
-    pub db_name: ::prost::alloc::string::String,
-    #[prost(string, tag = "6")]
-    pub resource_group: ::prost::alloc::string::String,
-    #[prost(int64, repeated, tag = "7")]
-    pub load_fields: ::prost::alloc::vec::Vec<i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnsubDmChannelRequest {
@@ -383,16 +374,6 @@ pub struct SegmentLoadInfo {
     pub start_position: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "15")]
     pub delta_position: ::prost::bytes::Bytes,
-    #[prost(int32, tag = "17")]
-    pub level: i32,
-    #[prost(int64, tag = "18")]
-    pub storage_version: i64,
-    #[prost(bool, tag = "19")]
-    pub is_sorted: bool,
-    #[prost(map = "int64, bytes", tag = "20")]
-    pub text_stats_logs: ::std::collections::HashMap<i64, ::prost::bytes::Bytes>,
-    #[prost(message, repeated, tag = "21")]
-    pub bm25logs: ::prost::alloc::vec::Vec<super::data::FieldBinlog>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FieldIndexInfo {
@@ -436,8 +417,6 @@ pub struct ReleaseSegmentsRequest {
     pub shard: ::prost::alloc::string::String,
     #[prost(bool, tag = "11")]
     pub need_transfer: bool,
-    #[prost(bytes = "bytes", tag = "12")]
-    pub checkpoint: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SyncDistributionRequest {
@@ -484,10 +463,6 @@ pub struct SyncAction {
     pub target_version: i64,
     #[prost(int64, repeated, tag = "10")]
     pub dropped_in_target: ::prost::alloc::vec::Vec<i64>,
-    #[prost(bytes = "bytes", tag = "11")]
-    pub checkpoint: ::prost::bytes::Bytes,
-    #[prost(bytes = "bytes", tag = "13")]
-    pub delete_cp: ::prost::bytes::Bytes,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetDataDistributionRequest {
@@ -507,7 +482,7 @@ pub struct GetDataDistributionResponse {
     #[prost(message, repeated, tag = "5")]
     pub leader_views: ::prost::alloc::vec::Vec<LeaderView>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SegmentVersionInfo {
     #[prost(int64, tag = "1")]
     pub id: i64,
@@ -519,6 +494,9 @@ pub struct SegmentVersionInfo {
     pub channel: ::prost::alloc::string::String,
     #[prost(int64, tag = "5")]
     pub version: i64,
+    /// By field.
+    #[prost(map = "int64, message", tag = "7")]
+    pub index_info: ::std::collections::HashMap<i64, FieldIndexInfo>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChannelVersionInfo {
@@ -537,10 +515,13 @@ pub struct LeaderView {
     pub channel: ::prost::alloc::string::String,
     #[prost(map = "int64, message", tag = "3")]
     pub segment_dist: ::std::collections::HashMap<i64, SegmentDist>,
-    #[prost(int64, repeated, tag = "4")]
-    pub growing_segment_i_ds: ::prost::alloc::vec::Vec<i64>,
+    /// Where each began. Field 4, a list of ids, is never filled.
+    #[prost(map = "int64, message", tag = "5")]
+    pub growing_segments: ::std::collections::HashMap<i64, super::common::MsgPosition>,
     #[prost(int64, tag = "6")]
     pub target_version: i64,
+    #[prost(int64, tag = "7")]
+    pub num_of_growing_rows: i64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SegmentDist {
@@ -2428,6 +2409,40 @@ pub mod query_node_client {
                 .insert(GrpcMethod::new("milvus.proto.query.QueryNode", "LoadSegments"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn load_partitions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LoadPartitionsRequest>,
+        ) -> std::result::Result<tonic::Response<super::super::common::Status>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/milvus.proto.query.QueryNode/LoadPartitions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("milvus.proto.query.QueryNode", "LoadPartitions"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn release_partitions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReleasePartitionsRequest>,
+        ) -> std::result::Result<tonic::Response<super::super::common::Status>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/milvus.proto.query.QueryNode/ReleasePartitions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("milvus.proto.query.QueryNode", "ReleasePartitions"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn release_segments(
             &mut self,
             request: impl tonic::IntoRequest<super::ReleaseSegmentsRequest>,
@@ -2523,6 +2538,14 @@ pub mod query_node_server {
         async fn load_segments(
             &self,
             request: tonic::Request<super::LoadSegmentsRequest>,
+        ) -> std::result::Result<tonic::Response<super::super::common::Status>, tonic::Status>;
+        async fn load_partitions(
+            &self,
+            request: tonic::Request<super::LoadPartitionsRequest>,
+        ) -> std::result::Result<tonic::Response<super::super::common::Status>, tonic::Status>;
+        async fn release_partitions(
+            &self,
+            request: tonic::Request<super::ReleasePartitionsRequest>,
         ) -> std::result::Result<tonic::Response<super::super::common::Status>, tonic::Status>;
         async fn release_segments(
             &self,
@@ -2723,6 +2746,88 @@ pub mod query_node_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LoadSegmentsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/milvus.proto.query.QueryNode/LoadPartitions" => {
+                    #[allow(non_camel_case_types)]
+                    struct LoadPartitionsSvc<T: QueryNode>(pub Arc<T>);
+                    impl<T: QueryNode> tonic::server::UnaryService<super::LoadPartitionsRequest>
+                        for LoadPartitionsSvc<T>
+                    {
+                        type Response = super::super::common::Status;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LoadPartitionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as QueryNode>::load_partitions(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LoadPartitionsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/milvus.proto.query.QueryNode/ReleasePartitions" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReleasePartitionsSvc<T: QueryNode>(pub Arc<T>);
+                    impl<T: QueryNode> tonic::server::UnaryService<super::ReleasePartitionsRequest>
+                        for ReleasePartitionsSvc<T>
+                    {
+                        type Response = super::super::common::Status;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReleasePartitionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as QueryNode>::release_partitions(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReleasePartitionsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

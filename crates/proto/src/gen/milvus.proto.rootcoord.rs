@@ -89,7 +89,7 @@ pub mod root_coord_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        pub async fn describe_collection_internal(
+        pub async fn describe_collection(
             &mut self,
             request: impl tonic::IntoRequest<super::super::milvus::DescribeCollectionRequest>,
         ) -> std::result::Result<
@@ -101,16 +101,14 @@ pub mod root_coord_client {
             })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/milvus.proto.rootcoord.RootCoord/DescribeCollectionInternal",
+                "/milvus.proto.rootcoord.RootCoord/DescribeCollection",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "milvus.proto.rootcoord.RootCoord",
-                "DescribeCollectionInternal",
-            ));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("milvus.proto.rootcoord.RootCoord", "DescribeCollection"));
             self.inner.unary(req, path, codec).await
         }
-        pub async fn show_partitions_internal(
+        pub async fn show_partitions(
             &mut self,
             request: impl tonic::IntoRequest<super::super::milvus::ShowPartitionsRequest>,
         ) -> std::result::Result<
@@ -122,13 +120,11 @@ pub mod root_coord_client {
             })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/milvus.proto.rootcoord.RootCoord/ShowPartitionsInternal",
+                "/milvus.proto.rootcoord.RootCoord/ShowPartitions",
             );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "milvus.proto.rootcoord.RootCoord",
-                "ShowPartitionsInternal",
-            ));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("milvus.proto.rootcoord.RootCoord", "ShowPartitions"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -146,14 +142,14 @@ pub mod root_coord_server {
     /// Generated trait containing gRPC methods that should be implemented for use with RootCoordServer.
     #[async_trait]
     pub trait RootCoord: std::marker::Send + std::marker::Sync + 'static {
-        async fn describe_collection_internal(
+        async fn describe_collection(
             &self,
             request: tonic::Request<super::super::milvus::DescribeCollectionRequest>,
         ) -> std::result::Result<
             tonic::Response<super::super::milvus::DescribeCollectionResponse>,
             tonic::Status,
         >;
-        async fn show_partitions_internal(
+        async fn show_partitions(
             &self,
             request: tonic::Request<super::super::milvus::ShowPartitionsRequest>,
         ) -> std::result::Result<
@@ -234,12 +230,12 @@ pub mod root_coord_server {
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
             match req.uri().path() {
-                "/milvus.proto.rootcoord.RootCoord/DescribeCollectionInternal" => {
+                "/milvus.proto.rootcoord.RootCoord/DescribeCollection" => {
                     #[allow(non_camel_case_types)]
-                    struct DescribeCollectionInternalSvc<T: RootCoord>(pub Arc<T>);
+                    struct DescribeCollectionSvc<T: RootCoord>(pub Arc<T>);
                     impl<T: RootCoord>
                         tonic::server::UnaryService<super::super::milvus::DescribeCollectionRequest>
-                        for DescribeCollectionInternalSvc<T>
+                        for DescribeCollectionSvc<T>
                     {
                         type Response = super::super::milvus::DescribeCollectionResponse;
                         type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
@@ -251,8 +247,7 @@ pub mod root_coord_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as RootCoord>::describe_collection_internal(&inner, request)
-                                    .await
+                                <T as RootCoord>::describe_collection(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -263,7 +258,7 @@ pub mod root_coord_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = DescribeCollectionInternalSvc(inner);
+                        let method = DescribeCollectionSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -279,12 +274,12 @@ pub mod root_coord_server {
                     };
                     Box::pin(fut)
                 }
-                "/milvus.proto.rootcoord.RootCoord/ShowPartitionsInternal" => {
+                "/milvus.proto.rootcoord.RootCoord/ShowPartitions" => {
                     #[allow(non_camel_case_types)]
-                    struct ShowPartitionsInternalSvc<T: RootCoord>(pub Arc<T>);
+                    struct ShowPartitionsSvc<T: RootCoord>(pub Arc<T>);
                     impl<T: RootCoord>
                         tonic::server::UnaryService<super::super::milvus::ShowPartitionsRequest>
-                        for ShowPartitionsInternalSvc<T>
+                        for ShowPartitionsSvc<T>
                     {
                         type Response = super::super::milvus::ShowPartitionsResponse;
                         type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
@@ -294,7 +289,7 @@ pub mod root_coord_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as RootCoord>::show_partitions_internal(&inner, request).await
+                                <T as RootCoord>::show_partitions(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -305,7 +300,7 @@ pub mod root_coord_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = ShowPartitionsInternalSvc(inner);
+                        let method = ShowPartitionsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

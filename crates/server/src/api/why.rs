@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use milvus::inspection::Growing;
 use planner::{ItemCandidate, ItemExplanation};
 use proto::v1;
 use proto::v1::explain_request::What;
@@ -47,7 +48,13 @@ pub async fn explain(
     let asked = Asked { api, state: Arc::clone(&state), now, term: Term(view.term), present };
     let mut answer = match what {
         What::Item(item) => asked.item(&item).await?,
-        What::Collection(meant) => asked.collection(collections::find(&state, Some(&meant))?),
+        What::Collection(meant) => {
+            let mut answer = asked.collection(collections::find(&state, Some(&meant))?);
+            if meant.collection_id == 0 {
+                answer.summary = format!("{}: {}", meant.name.escape_debug(), answer.summary);
+            }
+            answer
+        }
         What::ReplicaId(replica) => asked.replica(ReplicaId(replica))?,
         What::Node(meant) => {
             let found = distribution::find(&state, Some(&meant));
@@ -176,7 +183,10 @@ impl Asked<'_> {
             summary: format!("{collection} is {} ({percent} %) and {readable}", load.status),
             waits: wait.as_ref().map(|wait| wait.what.clone()).unwrap_or_default(),
             unblocked_by: wait.map(|wait| wait.unblock).unwrap_or_default(),
-            lines: replicas().map(ToString::to_string).collect(),
+            lines: replicas()
+                .map(ToString::to_string)
+                .chain(self.growing(|of, _| of == collection))
+                .collect(),
             ..Default::default()
         }
     }
@@ -224,6 +234,10 @@ impl Asked<'_> {
             (true, None) => {
                 ("no resource group has asked for it yet", "a group requests more nodes")
             }
+            (true, Some(_)) if state.exhausted_until(id).is_some_and(|until| self.now < until) => (
+                "it has refused a segment for lack of memory, and gets nothing for a while",
+                "give it more memory, release something, or add a node",
+            ),
             (true, Some(_)) => ("", ""),
         };
         let group = state.group_of(id).map_or("no group", |group| group.as_str());
@@ -233,10 +247,23 @@ impl Asked<'_> {
             unblocked_by: unblocked_by.to_owned(),
             lines: [format!("its items take {held} bytes, {beside} are used beside them")]
                 .into_iter()
+                .chain(self.growing(|_, on| on == id))
+                .chain(refusals(state, id))
                 .chain(self.left(|line| line.node == Some(id)))
                 .collect(),
             ..Default::default()
         }
+    }
+
+    /// The growing segments that shard leaders of Milvus last reported; not of the past.
+    fn growing(&self, about: impl Fn(CollectionId, NodeId) -> bool) -> Vec<String> {
+        let leader = self.api.milvus.leader.borrow().clone().filter(|_| self.present);
+        let all = leader.map(|leader| leader.growing()).unwrap_or_default();
+        let lines = all.into_iter().filter(|((collection, node), _)| about(*collection, *node));
+        let line = |((collection, node), Growing { segments, rows })| {
+            format!("{node} has {segments} growing segments of {collection}, with {rows} rows")
+        };
+        lines.map(line).collect()
     }
 
     /// What the last plan of this leadership left, where it speaks of the same; not of the past.
@@ -246,6 +273,13 @@ impl Asked<'_> {
         let lines = report.iter().flat_map(|report| &report.waiting);
         lines.filter(|line| about(line)).map(ToString::to_string).collect()
     }
+}
+
+/// The latest of the loads that have failed on a node, and are still to be done.
+fn refusals(state: &State, node: NodeId) -> Option<String> {
+    let failed = || state.troubles().filter(|(_, trouble)| trouble.node == node);
+    let (key, last) = failed().max_by_key(|(_, trouble)| trouble.at)?;
+    Some(format!("{} items have failed on it, last {key}: {}", failed().count(), last.reason))
 }
 
 fn step(entry: &Recorded, event: String) -> v1::ExplainStep {

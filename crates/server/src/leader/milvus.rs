@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use milvus::Place;
+use milvus::{Place, Unsupported};
 use state::command::{Command, Request};
 use state::ids::Text;
 use state::keys::command::KeysCommand;
@@ -36,7 +36,9 @@ pub(crate) async fn follow(
         let member = Arc::new(Member { api: Arc::clone(&api) });
         let leader = Arc::new(milvus::Leader::new(member, root.clone()));
         let _seat = Seat::take(&api, &leader);
-        let duties = async { tokio::join!(leader.run(), keep_place(&api, &leader, &told)) };
+        let duties = async {
+            tokio::join!(leader.run(), keep_place(&api, &leader, &told), log_versions(&api, &root))
+        };
         tokio::select! {
             () = leading.over.cancelled() => {}
             _ = duties => {}
@@ -81,7 +83,7 @@ async fn keep_place(api: &ApiContext, leader: &milvus::Leader<Member>, told: &st
             }
             Place::GivenUp => {
                 let give_up = KeysCommand::GiveUp { key: key.clone() };
-                (give_up, "this Milvus has a query coordinator of its own; it gets its place")
+                (give_up, "the place of the query coordinator is given up to Milvus' own")
             }
         };
         let command = Command::Keys(command);
@@ -99,6 +101,20 @@ async fn keep_place(api: &ApiContext, leader: &milvus::Leader<Member>, told: &st
             Some(error) => warn!(error, "the key of the query coordinator stays as it is"),
         }
         last_failure = failure;
+        sleep(AGAIN).await;
+    }
+}
+
+/// Says what an upgrade of Milvus asks of the operator, whenever that changes.
+async fn log_versions(api: &ApiContext, root: &str) {
+    let mut said = None;
+    loop {
+        let found = Unsupported::find(&api.views.now().state, root);
+        let text = found.and_then(|found| Some(format!("{found}; {}", found.remedy()?)));
+        if let Some(text) = text.as_ref().filter(|_| text != said) {
+            warn!("{text}");
+        }
+        said = text;
         sleep(AGAIN).await;
     }
 }

@@ -59,18 +59,7 @@ impl Host for Member {
     }
 
     async fn ask(&self, request: Bytes) -> Result<Bytes, Unavailable> {
-        let asked =
-            Asked { call: Some(Call::Milvus(request)), actor: String::new() }.encode_to_vec();
-        let answer = self.api.raft.ask(asked.into(), PATIENCE).await;
-        let answer = answer.map_err(|error| Unavailable(error.to_string()))?;
-        let answered = Answered::decode(answer).map_err(|error| Unavailable(error.to_string()))?;
-        // Whoever loaded something asks this member next how far it is.
-        let _ = self.api.views.at_index(answered.index, limits::READ_WAIT_MAX).await;
-        match answered.answer {
-            Some(Answer::Milvus(answer)) => Ok(answer),
-            Some(Answer::Refused(refused)) => Err(Unavailable(refused.message)),
-            _ => Err(Unavailable(String::from("the leader gave another answer"))),
-        }
+        ask(&self.api, request).await
     }
 
     async fn leads(&self) -> bool {
@@ -88,5 +77,20 @@ impl Host for Member {
         let state = self.state();
         let lease = state.keys().get(key).and_then(|entry| entry.lease);
         lease.is_some_and(|lease| self.api.milvus.is_left(lease))
+    }
+}
+
+/// Has the leader answer a request of the crate milvus.
+pub(super) async fn ask(api: &ApiContext, request: Bytes) -> Result<Bytes, Unavailable> {
+    let asked = Asked { call: Some(Call::Milvus(request)), actor: String::new() }.encode_to_vec();
+    let answer = api.raft.ask(asked.into(), PATIENCE).await;
+    let answer = answer.map_err(|error| Unavailable(error.to_string()))?;
+    let answered = Answered::decode(answer).map_err(|error| Unavailable(error.to_string()))?;
+    // Whoever loaded something asks this member next how far it is.
+    let _ = api.views.at_index(answered.index, limits::READ_WAIT_MAX).await;
+    match answered.answer {
+        Some(Answer::Milvus(answer)) => Ok(answer),
+        Some(Answer::Refused(refused)) => Err(Unavailable(refused.message)),
+        _ => Err(Unavailable(String::from("the leader gave another answer"))),
     }
 }

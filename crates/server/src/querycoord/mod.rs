@@ -7,10 +7,11 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use milvus::inspection;
 use proto::milvus::query::query_coord_server::QueryCoordServer;
 use raft::host::Listener;
-use state::State;
 use state::keys::record::LeaseId;
+use state::{State, level};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
@@ -72,6 +73,20 @@ impl Default for Place {
     fn default() -> Self {
         Self { leader: watch::Sender::new(None), unattended: Mutex::default() }
     }
+}
+
+/// Why the catalogue does not follow Milvus, as the leader knows it; none: it does, or the leader
+/// has not said so in time.
+pub(crate) async fn staleness(api: &ApiContext, state: &State, within: Duration) -> Option<String> {
+    let leader = api.milvus.leader.borrow().clone();
+    if let Some(leader) = leader {
+        return leader.staleness();
+    }
+    if state.level() < level::MILVUS_LOADS || state.load_count() == 0 {
+        return None;
+    }
+    let answer = tokio::time::timeout(within, member::ask(api, inspection::staleness_request()));
+    inspection::staleness(answer.await.ok()?.ok()?)
 }
 
 /// Serves processes of Milvus until `stop`.

@@ -4,6 +4,7 @@
 pub(crate) mod findings;
 pub(crate) mod invariants;
 pub(crate) mod members;
+mod milvus;
 mod security;
 pub(crate) mod serving;
 
@@ -47,6 +48,9 @@ pub(crate) async fn judge(
     this_member(api, &status, unconfirmed, &mut verdict);
     members::judge(&status.members, answers, &mut verdict);
     security::judge(&api.gate, &view.state, answers, &mut verdict);
+    if milvus::judge(api, &view.state, &mut verdict).await {
+        serving::loads(&view.state, api.time(view), &mut verdict);
+    }
     serving::judge(&view.state, &api.history.ended, api.time(view), &mut verdict);
     for violation in api.invariants.violations(&view.state, check_age).await {
         let remedy = "keep copies of the data directories and report this; \

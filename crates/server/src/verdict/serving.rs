@@ -16,10 +16,13 @@ use crate::ended::EndedSessions;
 /// warning has to end by itself.
 const DEAD_TOLD_MS: u64 = 3_600_000;
 
-pub(crate) fn judge(state: &State, ended: &EndedSessions, now: Timestamp, verdict: &mut Verdict) {
+pub(crate) fn loads(state: &State, now: Timestamp, verdict: &mut Verdict) {
     for load in state.loads() {
-        collection(state, load, verdict);
+        collection(state, load, now, verdict);
     }
+}
+
+pub(crate) fn judge(state: &State, ended: &EndedSessions, now: Timestamp, verdict: &mut Verdict) {
     unwatched(state, verdict);
     silent(state, verdict);
     for Registration { name, address, .. } in ended.contested(now) {
@@ -36,7 +39,7 @@ pub(crate) fn judge(state: &State, ended: &EndedSessions, now: Timestamp, verdic
     }
 }
 
-fn collection(state: &State, load: &Load, verdict: &mut Verdict) {
+fn collection(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict) {
     let id = load.collection;
     let named = || format!("{id} {:?}", state.collection(id).map_or("", |it| it.name.as_str()));
     // The cause is not looked for here: that visits segments.
@@ -46,6 +49,17 @@ fn collection(state: &State, load: &Load, verdict: &mut Verdict) {
     if load.current.is_some() && !readable {
         verdict.add(Reason::CollectionUnreadable, || {
             (format!("{} is loaded but cannot be read", named()), explain())
+        });
+    }
+    if let Some(trouble) = staying(state, load).find_map(|it| state.trouble_of(it.replica)) {
+        verdict.add(Reason::LoadFailing, || {
+            let full = staying(state, load).flat_map(|replica| state.usable_nodes(replica));
+            let is_full = |node: &NodeId| state.exhausted_until(*node).is_some_and(|it| now < it);
+            let full = match full.filter(is_full).count() {
+                0 => String::new(),
+                count => format!(", and {count} of its nodes are out of memory"),
+            };
+            (format!("a part of {} fails to load{full}: {trouble}", named()), explain())
         });
     }
     for replica in staying(state, load) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use milvus::decide::{Dropped, Listing};
 use state::catalog::{
     CatalogChange, CollectionSpec, GrowingSpec, IndexState, PRESENT, SegmentLevel, SegmentSpec,
 };
@@ -10,14 +11,14 @@ use state::epoch::Revision;
 use state::ids::{ChannelName, CollectionId, PartitionId, SegmentId, Text};
 use state::serving::command::QueryCommand;
 
-use super::{Run, id, names};
+use super::{PARTITIONS, Run, id, names};
 
 impl Run {
     /// The catalogue comes to say what is true.
     pub(super) fn refresh(&mut self, collection: i64) -> Revision {
         let key = CollectionId(id(collection));
         let channels = names(collection).map(|name| ChannelName::new(&name).unwrap());
-        let partition = PartitionId(1);
+        let partitions = PARTITIONS.map(|it| (PartitionId(id(it)), Text::cut(&it.to_string())));
         if self.state.collection(key).is_none() {
             let changes = vec![CatalogChange::Collection(CollectionSpec {
                 collection: key,
@@ -27,12 +28,13 @@ impl Run {
                 schema: Vec::new(),
                 replica_number: 1,
                 groups: Vec::new(),
-                partitions: vec![(partition, Text::cut("_default"))],
+                partitions: partitions.to_vec(),
                 channels: channels.to_vec(),
             })];
             self.done(Command::Query(QueryCommand::PutCatalog { changes }));
         }
         let (mut put, mut grow, mut listed) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let of = |it: SegmentId| PartitionId(id(self.world.partition_of[&it.0.cast_signed()]));
         for channel in channels {
             let truth = &self.truth[&(collection, channel.to_string())];
             for segment in truth.sealed.keys().map(|segment| SegmentId(id(*segment))) {
@@ -40,7 +42,7 @@ impl Run {
                 if self.state.segment(key, segment).is_none() {
                     put.push(SegmentSpec {
                         segment,
-                        partition,
+                        partition: of(segment),
                         channel: channel.clone(),
                         rows: 1,
                         bytes: 1_000,
@@ -54,7 +56,7 @@ impl Run {
                 if !self.state.growing_of(key).any(|(known, _)| known == segment) {
                     grow.push(GrowingSpec {
                         segment,
-                        partition,
+                        partition: of(segment),
                         channel: channel.clone(),
                         rows: 0,
                     });
@@ -67,12 +69,22 @@ impl Run {
         let remove = known.filter(|segment| !listed.contains(segment)).collect();
         let changes = vec![CatalogChange::Segments { collection: key, put, grow, remove }];
         self.done(Command::Query(QueryCommand::PutCatalog { changes }));
+        self.note_dropped(collection)
+    }
+
+    fn note_dropped(&mut self, collection: i64) -> Revision {
+        let key = CollectionId(id(collection));
         let version = self.state.collection(key).expect("just put").version;
-        let dropped = names(collection).map(|name| {
-            let dropped = self.truth[&(collection, name.clone())].dropped.clone();
-            (name, dropped)
+        let listings = names(collection).map(|channel| {
+            let truth = &self.truth[&(collection, channel.clone())];
+            let dropped = truth.dropped.iter().map(|segment| SegmentId(id(*segment))).collect();
+            // A segment begins at the timestamp of its id.
+            let checkpoint = id(truth.growing.first().copied().unwrap_or(self.next));
+            Listing { channel, dropped, checkpoint }
         });
-        self.dropped.entry(version).or_default().extend(dropped);
+        let before = self.seen.dropped.get(&key).map(AsRef::as_ref);
+        let dropped = Dropped::after(before, version, listings, |_| false);
+        self.seen.dropped.insert(key, dropped.into());
         version
     }
 }

@@ -1,0 +1,158 @@
+//! What the coordinators of Milvus keep in our key space, read only. It tells which collection
+//! changed without a call, and what the root coordinator cannot be asked or does not say.
+
+use prost::Message;
+use state::State;
+use state::ids::{CollectionId, PartitionId, SegmentId};
+use state::keys::record::Change;
+
+use crate::found::id;
+
+/// What stays under a key that the root coordinator has deleted.
+const TOMBSTONE: &[u8] = &[0xE2, 0x9B, 0xBC];
+
+/// The record of a database or of a partition.
+#[derive(Message)]
+struct Named {
+    #[prost(string, tag = "2")]
+    name: String,
+}
+
+#[derive(Message)]
+struct AliasInfo {
+    #[prost(int64, tag = "2")]
+    collection: i64,
+}
+
+#[derive(Message)]
+struct CollectionInfo {
+    /// 0 while it exists; otherwise it is being created or dropped.
+    #[prost(int32, tag = "13")]
+    state: i32,
+}
+
+/// What a write says has changed of a collection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Touched {
+    /// Its names or partitions, or whether it exists.
+    Description(CollectionId),
+    /// Its segments or indexes.
+    Data(CollectionId),
+}
+
+/// The keys of one Milvus in one state.
+#[derive(Clone, Copy)]
+pub(crate) struct Records<'a> {
+    pub(crate) state: &'a State,
+    pub(crate) root: &'a str,
+}
+
+impl<'a> Records<'a> {
+    fn get(self, path: &str) -> Option<&'a [u8]> {
+        let entry = self.state.keys().get(format!("{}/{path}", self.root).as_bytes())?;
+        Some(&*entry.value).filter(|value| *value != TOMBSTONE)
+    }
+
+    /// The record of a collection, and the name of its database. A collection that was made before
+    /// there were databases has none.
+    fn collection(self, collection: CollectionId) -> Option<(&'a [u8], String)> {
+        let databases = format!("{}/root-coord/database/db-info/", self.root);
+        let mut all = self.state.keys().with_prefix(databases.as_bytes());
+        let found = all.find_map(|(key, database)| {
+            let database_id = str::from_utf8(key.strip_prefix(databases.as_bytes())?).ok()?;
+            let path = format!("root-coord/database/collection-info/{database_id}");
+            let record = self.get(&format!("{path}/{}", collection.0))?;
+            Some((record, Named::decode(&*database.value).ok()?.name))
+        });
+        let older = || self.get(&format!("root-coord/collection/{}", collection.0));
+        found.or_else(|| Some((older()?, String::new())))
+    }
+
+    /// Which database a collection is in: the root coordinator of 2.3 does not say so when it is
+    /// asked by id.
+    pub(crate) fn database(self, collection: CollectionId) -> Option<String> {
+        self.collection(collection).map(|(_, database)| database)
+    }
+
+    pub(crate) fn exists(self, collection: CollectionId) -> bool {
+        let is_created = |record| CollectionInfo::decode(record).is_ok_and(|it| it.state == 0);
+        self.collection(collection).is_some_and(|(record, _)| is_created(record))
+    }
+
+    /// The root coordinator writes it before it tells us of the partition.
+    pub(crate) fn partition_name(self, of: CollectionId, partition: PartitionId) -> Option<String> {
+        let record = self.get(&format!("root-coord/partitions/{}/{}", of.0, partition.0))?;
+        Named::decode(record).ok().map(|named| named.name).filter(|name| !name.is_empty())
+    }
+
+    /// The partitions of a collection, also those that are being created or dropped.
+    pub(crate) fn partitions(self, of: CollectionId) -> Vec<PartitionId> {
+        let prefix = format!("{}/root-coord/partitions/{}/", self.root, of.0);
+        let records = self.state.keys().with_prefix(prefix.as_bytes());
+        let keys = records.filter(|(_, entry)| *entry.value != *TOMBSTONE).map(|(key, _)| key);
+        let ids = keys.filter_map(|key| str::from_utf8(key.strip_prefix(prefix.as_bytes())?).ok());
+        ids.filter_map(|id| id.parse().ok().map(PartitionId)).collect()
+    }
+
+    pub(crate) fn has_segment(self, of: CollectionId, at: PartitionId, segment: SegmentId) -> bool {
+        self.get(&format!("datacoord-meta/s/{}/{}/{}", of.0, at.0, segment.0)).is_some()
+    }
+
+    /// Whether Milvus' own query coordinator was asked to load it.
+    pub(crate) fn is_loaded_by_milvus(self, collection: CollectionId) -> bool {
+        self.get(&format!("querycoord-collection-loadinfo/{}", collection.0)).is_some()
+    }
+}
+
+/// The collections that a write is about: an alias can go from one to another.
+pub(crate) fn touched(root: &str, change: &Change) -> Vec<Touched> {
+    let path = change.key.strip_prefix(root.as_bytes()).and_then(|it| str::from_utf8(it).ok());
+    let Some(path) = path.and_then(|path| path.strip_prefix('/')) else { return Vec::new() };
+    let parts: Vec<&str> = path.splitn(6, '/').collect();
+    let (touched, collection): (fn(CollectionId) -> Touched, &str) = match parts[..] {
+        ["datacoord-meta", "s", collection, ..]
+        | ["segment-index" | "field-index", collection, ..] => (Touched::Data, collection),
+        ["root-coord", "partitions" | "collection", collection, ..]
+        | ["root-coord", "database", "collection-info", _, collection] => {
+            (Touched::Description, collection)
+        }
+        ["root-coord", "database", "alias-info", ..] | ["root-coord", "aliases", ..] => {
+            let records = change.before.iter().chain(&change.after);
+            let aliases = records.filter_map(|entry| AliasInfo::decode(&*entry.value).ok());
+            let collections = aliases.map(|alias| CollectionId(id(alias.collection)));
+            return collections.map(Touched::Description).collect();
+        }
+        _ => return Vec::new(),
+    };
+    collection.parse().map(|number| touched(CollectionId(number))).into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(key: &str) -> Vec<Touched> {
+        touched("by-dev/meta", &Change { key: key.as_bytes().into(), before: None, after: None })
+    }
+
+    #[test]
+    fn only_writes_about_a_collection_name_one() {
+        let seven = CollectionId(7);
+        for key in ["datacoord-meta/s/7/8/9", "segment-index/7/8/9/10", "field-index/7/3"] {
+            assert_eq!(of(&format!("by-dev/meta/{key}")), [Touched::Data(seven)], "{key}");
+        }
+        for key in ["partitions/7/8", "database/collection-info/1/7", "collection/7"] {
+            let found = of(&format!("by-dev/meta/root-coord/{key}"));
+            assert_eq!(found, [Touched::Description(seven)], "{key}");
+        }
+        for key in [
+            "by-dev/meta/datacoord-meta/statslog/7/8/9/100",
+            "by-dev/meta/datacoord-meta/channel-cp/7",
+            "by-dev/meta/snapshots/root-coord/partitions/7/8_ts1",
+            "by-dev/meta/datacoord-meta/s/seven/8/9",
+            "by-dev/meta2/datacoord-meta/s/7/8/9",
+        ] {
+            assert_eq!(of(key), [], "{key}");
+        }
+    }
+}
