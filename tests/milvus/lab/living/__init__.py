@@ -9,6 +9,7 @@ CASES = [
     "kills",
     "killed",
     "replicas",
+    "restarts",
     "memory",
     "away-data",
     "away-root",

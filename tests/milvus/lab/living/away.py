@@ -1,4 +1,4 @@
-"""Cases in which Milvus' root or data coordinator does not answer for over a minute."""
+"""Cases in which Milvus' root or data coordinator does not answer for a long time."""
 
 import signal
 import time
@@ -33,6 +33,7 @@ def away(scene: Scene, role: str) -> None:
     for table in tables:
         table.fill(1, 300)
     served.load()
+    proxy_works = role != "rootcoord"  # without it the proxy has no timestamp for any call
 
     def held() -> list[object]:
         found = [scene.inside.distribution(node) for node in nodes(milvus)]
@@ -46,7 +47,7 @@ def away(scene: Scene, role: str) -> None:
     def told_while_served() -> bool:
         if held() != before:
             raise Failed(f"nodes and leaders had {before}, and now have {held()}")
-        if role != "rootcoord":  # without it the proxy has no timestamp for any query
+        if proxy_works:
             served.check(10)
         time.sleep(0.5)
         return told()
@@ -57,17 +58,18 @@ def away(scene: Scene, role: str) -> None:
     with ThreadPoolExecutor(2) as pool:
         milvus.signal(role, signal.SIGSTOP)
         try:
-            load = pool.submit(waiting.collection.load, timeout=180)
+            load = pool.submit(waiting.collection.load, timeout=180) if proxy_works else None
             asked = pool.submit(load_directly, scene, direct)
             scene.timed("`health` names the catalogue", TOLD_AFTER + MARGIN, told_while_served)
             scene.found["health"] = scene.says("health").splitlines()
             scene.found["a load meanwhile"] = asked.result()
         finally:
             milvus.signal(role, signal.SIGCONT)
-        load.result()
+        if load:
+            load.result()
+            waiting.check()
     direct.load()
-    for table in tables:
-        table.check()
+    served.check()
     wait_for("`health` to name the catalogue no more", 30, lambda: not told())
 
 

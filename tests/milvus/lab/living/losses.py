@@ -61,24 +61,41 @@ def killed(scene: Scene) -> None:
     table.check()
 
 
-def replicas(scene: Scene) -> None:
-    """With two replicas no call fails: under kills, and in rolling restarts of three nodes and of
-    two, where a stopping node has nobody to hand its replica to."""
+def doubled(scene: Scene) -> tuple[Separate, Table]:
     milvus = scene.separate()
     table = Table("replicas")
     table.fill(2, 1000)
     table.load(replicas=2)
+    return milvus, table
+
+
+def whole(scene: Scene, milvus: Separate, table: Table) -> None:
+    live = {scene.inside.server(node) for node in nodes(milvus)}
+
+    def look() -> bool:
+        return [len(it & live) for it in scene.inside.leaders(table.id)] == [2, 2]
+
+    wait_for("two leaders of each shard", 60, look)
+    table.check()
+
+
+def replicas(scene: Scene) -> None:
+    """With two replicas no call fails while each query node is killed in turn."""
+    milvus, table = doubled(scene)
+    with table.written(), scene.read(table, flawless=True):
+        for node in nodes(milvus):
+            milvus.kill(f"querynode-{node}")
+            table.check()
+            restart(milvus, node)
+            whole(scene, milvus, table)
+
+
+def restarts(scene: Scene) -> None:
+    """With two replicas no call fails in rolling restarts of three nodes and of two, where a
+    stopping node has nobody to hand its replica to."""
+    milvus, table = doubled(scene)
     stops = list[float]()
     scene.found["seconds until a stopping node exits"] = stops
-
-    def whole() -> None:
-        live = {scene.inside.server(node) for node in nodes(milvus)}
-
-        def look() -> bool:
-            return [len(it & live) for it in scene.inside.leaders(table.id)] == [2, 2]
-
-        wait_for("two leaders of each shard", 60, look)
-        table.check()
 
     def stop(node: int) -> None:
         process, begin = milvus.running.pop(f"querynode-{node}"), time.monotonic()
@@ -92,17 +109,12 @@ def replicas(scene: Scene) -> None:
             stop(node)
             table.check()
             restart(milvus, node)
-            whole()
+            whole(scene, milvus, table)
 
     with table.written(), scene.read(table, flawless=True):
-        for node in nodes(milvus):
-            milvus.kill(f"querynode-{node}")
-            table.check()
-            restart(milvus, node)
-            whole()
         roll()
         stop(3)
-        whole()
+        whole(scene, milvus, table)
         roll()
 
 
