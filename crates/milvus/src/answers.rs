@@ -8,12 +8,12 @@ use proto::milvus::common::Status;
 use proto::milvus::milvus::CheckHealthResponse;
 use proto::milvus::query::{GetShardLeadersResponse, ShardLeadersList};
 use state::State;
-use state::ids::{CollectionId, ReplicaId, SegmentId, Shard};
-use state::items::{ItemKey, ShardKey};
+use state::ids::{CollectionId, NodeId, ReplicaId, SegmentId, Shard};
+use state::items::ItemKey;
 use state::loads::Load;
 
 use crate::found::id;
-use crate::readers::is_handed_out;
+use crate::readers::offered;
 use crate::session::{nodes, server};
 use crate::status::{CHANNEL_NOT_AVAILABLE, NOT_LOADED, refuse, success};
 
@@ -48,9 +48,8 @@ pub(crate) fn leaders(state: &State, collection: i64) -> GetShardLeadersResponse
     let mut shards = Vec::with_capacity(found.channels.len());
     let channels = (0_u16..).map(Shard).zip(&found.channels);
     for (shard, channel) in channels.filter(|(_, channel)| current.has_channel(channel)) {
-        let leader = |replica: &ReplicaId| leader(state, ShardKey { replica: *replica, shard });
-        let (node_ids, node_addrs): (Vec<i64>, Vec<String>) =
-            load.replicas.iter().filter_map(leader).unzip();
+        let leaders = offered(state, load, shard).into_iter().filter_map(|it| reached(state, it));
+        let (node_ids, node_addrs): (Vec<i64>, Vec<String>) = leaders.unzip();
         if node_ids.is_empty() {
             return not_ready(channel.name.as_str());
         }
@@ -60,8 +59,7 @@ pub(crate) fn leaders(state: &State, collection: i64) -> GetShardLeadersResponse
     GetShardLeadersResponse { status: success(), shards }
 }
 
-fn leader(state: &State, shard: ShardKey) -> Option<(i64, String)> {
-    let node = state.shard_leader(shard).filter(|_| is_handed_out(state, shard))?;
+fn reached(state: &State, node: NodeId) -> Option<(i64, String)> {
     let address = state.live_id(node)?.registration.address.to_string();
     Some((server(state, node)?.0, address))
 }

@@ -43,8 +43,9 @@ pub struct Seen {
     pub partitions: Partitions,
     /// What the data coordinator has dropped.
     pub dropped: BTreeMap<CollectionId, Arc<Dropped>>,
-    /// Nodes whose process waits until it is empty, and then exits.
-    pub exiting: BTreeSet<NodeId>,
+    /// Nodes whose process waits until it is empty and then exits, with the last time at which
+    /// proxies may have been sent there.
+    pub exiting: BTreeMap<NodeId, Timestamp>,
 }
 
 /// What a node is to be quoted with.
@@ -80,6 +81,10 @@ pub fn decide(state: &State, seen: &Seen, busy: &BTreeSet<Slot>, now: Timestamp)
     decided
 }
 
+fn is_up(state: &State, node: NodeId) -> bool {
+    state.live_id(node).is_some_and(|node| node.status == NodeStatus::Up)
+}
+
 /// One node, compared.
 struct At<'a> {
     state: &'a State,
@@ -106,7 +111,7 @@ impl At<'_> {
         self.tell_partitions();
         let Some(items) = state.node_items(self.node) else { return self.release_strays() };
         let mut kept = Kept::default();
-        if self.seen.exiting.contains(&self.node) {
+        if self.seen.exiting.contains_key(&self.node) {
             kept.abandoned = items.items.keys().map(|key| key.replica).collect();
             kept.abandoned.retain(|replica| self.is_abandoned(*replica));
         }
@@ -133,16 +138,43 @@ impl At<'_> {
     /// from it. It is emptied if readers have another replica, or if all of Milvus is stopping.
     fn is_abandoned(&self, replica: ReplicaId) -> bool {
         let state = self.state;
-        let is_up =
-            |node: NodeId| state.live_id(node).is_some_and(|it| it.status == NodeStatus::Up);
-        if !nodes(state).any(|(node, _)| is_up(node.node)) {
+        let is_up = |node: NodeId| is_up(state, node);
+        if !nodes(state).any(|(node, _)| is_up(node.node)) || self.has_left_a_shard(replica) {
             return true;
         }
         let Some(found) = state.replica(replica) else { return false };
         let others = state.load(found.collection).into_iter().flat_map(|load| &load.replicas);
         let mut others = others.filter_map(|other| state.replica(*other));
         !state.has_usable_node(found)
+            && !self.is_remembered()
             && others.any(|it| state.serves_current(it) && state.holders(it.replica).all(is_up))
+    }
+
+    /// There is no way back then: the state still calls the shard readable here, and a leader that
+    /// begins anew answers with its growing rows alone.
+    fn has_left_a_shard(&self, replica: ReplicaId) -> bool {
+        let state = self.state;
+        let Some(collection) = state.replica(replica).map(|it| it.collection) else { return false };
+        let channels = state.collection(collection).into_iter().flat_map(|found| &found.channels);
+        (0_u16..).map(Shard).zip(channels).any(|(shard, channel)| {
+            state.shard_leader(ShardKey { replica, shard }) == Some(self.node)
+                && !self.has.channels.contains_key(channel.name.as_str())
+        })
+    }
+
+    /// Whether its process is to exit, while proxies may still take it for a shard leader.
+    fn is_remembered(&self) -> bool {
+        let offered = self.seen.exiting.get(&self.node);
+        offered.is_some_and(|offered| self.now.since(*offered) < RESTS_MS)
+    }
+
+    /// One segment keeps such a process alive: a proxy that it refuses tries another leader, and
+    /// one that finds it gone does not.
+    fn keeps_alive(&self, collection: CollectionId, segment: SegmentId) -> bool {
+        self.is_remembered()
+            && self.has.segments.keys().next() == Some(&(collection, segment))
+            && self.state.load(collection).is_some()
+            && nodes(self.state).any(|(node, _)| is_up(self.state, node.node))
     }
 
     fn ack(&mut self, key: ItemKey, told: Told, result: ItemResult) {
@@ -176,7 +208,7 @@ impl At<'_> {
                 if told.release {
                     self.ack(key, told, ItemResult::Released);
                 }
-            } else if told.release || leader.is_none() {
+            } else if (told.release || leader.is_none()) && !self.keeps_alive(collection, segment) {
                 // A leader that still serves would answer without the segment: it goes first.
                 self.decided.calls.push(Call::Release { leader, node, channel, segment });
             }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use state::State;
 use state::command::Command;
 use state::epoch::Revision;
-use state::ids::{CollectionId, NodeId};
+use state::ids::{ChannelName, CollectionId, NodeId};
 use state::serving::command::QueryCommand;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
@@ -21,6 +21,7 @@ use crate::error::Error;
 use crate::found::Found;
 use crate::host::Host;
 use crate::outcomes::outcome;
+use crate::readers::offered;
 use crate::watching::{Polled, Watching};
 
 /// Sessions are looked at this often.
@@ -107,7 +108,7 @@ impl<H: Host> Driver<H> {
                 next = Instant::now() + TICK;
                 let state = self.cluster.host.state();
                 let commands = self.watching.follow(&state);
-                self.seen.exiting = self.watching.exiting(&state);
+                self.note_exiting(&state);
                 self.forget(&state);
                 self.record(commands).await;
             }
@@ -129,6 +130,20 @@ impl<H: Host> Driver<H> {
                     Err(error) => self.aborted(&error),
                 }
             }
+        }
+    }
+
+    fn note_exiting(&mut self, state: &State) {
+        let (now, before) = (self.cluster.host.now(), std::mem::take(&mut self.seen.exiting));
+        for node in self.watching.exiting(state) {
+            let mut channels = self.seen.found.get(&node).into_iter().flat_map(|it| &it.channels);
+            let is_offered = channels.any(|(name, _)| {
+                let shard = ChannelName::new(name).ok().and_then(|it| state.shard_named(&it));
+                let of_load = shard.and_then(|(of, shard)| Some((state.load(of)?, shard)));
+                of_load.is_some_and(|(load, shard)| offered(state, load, shard).contains(&node))
+            });
+            let last = before.get(&node).copied().filter(|_| !is_offered);
+            self.seen.exiting.insert(node, last.unwrap_or(now));
         }
     }
 

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use state::State;
 use state::epoch::Revision;
-use state::ids::{CollectionId, PartitionId, Shard};
+use state::ids::{CollectionId, NodeId, PartitionId, Shard};
 use state::items::{Item, Leaving, ShardKey};
 use state::loads::replica::ReplicaPhase;
 use state::loads::{Load, LoadStatus};
+use state::node::NodeStatus;
 use tokio::time::timeout;
 
 use crate::host::Host;
@@ -28,11 +29,22 @@ pub(crate) fn needs(state: &State, load: &Load, shard: ShardKey) -> Revision {
     view.changed.max(view.must).max(view.prepared).max(load.requested)
 }
 
-/// Whether proxies are sent to the leader of this shard.
-pub(crate) fn is_handed_out(state: &State, shard: ShardKey) -> bool {
+/// Whether proxies may be sent to the leader of this shard.
+fn is_handed_out(state: &State, shard: ShardKey) -> bool {
     state.replica(shard.replica).is_some_and(|replica| {
         replica.phase != ReplicaPhase::Joining && state.is_serviceable(replica.collection, shard)
     })
+}
+
+/// The leaders of a shard that proxies are told of. One that is stopping is left out where there is
+/// another: a call that meets a process that has exited fails without trying the next one.
+pub(crate) fn offered(state: &State, load: &Load, shard: Shard) -> Vec<NodeId> {
+    let shards = load.replicas.iter().map(|replica| ShardKey { replica: *replica, shard });
+    let ready = shards.filter(|shard| is_handed_out(state, *shard));
+    let is_up = |node: &NodeId| state.live_id(*node).is_some_and(|it| it.status == NodeStatus::Up);
+    let (up, stopping): (Vec<NodeId>, Vec<NodeId>) =
+        ready.filter_map(|shard| state.shard_leader(shard)).partition(is_up);
+    if up.is_empty() { stopping } else { up }
 }
 
 /// Whether a former shard leader, which proxies may still ask, was replaced before the load
