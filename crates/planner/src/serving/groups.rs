@@ -77,7 +77,9 @@ fn rescue(state: &State) -> Vec<Step> {
         if config.limits == 0 || !serves(to) || !state.nodes_in(to).is_empty() {
             continue;
         }
-        if state.replicas_in(to).into_iter().all(|replica| is_served_elsewhere(state, replica)) {
+        // Only the limits of the default group do not say that all its nodes were transferred.
+        let mut replicas = state.replicas_in(to).into_iter();
+        if to.is_default() && replicas.all(|replica| is_served_elsewhere(state, replica)) {
             continue;
         }
         let accepted = |(node, _): &(NodeId, &GroupName)| {
