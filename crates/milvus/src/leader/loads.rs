@@ -122,10 +122,14 @@ impl<H: Host> Leader<H> {
     /// Brings the catalogue up to all that is flushed.
     async fn catch_up(&self, collection: CollectionId) -> Done {
         let began = Instant::now();
+        // No wait will bring a collection of which Milvus has no record.
+        let exists = || self.cluster.records(&self.cluster.host.state()).exists(collection);
         loop {
             match self.cluster.refresh(collection, Depth::Flushed).await {
                 Ok(_) => return Ok(()),
-                Err(error) if !error.is_transient() => return Err(status::error(&error).into()),
+                Err(error) if !error.is_transient() || !exists() => {
+                    return Err(status::error(&error).into());
+                }
                 Err(error) if began.elapsed() >= PATIENCE => {
                     return Err(Failure::Unavailable(error.to_string()));
                 }
