@@ -15,7 +15,7 @@ const GATE: [&[&str]; 5] = [
     &["users"],
     &["story", "--coordinator", "milvus"],
     &["story", "--separate", "--tls"],
-    &["stories", "--seeds", "1-2", "--jobs", "2", "--no-shrink"],
+    &["stories", "--seeds", "1-2", "--steps", "50", "--jobs", "4", "--no-shrink"],
 ];
 /// How the tests say that this machine can't run them.
 const LEFT_OUT: i32 = 77;

@@ -13,8 +13,16 @@ use crate::workspace::Workspace;
 
 /// The modules of tests/it that keep every processor busy; `sim::` is `query_sim::` as well.
 const SIMULATIONS: [&str; 2] = ["sim::", "stack::"];
+/// Tests in tests/it that put a group under load, and judge how much it gets done.
+const UNDER_LOAD: [&str; 5] = [
+    "field_reports::watchers_that_fall_behind",
+    "leases::leases_outlive_their_leaders",
+    "process::a_load_survives_its_leader",
+    "process::nothing_acknowledged_is_lost",
+    "process::the_drills_prove",
+];
 /// Most other tests wait for timers and disks.
-const AT_ONCE: &str = "6";
+const AT_ONCE: &str = "4";
 /// What the quick gate runs of the simulations.
 const QUICK: [&str; 2] = ["sim::nothing_forbidden", "query_sim::loaded_collections"];
 const QUICK_SEEDS: &str = "100";
@@ -59,11 +67,14 @@ pub(crate) fn others(workspace: &Workspace) -> anyhow::Result<()> {
     let commands = build(workspace)?.iter().map(|program| {
         let mut command = program.command(workspace)?;
         if program.path == simulator.path {
-            command.args(SIMULATIONS.iter().flat_map(|module| ["--skip", module]));
+            let apart = SIMULATIONS.iter().chain(&UNDER_LOAD);
+            command.args(apart.flat_map(|name| ["--skip", name]));
         }
         Ok(command)
     });
-    run_all(commands)
+    let mut alone = simulator.command(workspace)?;
+    alone.args(UNDER_LOAD).env("RUST_TEST_THREADS", "1");
+    run_all(commands.chain([Ok(alone)]))
 }
 
 /// The seeded simulations, to be run beside tests that wait.
