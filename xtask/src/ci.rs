@@ -109,7 +109,9 @@ fn verdict(name: &str, result: anyhow::Result<()>, start: Instant) -> anyhow::Re
 }
 
 fn package(workspace: &Workspace) -> anyhow::Result<()> {
-    cargo(workspace, "package --locked --workspace --no-verify --allow-dirty --quiet")
+    // `tests` is never published, and depends on `sim`, which no registry has.
+    let flags = "--locked --workspace --exclude tests --no-verify --allow-dirty --quiet";
+    cargo(workspace, &format!("package {flags}"))
 }
 
 fn clippy(workspace: &Workspace) -> anyhow::Result<Command> {
