@@ -80,7 +80,7 @@ pub(crate) fn others(workspace: &Workspace) -> anyhow::Result<()> {
 /// The seeded simulations, to be run beside tests that wait.
 pub(crate) fn simulations(workspace: &Workspace) -> anyhow::Result<Command> {
     let mut command = simulator(workspace)?.command(workspace)?;
-    command.args(SIMULATIONS).env("RUST_TEST_THREADS", "1");
+    command.args(SIMULATIONS).env("RUST_TEST_THREADS", "2");
     Ok(command)
 }
 
