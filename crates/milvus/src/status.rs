@@ -35,7 +35,7 @@ pub(crate) fn success() -> Option<Status> {
 }
 
 pub(crate) fn refuse(reason: Reason, text: impl Into<String>) -> Status {
-    let retriable = [CHANNEL_NOT_AVAILABLE, NOT_FULLY_LOADED].contains(&reason);
+    let retriable = reason == CHANNEL_NOT_AVAILABLE;
     let Reason { code, old } = reason;
     Status { error_code: old, reason: text.into(), code, retriable, detail: String::new() }
 }
