@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use crate::epoch::Revision;
+use crate::epoch::{AssignmentEpoch, Revision};
 use crate::ids::{NodeId, ReplicaId, Text};
 use crate::items::{
     Assignment, FailureKind, Item, ItemAck, ItemKey, ItemResult, Place, ShardKey, ViewAck,
@@ -80,7 +80,7 @@ impl State {
 /// Whether the node was told, under this epoch, to do what it speaks of.
 fn is_in_force(state: &State, node: NodeId, ack: &ItemAck) -> bool {
     match ack.result {
-        ItemResult::Failed { .. } if is_served_by_backup(state, node, ack) => true,
+        ItemResult::Failed { .. } if state.may_report_loss(node, ack.key, ack.epoch) => true,
         ItemResult::Loaded { .. } | ItemResult::Failed { .. } => {
             let told =
                 |item: &Assignment| item.place.loading() == Some(node) && item.epoch == ack.epoch;
@@ -93,13 +93,18 @@ fn is_in_force(state: &State, node: NodeId, ack: &ItemAck) -> bool {
     }
 }
 
-/// Whether only an earlier generation heard that the node serves it. If the node gave it up after
-/// the backup, it has to load it again, which may fail.
-fn is_served_by_backup(state: &State, node: NodeId, ack: &ItemAck) -> bool {
-    let served =
-        |item: &Assignment| item.place == Place::Serving { on: node } && item.epoch == ack.epoch;
-    ack.epoch.revision().generation() < state.revision().generation()
-        && state.item(ack.key).is_some_and(served)
+impl State {
+    /// Whether a node may report as failed what it serves under this epoch: a channel that it has
+    /// lost, or anything that only an earlier generation heard of. It may have given that up after
+    /// the backup, and loading it again may fail.
+    #[must_use]
+    pub fn may_report_loss(&self, node: NodeId, key: ItemKey, epoch: AssignmentEpoch) -> bool {
+        let served =
+            |item: &Assignment| item.place == Place::Serving { on: node } && item.epoch == epoch;
+        let is_led = matches!(key.item, Item::Channel(_)) && self.level() >= level::NEW_LEADERS;
+        (is_led || epoch.revision().generation() < self.revision().generation())
+            && self.item(key).is_some_and(served)
+    }
 }
 
 /// Items that the node was told to load under this epoch and has loaded.

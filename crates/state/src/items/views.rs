@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::epoch::Revision;
 use crate::ids::{CollectionId, Shard};
 use crate::items::{ItemKey, Leaving, ShardKey, ShardView};
+use crate::level;
 use crate::serving::Writer;
 
 /// What shard leaders know.
@@ -68,9 +69,13 @@ impl Writer<'_> {
     /// searches to what is leaving.
     pub(crate) fn leader_changed(&mut self, shard: ShardKey) {
         let changed = self.revision;
+        // It begins behind what was flushed, and misses those rows until it has any view at all,
+        // even where the current target has no segment.
+        let least = Revision(u64::from(self.level >= level::NEW_LEADERS));
         self.change_view(shard, |view| {
             view.changed = changed;
             view.acked = Revision::default();
+            view.must = view.must.max(least);
         });
         if self.query.leader_of(shard).is_none() {
             self.tell_leaving(shard, Revision(u64::MAX));

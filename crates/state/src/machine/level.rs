@@ -32,6 +32,9 @@ pub const USERS: u32 = 6;
 pub const EXITS: u32 = 7;
 /// From here on a refresh can be waited for, and a whole load can leave out partitions.
 pub const MILVUS_LOADS: u32 = 7;
+/// From here on a shard is not readable before its leader has acknowledged a view, and a leader
+/// can report that it has lost its channel.
+pub const NEW_LEADERS: u32 = 7;
 /// From here on names of resource groups are as long as those of Milvus.
 pub const LONG_GROUP_NAMES: u32 = 7;
 /// From here on an item that failed remembers every node that it failed on.

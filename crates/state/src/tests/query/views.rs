@@ -5,11 +5,13 @@ use alloc::vec::Vec;
 
 use super::fixture::{Cluster, sealed, segments_of};
 use crate::catalog::CatalogChange;
+use crate::command::Command;
 use crate::epoch::Revision;
 use crate::groups::GroupConfig;
-use crate::ids::{CollectionId, GroupName, NodeId, ReplicaId, SegmentId, Shard};
+use crate::ids::{CollectionId, GroupName, NodeId, ReplicaId, SegmentId, Shard, Text};
 use crate::items::decision::ItemAction;
-use crate::items::{ItemAck, ItemKey, ItemResult, ShardKey, ViewAck};
+use crate::items::{FailureKind, ItemAck, ItemKey, ItemResult, ShardKey, ViewAck};
+use crate::level;
 use crate::loads::LoadUpdate;
 use crate::loads::replica::ReplicaPhase;
 use crate::outcome::{AckOutcome, Facts, Outcome};
@@ -86,6 +88,47 @@ fn a_leader_after_none_has_to_know_what_went_meanwhile() {
     assert!(!cluster.state.is_serviceable(ONE, shard));
     knows(&mut cluster, nodes[2], shard);
     assert!(cluster.state.is_serviceable(ONE, shard));
+}
+
+/// A leader consumes from the newest checkpoint. Rows that were flushed before it are missed until
+/// it has taken up a target, even if the current one has no segment.
+#[test]
+fn a_new_leader_of_a_shard_without_segments_has_to_acknowledge_a_view() {
+    for (level, waits) in [(level::NEW_LEADERS - 1, false), (level::NEW_LEADERS, true)] {
+        let mut cluster = Cluster::new();
+        cluster.accept(Command::SetLevel { level });
+        let nodes = ["q1", "q2"].map(|name| cluster.node(name));
+        cluster.collection(1, &["a"], &[]);
+        cluster.load(1, 1);
+        let replica = cluster.first_replica(1);
+        let shard = ShardKey { replica, shard: SHARD };
+        for node in nodes {
+            cluster.act(ItemKey::channel(replica, SHARD), ItemAction::Assign { to: node });
+            assert!(leads(&mut cluster, node, replica, Revision(0)));
+            assert_eq!(cluster.state.is_serviceable(ONE, shard), !waits, "level {level}");
+            knows(&mut cluster, node, shard);
+            assert!(cluster.state.is_serviceable(ONE, shard));
+            cluster.revoke(node);
+        }
+    }
+}
+
+#[test]
+fn a_leader_can_say_that_it_has_lost_its_channel() {
+    for (level, is_heard) in [(level::NEW_LEADERS - 1, false), (level::NEW_LEADERS, true)] {
+        let (mut cluster, nodes, replica) = led();
+        cluster.accept(Command::SetLevel { level });
+        let key = ItemKey::channel(replica, SHARD);
+        let result = ItemResult::Failed { kind: FailureKind::Other, reason: Text::default() };
+        let acks = Vec::from([ItemAck { key, epoch: cluster.state.item_epoch(key), result }]);
+        for node in [nodes[1], nodes[0]] {
+            assert!(cluster.state.is_serviceable(ONE, ShardKey { replica, shard: SHARD }));
+            let (node, acks) = (cluster.node_ref(node), acks.clone());
+            cluster.query(QueryCommand::Report { node, acks, views: Vec::new() });
+        }
+        let leader = cluster.state.shard_leader(ShardKey { replica, shard: SHARD });
+        assert_eq!(leader.is_none(), is_heard, "level {level}");
+    }
 }
 
 /// Two replicas on a node each; the second one joins.
