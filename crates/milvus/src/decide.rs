@@ -311,6 +311,15 @@ impl At<'_> {
             if self.seen.exiting.keys().any(|it| self.may_have_left(*it, key.replica)) {
                 return;
             }
+            // Watched again in silence, it would be read with its growing rows alone.
+            if state.may_report_loss(node, key, told.epoch) {
+                let reason = Text::cut("the node no longer watches the channel");
+                return self.ack(
+                    key,
+                    told,
+                    ItemResult::Failed { kind: FailureKind::Other, reason },
+                );
+            }
             let watch = Call::Watch { node, shard, channel, partitions: visible(load) };
             return self.decided.calls.push(watch);
         };

@@ -36,11 +36,9 @@ fn is_serving(state: &State, shard: ShardKey) -> bool {
     })
 }
 
-/// Whether proxies may be sent to the leader of this shard.
-///
-/// 1. The current target has no sealed segment of the shard, so the state asks nothing of a leader.
-/// 2. Its rows are flushed, and a new leader begins behind them.
-/// 3. Until it has shown a target, that leader answers with a success and none of these rows.
+/// Whether proxies may be sent to the leader of this shard. One that has shown no target answers
+/// with a success and without the flushed rows, and below [`state::level::NEW_LEADERS`] the state
+/// may call it readable all the same.
 #[must_use]
 pub fn is_handed_out(state: &State, shard: ShardKey) -> bool {
     is_serving(state, shard) && state.shard_view(shard).acked > Revision::default()

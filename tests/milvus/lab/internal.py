@@ -47,6 +47,17 @@ class Inside:
             raise Failed(f"query node {node} does not say what it holds: {found.status.reason}")
         return found
 
+    def unsubscribe(self, node: int) -> None:
+        """Takes one of its channels from this query node, as another coordinator might."""
+        it = self.distribution(node).channels[0]
+        request = messages.UnsubscribeRequest(
+            base={"target": self.server(node)}, collection=it.collection, channel=it.name
+        )
+        address = f"127.0.0.1:{query_node_port(node)}"
+        status = call(address, "QueryNode/UnsubDmChannel", request, messages.Status, 30)
+        if status.code or status.error_code:
+            raise Failed(f"query node {node} keeps {it.name}: {status.reason}")
+
     def coordinator(self, method: str, request: Message, answer: Message, timeout: int) -> Message:
         address = self.sessions("querycoord")["querycoord"]["Address"]
         return call(address, f"QueryCoord/{method}", request, answer, timeout)

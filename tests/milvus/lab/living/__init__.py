@@ -8,6 +8,8 @@ CASES = [
     "collected",
     "released",
     "fresh",
+    "added",
+    "unsubscribed",
     "kills",
     "killed",
     "short",

@@ -1,5 +1,5 @@
-//! A shard gets a new leader while its first flushed segments are being handed over: the current
-//! target has none, and the new leader does not consume their rows.
+//! A new leader of a shard does not consume the rows that were flushed, so it must not be read
+//! before it shows their segments.
 
 use milvus::readers::is_handed_out;
 use state::command::Command;
@@ -10,7 +10,8 @@ use super::{COLLECTIONS, Run, id, names};
 
 const COLLECTION: i64 = COLLECTIONS[0];
 
-/// Every search is checked, until all shards of so many replicas are readable.
+/// The current target has no segment yet. Every search is checked, until all shards of so many
+/// replicas are readable.
 fn after_the_first_flush(replicas: usize, then: impl Fn(&mut Run, CollectionId)) {
     for seed in 1..=10 {
         let (mut run, collection) = (Run::new(seed), CollectionId(id(COLLECTION)));
@@ -42,4 +43,26 @@ fn a_successor_is_not_read_before_it_has_what_was_flushed() {
         run.world.nodes.remove(&run.server(leader).unwrap());
         run.done(Command::Revoke { node: run.state.node_ref(leader).unwrap() });
     });
+}
+
+/// As when Milvus' own coordinator has had the place in between.
+#[test]
+fn a_leader_that_begins_anew_is_not_read_before_it_has_its_segments() {
+    for seed in 1..=10 {
+        let (mut run, collection) = (Run::new(seed), CollectionId(id(COLLECTION)));
+        run.settles();
+        let replica = run.state.load(collection).unwrap().replicas[0];
+        let shard = ShardKey { replica, shard: Shard(0) };
+        let leader = run.state.shard_leader(shard).unwrap();
+        let node = run.world.nodes.get_mut(&run.server(leader).unwrap()).unwrap();
+        node.channels.remove(&names(COLLECTION)[0]).unwrap();
+        run.poll(leader);
+        for _ in 0..150 {
+            run.now += 100;
+            run.turn();
+        }
+        let leader = run.server(run.state.shard_leader(shard).unwrap()).unwrap();
+        assert!(is_handed_out(&run.state, shard), "seed {seed}");
+        run.world.search(leader, &names(COLLECTION)[0]).unwrap();
+    }
 }
