@@ -143,6 +143,7 @@ def run(
     from lab.restore import Restore
     from lab.secured import Secured
     from lab.stories import steps
+    from lab.stories.meanwhile import Overlapping
     from lab.stories.teller import Teller
     from lab.story import Story
     from lab.users import Users
@@ -168,7 +169,8 @@ def run(
         Leases(group, options.number, options.ttl, found).run(options.measure)
         return
     if options.command == "tell":
-        Teller(steps.Story.parse(options.file.read_text()), processes, group, data).run(found)
+        teller = Overlapping if group.coordinator else Teller
+        teller(steps.Story.parse(options.file.read_text()), processes, group, data).run(found)
         return
     separate = options.command in ("faults", "members") or options.separate
     milvus = (Separate if separate else Standalone)(processes, data / "milvus", group)

@@ -25,6 +25,7 @@ def tally(records: list[Json]) -> Json:
     return {
         "steps": len(records),
         "reads": sum(record["reads"] for record in records),
+        "reads during steps": sum(record.get("reads meanwhile", 0) for record in records),
         "steps with deleted rows back after a compaction": sum(
             "deleted rows back" in record for record in records
         ),

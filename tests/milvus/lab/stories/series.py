@@ -6,6 +6,7 @@ import json
 import shutil
 import subprocess
 import sys
+import tempfile
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -135,6 +136,10 @@ class Series:
     def report(self, story: Story, failures: list[Json]) -> None:
         said = [f"seed {story.seed} FAILS"]
         said += [f"  step {it['step']}, {it['what']}: {it['text']}" for it in failures]
+        if not self.options.keep:  # a race may not come again
+            kept = tempfile.mkdtemp(prefix=f"quorate-seed-{story.seed}-")
+            shutil.copytree(self.data / f"seed-{story.seed}", kept, dirs_exist_ok=True)
+            said.append(f"  its logs are in {kept}")
         say(*said)
         if failures[0]["step"] is None:
             return
