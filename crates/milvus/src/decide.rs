@@ -6,6 +6,7 @@ mod call;
 mod growing;
 mod lead;
 mod partitions;
+mod searches;
 mod strays;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,9 +25,11 @@ use state::node::NodeStatus;
 pub use call::{Call, Channel, Shown, Slot};
 pub use growing::{Dropped, Listing};
 pub use partitions::Partitions;
+pub use searches::Departures;
 pub use strays::{Stray, strays};
 
 use self::lead::Led;
+use self::searches::Leaders;
 use crate::found::{Found, Held, View};
 use crate::readers::{is_outdated, needs, visible};
 use crate::session::nodes;
@@ -47,6 +50,22 @@ pub struct Seen {
     /// Nodes whose process waits until it is empty and then exits, with the last time at which
     /// proxies may have been sent there.
     pub exiting: BTreeMap<NodeId, Timestamp>,
+    /// Which channels nodes have given up lately.
+    pub departures: Departures,
+}
+
+impl Seen {
+    /// A node has said what it has. False: nothing new.
+    pub fn observe(&mut self, node: NodeId, has: Found, now: Timestamp) -> bool {
+        self.partitions.observe(node, &has);
+        match self.found.get(&node) {
+            Some(had) if **had == has => return false,
+            Some(had) => self.departures.observe(node, had, &has, now),
+            None => {}
+        }
+        self.found.insert(node, Arc::new(has));
+        true
+    }
 }
 
 /// What a node is to be quoted with.
@@ -75,9 +94,9 @@ pub struct Decided {
 /// way: of what they are about nothing is concluded, since it changes.
 #[must_use]
 pub fn decide(state: &State, seen: &Seen, busy: &BTreeSet<Slot>, now: Timestamp) -> Decided {
-    let mut decided = Decided::default();
+    let (mut decided, leaders) = (Decided::default(), &Leaders::of(state, seen, busy));
     for (node, has) in seen.found.iter().filter(|(node, _)| state.live_id(**node).is_some()) {
-        At { state, seen, busy, now, node: *node, has, decided: &mut decided }.decide();
+        At { state, seen, busy, leaders, now, node: *node, has, decided: &mut decided }.decide();
     }
     decided
 }
@@ -91,6 +110,7 @@ struct At<'a> {
     state: &'a State,
     seen: &'a Seen,
     busy: &'a BTreeSet<Slot>,
+    leaders: &'a Leaders<'a>,
     now: Timestamp,
     node: NodeId,
     has: &'a Found,
@@ -101,7 +121,6 @@ struct At<'a> {
 #[derive(Default)]
 struct Kept {
     segments: BTreeSet<(CollectionId, SegmentId)>,
-    channels: BTreeSet<(CollectionId, Shard)>,
     /// Replicas that it gives up although the state wants them here.
     abandoned: BTreeSet<ReplicaId>,
 }
@@ -120,11 +139,11 @@ impl At<'_> {
             if told.release || kept.abandoned.contains(&key.replica) {
                 continue;
             }
-            let Some((collection, shard)) = state.told_shard(self.node, *key) else { continue };
-            match key.item {
-                Item::Segment(segment) => kept.segments.insert((collection, segment)),
-                Item::Channel(_) => kept.channels.insert((collection, shard)),
-            };
+            if let Item::Segment(segment) = key.item
+                && let Some((collection, _)) = state.told_shard(self.node, *key)
+            {
+                kept.segments.insert((collection, segment));
+            }
         }
         for (key, told) in &items.items {
             match key.item {
@@ -218,12 +237,16 @@ impl At<'_> {
         let Some(channel) = self.channel_of(collection, shard) else { return };
         let leader = self.leader(ShardKey { replica: key.replica, shard }, &channel);
         if told.release || abandoned {
+            // Of an abandoned replica the leader goes first: it would answer without the segment.
             if held.is_none() || kept.segments.contains(&(collection, segment)) {
                 if told.release {
                     self.ack(key, told, ItemResult::Released);
                 }
-            } else if (told.release || leader.is_none()) && !self.keeps_alive(collection, segment) {
-                // A leader that still serves would answer without the segment: it goes first.
+            } else if (told.release || leader.is_none())
+                && !self.keeps_alive(collection, segment)
+                && !self.is_searched(&channel, segment)
+            {
+                let leader = leader.filter(|_| !self.is_last(key, &channel, segment));
                 self.decided.calls.push(Call::Release { leader, node, channel, segment });
             }
             return;
@@ -292,7 +315,7 @@ impl At<'_> {
         let watched = self.has.channels.get(&channel.name).copied();
         let abandoned = kept.abandoned.contains(&key.replica);
         if told.release || abandoned {
-            if watched.is_some() && !kept.channels.contains(&(collection, shard)) {
+            if watched.is_some() {
                 if abandoned || !self.rests(key, shard, &channel) {
                     self.decided.calls.push(Call::Unwatch { node, channel });
                 }
@@ -301,9 +324,8 @@ impl At<'_> {
             }
             return;
         }
-        let Some(((item, loads), load)) = self.role(key, told).zip(state.load(collection)) else {
-            return;
-        };
+        let role = self.role(key, told).filter(|_| !self.leaders.goes(node, collection, shard));
+        let Some(((item, loads), load)) = role.zip(state.load(collection)) else { return };
         let shard = ShardKey { replica: key.replica, shard };
         let Some(watched) = watched else {
             // A hand-over could not end, since segments are gone that the state calls served; and
@@ -319,6 +341,9 @@ impl At<'_> {
                     told,
                     ItemResult::Failed { kind: FailureKind::Other, reason },
                 );
+            }
+            if self.is_still_asked(load, &channel) {
+                return;
             }
             let watch = Call::Watch { node, shard, channel, partitions: visible(load) };
             return self.decided.calls.push(watch);

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{debug, info, warn};
 
 use crate::cluster::Cluster;
-use crate::decide::{Call, Decided, Report, Seen, Slot, decide, strays};
+use crate::decide::{Call, Decided, Departures, Report, Seen, Slot, decide, strays};
 use crate::error::Error;
 use crate::found::Found;
 use crate::host::Host;
@@ -90,8 +90,8 @@ impl<H: Host> Driver<H> {
     pub(crate) fn new(cluster: Arc<Cluster<H>>) -> Self {
         Self {
             watching: Watching::new(Arc::clone(&cluster)),
+            seen: Seen { departures: Departures::since(cluster.host.now()), ..Seen::default() },
             cluster,
-            seen: Seen::default(),
             generation: 0,
             calls: JoinSet::new(),
             open: BTreeMap::new(),
@@ -227,9 +227,7 @@ impl<H: Host> Driver<H> {
                 commands.extend(done.map(Command::Query));
                 self.decided = None;
             }
-            self.seen.partitions.observe(node, &found);
-            if self.seen.found.get(&node).is_none_or(|known| **known != found) {
-                self.seen.found.insert(node, Arc::new(found));
+            if self.seen.observe(node, found, self.cluster.host.now()) {
                 self.decided = None;
                 self.count_strays(&state);
             }

@@ -36,7 +36,7 @@ class Meter:
     """Makes the call every so many seconds, though earlier ones still wait: but no more than `most`
     at a time, which would only burden a slow server. `with` begins and ends."""
 
-    def __init__(self, name: str, every: float, most: int, call: Callable[[int], None]) -> None:
+    def __init__(self, name: str, every: float, most: int, call: Callable[[int], object]) -> None:
         self.name, self.every, self.call = name, every, call
         self.answers, self.wrong = list[Answer](), list[str]()
         self.ended = threading.Event()

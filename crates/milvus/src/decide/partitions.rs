@@ -90,7 +90,7 @@ impl Partitions {
     }
 
     /// A node forgets its list with the last thing that it has of a collection.
-    pub fn observe(&mut self, node: NodeId, has: &Found) {
+    pub(super) fn observe(&mut self, node: NodeId, has: &Found) {
         self.lists
             .retain(|(of, collection), _| *of != node || has.collections.contains_key(collection));
         self.hidden.retain(|(of, channel), _| *of != node || has.channels.contains_key(channel));

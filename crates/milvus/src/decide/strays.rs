@@ -42,6 +42,9 @@ impl At<'_> {
                 continue;
             }
             let channel = Channel { collection: *collection, name: held.channel.clone() };
+            if self.is_searched(&channel, *segment) {
+                continue;
+            }
             let (leader, node) = (None, self.node);
             self.decided.calls.push(Call::Release { leader, node, channel, segment: *segment });
         }

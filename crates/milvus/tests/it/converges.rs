@@ -2,7 +2,6 @@
 //! state wants, and no search that succeeds misses a row or has it twice.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use milvus::decide::{Call, Seen, Slot, decide};
 use milvus::found::Found;
@@ -64,6 +63,7 @@ mod catalogue;
 mod exits;
 mod growing;
 mod newcomers;
+mod reversals;
 mod stalled;
 
 struct Run {
@@ -247,9 +247,7 @@ impl Run {
     fn poll(&mut self, node: NodeId) {
         let answer = self.server(node).ok().and_then(|server| self.world.distribution(server));
         if let Some(answer) = answer {
-            let found = Found::read(&answer);
-            self.seen.partitions.observe(node, &found);
-            self.seen.found.insert(node, Arc::new(found));
+            self.seen.observe(node, Found::read(&answer), Timestamp(self.now));
         }
     }
 

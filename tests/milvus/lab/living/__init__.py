@@ -10,6 +10,8 @@ CASES = [
     "fresh",
     "added",
     "unsubscribed",
+    "reversals",
+    "reloaded",
     "kills",
     "killed",
     "short",
