@@ -73,18 +73,13 @@ impl<H: Host> Cluster<H> {
             }
             Call::Tell { leader, replica, channel, segments, version } => {
                 let request = self.telling(channel.collection, &segments, version).await?;
+                let copies = request.actions.iter().map(|it| (it.segment_id, it.node_id));
+                self.sync(leader, replica, channel.clone(), forgetting(copies)).await?;
                 self.sync(leader, replica, channel, request).await
             }
             Call::Forget { leader, replica, channel, segments } => {
-                let action = |(segment, at): (SegmentId, ServerId)| SyncAction {
-                    r#type: REMOVE,
-                    segment_id: wire(segment.0),
-                    node_id: at.0,
-                    ..SyncAction::default()
-                };
-                let actions = segments.into_iter().map(action).collect();
-                let request = SyncDistributionRequest { actions, ..Default::default() };
-                self.sync(leader, replica, channel, request).await
+                let copies = segments.into_iter().map(|(segment, at)| (wire(segment.0), at.0));
+                self.sync(leader, replica, channel, forgetting(copies)).await
             }
             Call::Show { leader, replica, channel, shown } => {
                 self.sync(leader, replica, channel.clone(), showing(&shown)).await?;
@@ -97,7 +92,11 @@ impl<H: Host> Cluster<H> {
             Call::Shed { leader, channel, segments } => {
                 self.release(Some(leader), leader, channel, (STREAMING, &segments)).await
             }
-            Call::Release { leader, node, channel, segment } => {
+            Call::Release { leader, others, node, channel, segment } => {
+                let copy = (wire(segment.0), self.server(node)?.1.0);
+                for (other, replica) in others {
+                    self.sync(other, replica, channel.clone(), forgetting([copy])).await?;
+                }
                 self.release(leader, node, channel, (HISTORICAL, &[segment])).await
             }
         }
@@ -358,6 +357,18 @@ impl<H: Host> Cluster<H> {
         let asked = client.release_segments(within(deadline, request));
         check(call, Some(&answer(call, &address, deadline, asked).await?))
     }
+}
+
+/// `copies`: each a segment and the node that has it.
+fn forgetting(copies: impl IntoIterator<Item = (i64, i64)>) -> SyncDistributionRequest {
+    let action = |(segment_id, node_id): (i64, i64)| SyncAction {
+        r#type: REMOVE,
+        segment_id,
+        node_id,
+        ..SyncAction::default()
+    };
+    let actions = copies.into_iter().map(action).collect();
+    SyncDistributionRequest { actions, ..Default::default() }
 }
 
 fn showing(shown: &Shown) -> SyncDistributionRequest {

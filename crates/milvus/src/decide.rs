@@ -29,10 +29,10 @@ pub use searches::Departures;
 pub use strays::{Stray, strays};
 
 use self::lead::Led;
-use self::searches::Leaders;
+use self::searches::{Leaders, Unwanted};
 use crate::found::{Found, Held, View};
 use crate::readers::{is_outdated, needs, visible};
-use crate::session::nodes;
+use crate::session::{nodes, server};
 use crate::version::{above, is_foreign, revision_of};
 
 /// A former leader of a shard goes on consuming for this long: proxies ask it for up to 3 s more.
@@ -242,12 +242,8 @@ impl At<'_> {
                 if told.release {
                     self.ack(key, told, ItemResult::Released);
                 }
-            } else if (told.release || leader.is_none())
-                && !self.keeps_alive(collection, segment)
-                && !self.is_searched(&channel, segment)
-            {
-                let leader = leader.filter(|_| !self.is_last(key, &channel, segment));
-                self.decided.calls.push(Call::Release { leader, node, channel, segment });
+            } else if (told.release || leader.is_none()) && !self.keeps_alive(collection, segment) {
+                self.release(channel, segment, Unwanted::Told { leader });
             }
             return;
         }
@@ -295,7 +291,12 @@ impl At<'_> {
         segment: SegmentId,
     ) -> Option<Call> {
         let view = self.seen.found.get(&leader)?.views.get(&channel.name)?;
-        let entry = view.segments.get(&segment).map_or(0, |(_, version)| *version);
+        let (at, entry) = view.segments.get(&segment).copied().unzip();
+        // It takes the lost copy for complete, and would replay no deletes into the new one.
+        if at.is_some() && at == server(self.state, self.node) {
+            return Some(Call::Unwatch { node: leader, channel });
+        }
+        let entry = entry.unwrap_or_default();
         let version = above(self.state.revision(), entry.max(view.target))?;
         let load = self.state.load(channel.collection)?;
         if view.segments.contains_key(&segment) && !self.may_take_over(load, segment) {
@@ -351,7 +352,8 @@ impl At<'_> {
         // It is still being watched: what the node has to say of it comes later.
         let Some(view) = self.has.views.get(&channel.name) else { return };
         let present = state.revision();
-        if is_foreign(watched.version, present) || is_foreign(view.target, present) {
+        let is_foreign = is_foreign(watched.version, present) || is_foreign(view.target, present);
+        if is_foreign || (loads && self.has_slept(view)) {
             return self.decided.calls.push(Call::Unwatch { node, channel });
         }
         let begun = revision_of(watched.version);
@@ -367,6 +369,13 @@ impl At<'_> {
             let report = self.decided.reports.entry(node).or_default();
             report.views.push(ViewAck { shard, revision: known });
         }
+    }
+
+    /// Whether this node led the shard before it was given up and came back. It has not heard which
+    /// copies went meanwhile, and would replay no deletes into one that returns.
+    fn has_slept(&self, view: &View) -> bool {
+        let back = self.state.live_id(self.node).map(|it| it.epoch.revision());
+        view.segments.values().any(|(_, version)| Some(revision_of(*version)) < back)
     }
 
     /// What may be acknowledged for a leader that has shown nothing in a first load: it sends no

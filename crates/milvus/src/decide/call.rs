@@ -48,7 +48,8 @@ pub enum Call {
         /// Left as they are for now: searches may still reach segments of them.
         kept: Vec<PartitionId>,
     },
-    /// The leader is to know who holds segments that are loaded already.
+    /// The leader is to know who holds segments that are loaded already. It forgets these copies
+    /// first: into one that it has known before, it would not replay the deletes that it missed.
     Tell {
         leader: NodeId,
         replica: ReplicaId,
@@ -70,7 +71,14 @@ pub enum Call {
     Shed { leader: NodeId, channel: Channel, segments: Vec<SegmentId> },
     /// A node is to release a segment; through the leader, if there is one, which first waits for
     /// the searches that use it.
-    Release { leader: Option<NodeId>, node: NodeId, channel: Channel, segment: SegmentId },
+    Release {
+        leader: Option<NodeId>,
+        /// The other leaders of the channel, which forget the copy before it goes.
+        others: Vec<(NodeId, ReplicaId)>,
+        node: NodeId,
+        channel: Channel,
+        segment: SegmentId,
+    },
 }
 
 /// A channel of a collection, by name.
@@ -159,7 +167,9 @@ impl Call {
             Self::Forget { leader, .. } | Self::Show { leader, .. } | Self::Shed { leader, .. } => {
                 BTreeSet::from([*leader])
             }
-            Self::Release { leader, node, .. } => leader.iter().chain([node]).copied().collect(),
+            Self::Release { leader, others, node, .. } => {
+                others.iter().map(|(it, _)| it).chain(leader).chain([node]).copied().collect()
+            }
         }
     }
 }

@@ -154,8 +154,11 @@ impl<'a> At<'a> {
         {
             return Known::Right(node, *version);
         }
-        // What is being loaded is told to the leader by the load itself.
-        let served = item.place.serving().filter(holds);
+        // What is being loaded is told to the leader by the load itself. Told of it just after
+        // that, the leader would forget it for a moment, and its readers would miss the rows.
+        let is_called = |it: &NodeId| self.busy.contains(&Slot::Segment(*it, key.0, segment));
+        let served =
+            item.place.serving().filter(|it| holds(it) && !(led.view.target > 0 && is_called(it)));
         served
             .filter(|_| self.is_present(led.channel, segment))
             .map_or(Known::Nowhere, Known::Wrong)

@@ -7,11 +7,13 @@ use state::State;
 use state::epoch::Timestamp;
 use state::ids::{ChannelName, CollectionId, NodeId, ReplicaId, SegmentId, Shard};
 use state::items::{Item, ItemKey, ShardKey};
-use state::loads::Load;
+use state::loads::{Load, Target};
 
-use super::{At, Channel, RESTS_MS, Seen, Slot};
+use super::{At, Call, Channel, RESTS_MS, Seen, Slot};
 use crate::found::Found;
-use crate::session::server;
+use crate::readers::needs;
+use crate::session::{nodes, server};
+use crate::version::revision_of;
 
 /// Who has which channel, gathered once for a decision.
 pub(super) struct Leaders<'a> {
@@ -21,15 +23,18 @@ pub(super) struct Leaders<'a> {
 }
 
 impl<'a> Leaders<'a> {
-    pub(super) fn of(state: &State, seen: &'a Seen, busy: &'a BTreeSet<Slot>) -> Self {
-        let views =
-            seen.found.iter().flat_map(|(node, has)| has.views.keys().map(|it| (*node, it)));
+    pub(super) fn of(state: &'a State, seen: &'a Seen, busy: &'a BTreeSet<Slot>) -> Self {
+        let views = seen.found.iter();
+        let views = views.flat_map(|(node, has)| has.views.keys().map(|it| (*node, it.as_str())));
         let called = busy.iter().filter_map(|slot| match slot {
-            Slot::Channel(node, channel) => Some((*node, channel)),
+            Slot::Channel(node, channel) => Some((*node, channel.as_str())),
             Slot::Segment(..) | Slot::Partitions(..) => None,
         });
+        let unheard = nodes(state).map(|(it, _)| it.node).filter(|it| !seen.found.contains_key(it));
+        let told = unheard.flat_map(|node| told_channels(state, node).map(move |it| (node, it)));
         let mut all: BTreeMap<&str, BTreeSet<NodeId>> = BTreeMap::new();
-        for (node, channel) in views.chain(called).filter(|(it, _)| state.live_id(*it).is_some()) {
+        let leaders = views.chain(called).chain(told);
+        for (node, channel) in leaders.filter(|(it, _)| state.live_id(*it).is_some()) {
             all.entry(channel).or_default().insert(node);
         }
         let copies = state.leaving_copies();
@@ -42,6 +47,15 @@ impl<'a> Leaders<'a> {
     pub(super) fn goes(&self, node: NodeId, collection: CollectionId, shard: Shard) -> bool {
         self.going.contains(&(node, collection, shard))
     }
+}
+
+/// The channels that a node is to have or to give up.
+fn told_channels(state: &State, node: NodeId) -> impl Iterator<Item = &str> {
+    let keys = state.node_items(node).into_iter().flat_map(|it| it.items.keys());
+    keys.filter(|key| matches!(key.item, Item::Channel(_))).filter_map(move |key| {
+        let (collection, shard) = state.told_shard(node, *key)?;
+        Some(state.collection(collection)?.channel_of(shard)?.as_str())
+    })
 }
 
 /// When nodes gave up channels of which they had shown a target.
@@ -68,6 +82,36 @@ impl Departures {
     }
 }
 
+/// Why a copy is to go.
+#[derive(Clone, Copy)]
+pub(super) enum Unwanted {
+    /// The state says so, and may be waiting for its room; with who leads its shard.
+    Told { leader: Option<NodeId> },
+    /// The state does not know of it, and may yet take it as it is.
+    Stray,
+}
+
+impl Unwanted {
+    const fn leader(self) -> Option<NodeId> {
+        match self {
+            Self::Told { leader } => leader,
+            Self::Stray => None,
+        }
+    }
+}
+
+/// What a copy is to the leader of a shard.
+enum Need {
+    /// Nothing: it sends no searches there, and is itself to go.
+    None,
+    /// It sends no searches there, and stays as the leader in this replica.
+    Forgets(ReplicaId),
+    /// It may send searches there, until it has been told otherwise or has gone.
+    Searches,
+    /// It has no other to turn to, so it has to go first and begin again.
+    Last,
+}
+
 impl At<'_> {
     /// Whether proxies may still take this node for the leader of a channel that it has given up.
     /// Were it to watch that again now, it would answer them with its growing rows alone. Nothing
@@ -78,37 +122,70 @@ impl At<'_> {
         load.current.is_some() && self.now.since(*left) < RESTS_MS
     }
 
-    /// Whether a leader may still send searches to this node's copy of a segment. Released through
-    /// that leader, its rows would be missed; released behind its back, searches fail, and Milvus
-    /// 2.3.5 can then keep other segments locked for ever. So the copy waits until a leader that
-    /// stays has been told of another one, and a leader that goes has gone.
-    pub(super) fn is_searched(&self, channel: &Channel, segment: SegmentId) -> bool {
-        let mut leaders = self.leaders.all.get(channel.name.as_str()).into_iter().flatten();
-        leaders.any(|node| self.may_send_here(*node, channel, segment))
+    /// Has this node's copy of a segment released as soon as no leader needs it.
+    ///
+    /// Released through a leader that still searches it, its rows would be missed. Released behind
+    /// its back, searches fail, Milvus 2.3.5 can then keep other segments locked for ever, and were
+    /// the segment to return here, it would have deleted rows. So every leader hears of it first.
+    pub(super) fn release(&mut self, channel: Channel, segment: SegmentId, why: Unwanted) {
+        let (mut others, mut waits) = (Vec::new(), false);
+        for node in self.leaders.all.get(channel.name.as_str()).into_iter().flatten().copied() {
+            match self.need(node, &channel, segment, why) {
+                Need::None => {}
+                Need::Forgets(replica) => others.push((node, replica)),
+                Need::Searches => waits = true,
+                Need::Last => {
+                    waits = true;
+                    self.decided.calls.push(Call::Unwatch { node, channel: channel.clone() });
+                }
+            }
+        }
+        if waits {
+            return;
+        }
+        let (leader, node) = (why.leader(), self.node);
+        // A process that exits gets nothing back, and is not to wait for others that stop with it.
+        others.retain(|(it, _)| Some(*it) != leader && !self.seen.exiting.contains_key(&node));
+        self.decided.calls.push(Call::Release { leader, others, node, channel, segment });
     }
 
-    fn may_send_here(&self, node: NodeId, channel: &Channel, segment: SegmentId) -> bool {
+    fn need(&self, node: NodeId, channel: &Channel, segment: SegmentId, why: Unwanted) -> Need {
         let state = self.state;
-        let shard = self.shard_at(node, channel);
+        // It has not answered this leadership yet, or its channel is coming or going: one that goes
+        // is no longer listed while its last searches still run.
         let Some(view) = self.seen.found.get(&node).and_then(|has| has.views.get(&channel.name))
         else {
-            // A leader that goes lists the channel no more while its last searches still run.
-            return shard.is_none() || self.seen.exiting.contains_key(&node);
+            return Need::Searches;
         };
         let known = view.segments.get(&segment).map(|(at, _)| *at);
-        // A call under way may name this copy. The present leader has acknowledged a later one.
-        let may_learn = shard.and_then(|it| state.shard_leader(it)) != Some(node)
-            && self.busy.contains(&Slot::Channel(node, channel.name.clone()));
-        // Without another copy there is nothing to wait for, and it may need the room of this one.
-        (may_learn || known.is_some_and(|at| server(state, self.node) == Some(at)))
-            && shard.is_none_or(|it| self.is_served(ItemKey::segment(it.replica, segment)))
-    }
-
-    /// Whether a leader that forgot this copy of a segment would answer without its rows.
-    pub(super) fn is_last(&self, key: ItemKey, channel: &Channel, segment: SegmentId) -> bool {
-        let current = self.state.load(channel.collection).and_then(|load| load.current.as_ref());
-        let found = self.state.segment(channel.collection, segment);
-        !self.is_served(key) && current.zip(found).is_some_and(|(current, it)| current.has(it))
+        let points_here = known.is_some_and(|at| server(state, self.node) == Some(at));
+        // A call under way may name this copy.
+        let is_called = self.busy.contains(&Slot::Channel(node, channel.name.clone()));
+        let Some((shard, load)) = self.shard_at(node, channel).zip(state.load(channel.collection))
+        else {
+            return if points_here || is_called { Need::Searches } else { Need::None };
+        };
+        let found = state.segment(channel.collection, segment);
+        let has =
+            |target: &Option<Target>| target.as_ref().zip(found).is_some_and(|(a, b)| a.has(b));
+        let is_served = self.is_served(ItemKey::segment(shard.replica, segment));
+        let is_last = !is_served && has(&load.current);
+        // The present leader has acknowledged a view without this copy, unless it is the last.
+        if is_called && (is_last || state.shard_leader(shard) != Some(node)) {
+            return Need::Searches;
+        }
+        let is_hidden = view.target == 0
+            || (!has(&load.current)
+                && !has(&load.next)
+                && revision_of(view.target) >= needs(state, load, shard));
+        match why {
+            _ if !points_here => Need::Forgets(shard.replica),
+            _ if is_served => Need::Searches,
+            _ if is_hidden => Need::Forgets(shard.replica),
+            Unwanted::Told { .. } if is_last => Need::Last,
+            Unwanted::Told { leader } if leader == Some(node) => Need::Forgets(shard.replica),
+            Unwanted::Told { .. } | Unwanted::Stray => Need::Searches,
+        }
     }
 
     fn is_served(&self, key: ItemKey) -> bool {

@@ -8,7 +8,7 @@ use state::State;
 use state::ids::{CollectionId, NodeId, SegmentId};
 use state::items::Item;
 
-use super::{At, Call, Channel, Slot};
+use super::{At, Call, Channel, Slot, Unwanted};
 use crate::found::Found;
 
 /// What nodes have of a collection that the catalogue does not know.
@@ -35,18 +35,15 @@ impl At<'_> {
         let (segments, channels) = self.told();
         let state = self.state;
         let known = |collection: CollectionId| state.collection(collection).is_some();
-        for ((collection, segment), held) in &self.has.segments {
+        let has = self.has;
+        for ((collection, segment), held) in &has.segments {
             let slot = Slot::Segment(self.node, *collection, *segment);
             let told = segments.contains(&(*collection, *segment));
             if told || !known(*collection) || self.busy.contains(&slot) {
                 continue;
             }
             let channel = Channel { collection: *collection, name: held.channel.clone() };
-            if self.is_searched(&channel, *segment) {
-                continue;
-            }
-            let (leader, node) = (None, self.node);
-            self.decided.calls.push(Call::Release { leader, node, channel, segment: *segment });
+            self.release(channel, *segment, Unwanted::Stray);
         }
         for (name, watched) in &self.has.channels {
             let slot = Slot::Channel(self.node, name.clone());

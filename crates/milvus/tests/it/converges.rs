@@ -63,6 +63,7 @@ mod catalogue;
 mod exits;
 mod growing;
 mod newcomers;
+mod returns;
 mod reversals;
 mod stalled;
 

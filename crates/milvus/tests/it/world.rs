@@ -18,6 +18,8 @@ struct Entry {
     node: i64,
     version: i64,
     target: i64,
+    /// False: the copy has missed deletes. They go only where the entry points, all the time.
+    has_deletes: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -27,6 +29,9 @@ pub(crate) struct Delegator {
     target: i64,
     sealed: BTreeMap<i64, Entry>,
     growing: BTreeMap<i64, i64>,
+    /// Segments and nodes for which it has replayed unflushed deletes. It does so only once, until
+    /// that copy is released through it or forgotten.
+    replayed: BTreeSet<(i64, i64)>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -122,8 +127,9 @@ impl World {
         channel: &str,
         (segment, at): (i64, i64),
     ) -> Outcome {
-        let entries = &mut self.leader(leader, channel)?.sealed;
-        entries.retain(|known, entry| (*known, entry.node) != (segment, at));
+        let leader = self.leader(leader, channel)?;
+        leader.sealed.retain(|known, entry| (*known, entry.node) != (segment, at));
+        leader.replayed.remove(&(segment, at));
         Ok(())
     }
 
@@ -138,20 +144,21 @@ impl World {
     ) -> Outcome {
         let collection = self.leader(leader, channel)?.collection;
         let worker = self.nodes.get_mut(&node).ok_or_else(|| lost("worker"))?;
-        if let Some(partitions) = partitions
-            && !worker.segments.contains_key(&(collection, segment))
-        {
+        let is_new = !worker.segments.contains_key(&(collection, segment));
+        if let Some(partitions) = partitions.filter(|_| is_new) {
             worker.take(collection, partitions);
             worker.segments.insert((collection, segment), (channel.to_owned(), version));
             *self.loads.entry(segment).or_default() += 1;
         }
-        let entries = &mut self.leader(leader, channel)?.sealed;
+        let Delegator { sealed: entries, replayed, .. } = self.leader(leader, channel)?;
+        let was_fed = entries.get(&segment).is_some_and(|it| it.node == node && it.has_deletes);
+        let has_deletes = replayed.insert((segment, node)) || (was_fed && !is_new);
         let target = match entries.get(&segment) {
             Some(old) if old.version >= version => return Ok(()),
             Some(old) => old.target,
             None => UNREADABLE,
         };
-        entries.insert(segment, Entry { node, version, target });
+        entries.insert(segment, Entry { node, version, target, has_deletes });
         Ok(())
     }
 
@@ -188,10 +195,7 @@ impl World {
         (collection, channel, segment): (i64, &str, i64),
     ) -> Outcome {
         if let Some(leader) = leader {
-            let entries = &mut self.leader(leader, channel)?.sealed;
-            if entries.get(&segment).is_some_and(|entry| entry.node == node) {
-                entries.remove(&segment);
-            }
+            self.forget(leader, channel, (segment, node))?;
         }
         let worker = self.nodes.get_mut(&node).ok_or_else(|| lost("worker"))?;
         worker.segments.remove(&(collection, segment));
@@ -234,6 +238,7 @@ impl World {
                 "node {} fails the search, and can never release {segment} again",
                 entry.node
             );
+            assert!(entry.has_deletes, "{segment} at {} has deleted rows", entry.node);
             found.push(*segment);
         }
         // Rows of a partition that it does not list are left out without a word.

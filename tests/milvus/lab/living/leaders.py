@@ -17,6 +17,7 @@ from lab.processes import Failed, wait_for
 from lab.stories.model import DEFAULT_GROUP
 
 ROUNDS, REVERSALS, RELOADS = 6, 20, 20
+GROUPS = ("a", "b")
 
 
 def count(table: Table) -> int:
@@ -70,28 +71,38 @@ def unsubscribed(scene: Scene) -> None:
             wait_for("all rows to be readable", 30, table.readable)
 
 
-def reversals(scene: Scene) -> None:
-    """Nodes and replicas are transferred, and back again before their segments have followed."""
+def in_two_groups(scene: Scene, rows: int) -> list[Table]:
+    """Two groups have a node each, and the first has the tables."""
     scene.separate()
-    dice, at, to = random.Random(1), "a", "b"
-    for group in (at, to):
+    for group in GROUPS:
         utility.create_resource_group(group)
         utility.transfer_node(DEFAULT_GROUP, group, 1)
     tables = [Table(f"reversed{number}") for number in range(4)]
     for table in tables:
-        table.fill(1, 100)
-        table.collection.load(_resource_groups=[at], timeout=TIMEOUT)
+        table.fill(1, rows)
+        table.collection.load(_resource_groups=[GROUPS[0]], timeout=TIMEOUT)
         table.check()
+    return tables
+
+
+def reverse(tables: list[Table]) -> None:
+    dice, (at, to) = random.Random(1), GROUPS
+    for _ in range(REVERSALS):
+        utility.transfer_node(DEFAULT_GROUP, at, 1)
+        time.sleep(dice.uniform(0, 2))
+        utility.transfer_node(at, DEFAULT_GROUP, 1)
+        for _ in range(dice.randint(1, 3)):
+            for table in tables:
+                utility.transfer_replica(at, to, table.name, 1)
+            at, to = to, at
+            time.sleep(dice.uniform(0, 1))
+
+
+def reversals(scene: Scene) -> None:
+    """Nodes and replicas are transferred, and back again before their segments have followed."""
+    tables = in_two_groups(scene, 100)
     with counted(scene, tables):
-        for _ in range(REVERSALS):
-            utility.transfer_node(DEFAULT_GROUP, at, 1)
-            time.sleep(dice.uniform(0, 2))
-            utility.transfer_node(at, DEFAULT_GROUP, 1)
-            for _ in range(dice.randint(1, 3)):
-                for table in tables:
-                    utility.transfer_replica(at, to, table.name, 1)
-                at, to = to, at
-                time.sleep(dice.uniform(0, 1))
+        reverse(tables)
     for table in tables:
         table.collection.release(timeout=10)  # a node with a locked segment would hang
 

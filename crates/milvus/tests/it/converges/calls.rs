@@ -41,6 +41,7 @@ impl Run {
             Call::Tell { leader, channel, segments, version, .. } => {
                 segments.iter().try_for_each(|(segment, node)| {
                     let (leader, node) = (self.server(*leader)?, self.server(*node)?);
+                    self.world.forget(leader, &channel.name, (wire(segment.0), node))?;
                     self.world.load(leader, node, (&channel.name, wire(segment.0)), *version, None)
                 })
             }
@@ -54,7 +55,11 @@ impl Run {
             Call::Shed { leader, channel, segments: shed } => {
                 self.world.shed(self.server(*leader)?, &channel.name, &segments(shed))
             }
-            Call::Release { leader, node, channel, segment } => {
+            Call::Release { leader, others, node, channel, segment } => {
+                let copy = (wire(segment.0), self.server(*node)?);
+                for (other, _) in others {
+                    self.world.forget(self.server(*other)?, &channel.name, copy)?;
+                }
                 let collection = wire(channel.collection.0);
                 assert_ne!(collection, UNKNOWN, "released what is not of the catalogue");
                 let leader = leader.map(|leader| self.server(leader)).transpose()?;

@@ -3,10 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use milvus::decide::{Departures, Seen};
 use milvus::readers::is_handed_out;
 use milvus::session::nodes;
 use state::command::Command;
 use state::decision::{Basis, Cause};
+use state::epoch::Timestamp;
 use state::ids::{CollectionId, Shard};
 use state::items::decision::{ItemAction, ItemDecision, ItemMove};
 use state::items::{ItemKey, ShardKey};
@@ -54,7 +56,7 @@ impl Proxy {
 }
 
 /// The state refuses what is not possible.
-fn move_or_cancel(run: &mut Run) {
+pub(super) fn move_or_cancel(run: &mut Run) {
     let all: Vec<_> = nodes(&run.state).map(|(node, _)| node.node).collect();
     let [node, to] = [(); 2].map(|()| all[run.dice.below(all.len())]);
     let items = run.state.node_items(node).into_iter().flat_map(|it| it.items.keys().copied());
@@ -78,6 +80,14 @@ fn change_replicas(run: &mut Run) {
     let replica_number = 1 + u32::from(run.dice.one_in(2));
     let update = LoadUpdate { collections, replica_number, groups: Vec::new() };
     run.apply(Command::Query(QueryCommand::UpdateLoad(update)));
+}
+
+/// The next leader of the group knows nothing of what the nodes have, or had a moment ago.
+fn change_leader(run: &mut Run) {
+    while !run.flight.is_empty() {
+        run.end_call();
+    }
+    run.seen = Seen { departures: Departures::since(Timestamp(run.now)), ..Seen::default() };
 }
 
 fn asked_during(mut event: impl FnMut(&mut Run, usize)) {
@@ -108,6 +118,20 @@ fn no_leader_is_asked_half_built_when_replicas_come_and_go() {
     asked_during(|run, _| {
         if run.dice.one_in(25) {
             change_replicas(run);
+        }
+    });
+}
+
+#[test]
+fn a_new_leader_of_the_group_spoils_no_search() {
+    asked_during(|run, turn| {
+        if turn < 150 {
+            move_or_cancel(run);
+        } else if run.dice.one_in(25) {
+            change_replicas(run);
+        }
+        if run.dice.one_in(40) {
+            change_leader(run);
         }
     });
 }
