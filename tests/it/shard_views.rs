@@ -116,3 +116,27 @@ async fn a_new_shard_is_searched_as_what_is_prepared() {
     group.check().await;
     group.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_channel_that_its_leader_has_lost_is_assigned_again() {
+    let group = Group::start(1).await;
+    let mut query = Query::connect(&group).await;
+    query.collection(1, &[CHANNEL], &[11]).await;
+    let node = QueryNode::start(&group, "a").await;
+    query.load(1, 1).await.unwrap();
+    query.loaded(1).await;
+    let key = (query.replicas(1).await[0].replica_id, String::from(CHANNEL));
+    let told = || node.seen.lock().unwrap().items.get(&key).filter(|it| !it.release).cloned();
+    let before = told().unwrap();
+    let mut lost = v1::ItemAck { key: before.key, epoch: before.epoch, ..Default::default() };
+    lost.set_result(v1::ItemResult::Failed);
+    node.change(|behaviour| behaviour.stray.push(lost));
+    wait_for("the channel to be assigned under a new epoch", || async {
+        told().filter(|it| it.epoch > before.epoch)
+    })
+    .await;
+    query.loaded(1).await;
+    shows(&query, (&[11], &[], &[])).await;
+    group.check().await;
+    group.end().await;
+}
