@@ -2,10 +2,7 @@
 
 use std::fs;
 
-use fuzz::{Counting, TARGETS};
-
-#[global_allocator]
-static ALLOCATOR: Counting = Counting;
+use fuzz::TARGETS;
 
 /// When a format changes and its target does not, the fuzzer gets no further than a checksum.
 #[test]

@@ -109,7 +109,7 @@ fn verdict(name: &str, result: anyhow::Result<()>, start: Instant) -> anyhow::Re
 
 fn package(workspace: &Workspace) -> anyhow::Result<()> {
     // `tests` is never published, and depends on `sim`, which no registry has.
-    let flags = "--locked --workspace --exclude tests --no-verify --allow-dirty --quiet";
+    let flags = "--locked --workspace --exclude tests --no-verify --allow-dirty --offline -q";
     cargo(workspace, &format!("package {flags}"))
 }
 

@@ -2,8 +2,10 @@
 //! What is tested, and how, is written there.
 //! Called by `cargo xtask milvus` and by the gate.
 
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Output, Stdio};
+use std::thread::{self, ScopedJoinHandle};
 
 use anyhow::{Context, ensure};
 
@@ -11,12 +13,10 @@ use crate::workspace::Workspace;
 
 const FOLDER: &str = "tests/milvus";
 const PROGRAM: &str = "LAB_QUORATE";
-const GATE: [&[&str]; 5] = [
-    &["etcdctl"],
-    &["users"],
-    &["story", "--coordinator", "milvus"],
-    &["story", "--separate", "--tls"],
-    &["stories", "--seeds", "1-2", "--steps", "50", "--jobs", "4", "--no-shrink"],
+/// Those of one line run at the same time: they mostly wait, and each has a network of its own.
+const GATE: [&[&str]; 2] = [
+    &["etcdctl", "users", "story --coordinator milvus", "story --separate --tls"],
+    &["stories --seeds 1-2 --steps 50 --jobs 4 --no-shrink"],
 ];
 /// How the tests say that this machine can't run them.
 pub(crate) const LEFT_OUT: i32 = 77;
@@ -41,9 +41,23 @@ pub(crate) fn print(workspace: &Workspace) -> anyhow::Result<()> {
 
 /// The part of the tests that belongs to the gate: what takes about a minute each.
 pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
-    for arguments in GATE {
-        println!("{}", arguments.join(" "));
-        run_against(workspace, arguments, Some(&workspace.quorate()?))?;
+    let (python, program) = (prepare(workspace, "milvus")?, workspace.quorate()?);
+    let run = |line: &str| {
+        let mut command = with_lab(workspace, &python);
+        command.args(["-m", "lab"]).args(line.split(' ')).env(PROGRAM, &program).output()
+    };
+    for lines in GATE {
+        let ended = thread::scope(|scope| {
+            let running: Vec<_> = lines.iter().map(|line| scope.spawn(|| run(line))).collect();
+            running.into_iter().map(ScopedJoinHandle::join).collect::<Vec<_>>()
+        });
+        for (line, ended) in lines.iter().zip(ended) {
+            let Output { status, stdout, stderr } = ended.ok().context("a thread panicked")??;
+            println!("{line}");
+            io::stderr().write_all(&stderr)?;
+            io::stdout().write_all(&stdout)?;
+            judge(line, status)?;
+        }
     }
     Ok(())
 }
@@ -53,21 +67,16 @@ pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
 pub(crate) fn run(workspace: &Workspace, arguments: &[&str]) -> anyhow::Result<()> {
     let is_needed = !arguments.contains(&"--help") && std::env::var_os(PROGRAM).is_none();
     let program = is_needed.then(|| workspace.quorate()).transpose()?;
-    run_against(workspace, arguments, program.as_deref())
-}
-
-fn run_against(
-    workspace: &Workspace,
-    arguments: &[&str],
-    program: Option<&Path>,
-) -> anyhow::Result<()> {
     let mut command = interpreter(workspace, "milvus")?;
     command.args(["-m", "lab"]).args(arguments).envs(program.map(|it| (PROGRAM, it)));
-    let status = command.status().context("cannot start the interpreter")?;
+    judge(&arguments.join(" "), command.status().context("cannot start the interpreter")?)
+}
+
+fn judge(line: &str, status: ExitStatus) -> anyhow::Result<()> {
     if status.code() == Some(LEFT_OUT) {
         return Err(LeftOut.into());
     }
-    ensure!(status.success(), "`cargo xtask milvus {}` failed: {status}", arguments.join(" "));
+    ensure!(status.success(), "`cargo xtask milvus {line}` failed: {status}");
     Ok(())
 }
 
@@ -78,7 +87,9 @@ pub(crate) fn interpreter(workspace: &Workspace, tests: &str) -> anyhow::Result<
 
 fn with_lab(workspace: &Workspace, python: &Path) -> Command {
     let mut command = workspace.command(python);
-    command.env("PYTHONDONTWRITEBYTECODE", "1").env("PYTHONPATH", workspace.root.join(FOLDER));
+    // Only what is imported is compiled, once, and nothing is written beside the sources.
+    command.env("PYTHONPYCACHEPREFIX", workspace.target.join("python-cache"));
+    command.env("PYTHONPATH", workspace.root.join(FOLDER));
     command
 }
 

@@ -48,7 +48,8 @@ pub(crate) fn lint(workspace: &Workspace) -> anyhow::Result<()> {
     for (folder, check) in LINTED.iter().flat_map(|folder| checks.map(|check| (folder, check))) {
         let mut command = workspace.command(&interpreter);
         command.current_dir(workspace.root.join(folder)).arg("-m").args(check);
-        run(command.env("RUFF_NO_CACHE", "true").env("MYPY_CACHE_DIR", "/dev/null"))?;
+        command.env("MYPY_CACHE_DIR", workspace.target.join("mypy-cache"));
+        run(command.env("RUFF_NO_CACHE", "true"))?;
     }
     Ok(())
 }

@@ -37,6 +37,8 @@ pub(crate) fn others(workspace: &Workspace) -> anyhow::Result<()> {
     let commands = build::product(workspace)?.programs.iter().map(|program| {
         let mut command = program.command(workspace)?;
         if program.path == simulator.path {
+            // Thousands of short processes would each have huge pages cleared that they never use.
+            command.env("MIMALLOC_ALLOW_THP", "0");
             let apart = SIMULATIONS.iter().chain(&UNDER_LOAD);
             command.args(apart.flat_map(|name| ["--skip", name]));
         }

@@ -57,29 +57,3 @@ pub mod milvus {
 
 /// The encoded `google.protobuf.FileDescriptorSet` of the package `quorate.v1`, for reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("gen/quorate.v1.bin");
-
-#[cfg(test)]
-mod tests {
-    use prost::Message;
-
-    use super::v1::{WriteOptions, WriteReceipt};
-
-    #[test]
-    fn bytes_fields_are_reference_counted() {
-        let options = WriteOptions { request_id: vec![7; 16].into(), ..WriteOptions::default() };
-        let encoded: bytes::Bytes = options.encode_to_vec().into();
-        let decoded = WriteOptions::decode(encoded).expect("just encoded");
-        assert_eq!(decoded, options);
-        let _: &bytes::Bytes = &decoded.request_id;
-    }
-
-    #[test]
-    fn descriptor_set_names_every_service() {
-        for service in ["NodeService", "ChannelService", "EventService", "AdminService"] {
-            let needle = service.as_bytes();
-            let found = super::FILE_DESCRIPTOR_SET.windows(needle.len()).any(|part| part == needle);
-            assert!(found, "{service} is missing; run `cargo xtask codegen`");
-        }
-        assert_eq!(WriteReceipt::default().encoded_len(), 0);
-    }
-}

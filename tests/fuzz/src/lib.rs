@@ -17,7 +17,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-pub use memory::Counting;
 pub use widen::widen;
 
 /// All targets; `xtask/src/fuzz.rs` repeats their names.
@@ -42,7 +41,7 @@ impl Target {
     /// Whether the input is accepted. `scratch` is an empty folder, and is left empty.
     ///
     /// # Panics
-    /// On a finding. Memory is judged where [`Counting`] is the allocator.
+    /// On a finding.
     pub fn run(&self, input: &[u8], scratch: &Path) -> bool {
         // Reading the samples must not count against the first input.
         LazyLock::force(&samples::STATES);

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use std::{env, fs, process, thread};
 
-use fuzz::{Counting, TARGETS, Target};
+use fuzz::{TARGETS, Target};
 use rustix::process::{Signal, getpid, kill_process};
 use rustix::time::{ClockId, clock_gettime};
 
@@ -20,8 +20,6 @@ const HANG_S: i64 = 10;
 /// An input that waits for ever takes no processor time. A suspended process does not look.
 const HANG_LOOKS: u32 = 600;
 
-#[global_allocator]
-static ALLOCATOR: Counting = Counting;
 static RUNS: AtomicU64 = AtomicU64::new(0);
 static SCRATCH: LazyLock<PathBuf> = LazyLock::new(|| setting("SCRATCH").into());
 static TARGET: LazyLock<&Target> =

@@ -2,8 +2,14 @@
 //! seen. What C code allocates is not counted; libFuzzer limits the whole process for that.
 #![expect(unsafe_code, reason = "an allocator cannot be written without it")]
 
-use std::alloc::{GlobalAlloc, Layout, System};
+// libFuzzer watches the system's allocator; the tests are faster with that of the product.
+#[cfg(feature = "libfuzzer")]
+use std::alloc::System as Inner;
+use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
+
+#[cfg(not(feature = "libfuzzer"))]
+use mimalloc::MiMalloc as Inner;
 
 /// For any input: serde reserves up to 1 MiB for each list, and lists are nested.
 const BASE_BYTES: usize = 8 << 20;
@@ -16,29 +22,32 @@ thread_local! {
     static ALLOWED: Cell<usize> = const { Cell::new(0) };
 }
 
-/// The allocator of the system, counted.
-pub struct Counting;
+struct Counting;
 
-// SAFETY: every call goes to `System` unchanged, and counting neither allocates nor panics.
+/// Of every program that uses this crate. Declared in one of those, it would not be optimised.
+#[global_allocator]
+static ALLOCATOR: Counting = Counting;
+
+// SAFETY: every call goes to `Inner` unchanged, and counting neither allocates nor panics.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(0, layout.size());
-        unsafe { System.alloc(layout) }
+        unsafe { Inner.alloc(layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         count(0, layout.size());
-        unsafe { System.alloc_zeroed(layout) }
+        unsafe { Inner.alloc_zeroed(layout) }
     }
 
     unsafe fn realloc(&self, at: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         count(layout.size(), size);
-        unsafe { System.realloc(at, layout, size) }
+        unsafe { Inner.realloc(at, layout, size) }
     }
 
     unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
         count(layout.size(), 0);
-        unsafe { System.dealloc(at, layout) }
+        unsafe { Inner.dealloc(at, layout) }
     }
 }
 

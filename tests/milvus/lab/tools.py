@@ -60,7 +60,7 @@ def install(script: Path, *parts: Part) -> None:
     def python(folder: Path) -> None:
         """The list must be complete: some of Milvus' pins do not fit new packages."""
         run(sys.executable, "-m", "venv", folder)
-        pip(folder / "bin/python", "install", "--requirement", requirements)
+        pip(folder / "bin/python", "install", "--no-compile", "--requirement", requirements)
 
     os.umask(0o022)
     try:
