@@ -147,8 +147,10 @@ impl<'a> At<'a> {
         let holds = |node: &NodeId| {
             self.seen.found.get(node).is_some_and(|has| has.segments.contains_key(&key))
         };
-        let places = [item.place.serving(), item.place.loading()];
-        let mut there = places.into_iter().flatten().filter(holds);
+        let is_called = |it: &NodeId| self.busy.contains(&Slot::Segment(*it, key.0, segment));
+        // The leader may tell of the end of a load before the node that has loaded does.
+        let loading = item.place.loading().filter(|it| holds(it) || is_called(it));
+        let mut there = item.place.serving().filter(holds).into_iter().chain(loading);
         if let Some((at, version)) = led.view.segments.get(&segment)
             && let Some(node) = there.find(|node| server(state, *node) == Some(*at))
         {
@@ -156,7 +158,6 @@ impl<'a> At<'a> {
         }
         // What is being loaded is told to the leader by the load itself. Told of it just after
         // that, the leader would forget it for a moment, and its readers would miss the rows.
-        let is_called = |it: &NodeId| self.busy.contains(&Slot::Segment(*it, key.0, segment));
         let served =
             item.place.serving().filter(|it| holds(it) && !(led.view.target > 0 && is_called(it)));
         served
