@@ -75,9 +75,12 @@ def upgrade(scene: Scene) -> None:
         lead(2, "a new member leads two old ones")
         partitions(scene.data)
         victim = scene.busiest(milvus)
+        killed = scene.inside.server(victim)
         milvus.kill(f"querynode-{victim}")
         wait_for("all rows after a killed query node", 30, table.readable)
         restart(milvus, victim)
+        # It is healthy a moment before it has its session, and the old one is still there.
+        wait_for("its new session", 30, lambda: scene.inside.server(victim) > killed)
         refused("load_balance", lambda: move(scene, milvus, resting))
         refused("a long name of a group", lambda: utility.create_resource_group(LONG_NAME))
         group.agrees(2)
