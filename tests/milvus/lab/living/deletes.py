@@ -5,15 +5,13 @@ import random
 import signal
 import threading
 import time
-from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 
 from pymilvus import utility
 
 from lab.living.leaders import in_two_groups, reverse
 from lab.living.scene import Scene, nodes
-from lab.living.table import TIMEOUT, Table
+from lab.living.table import TIMEOUT, Table, beside
 from lab.meter import Meter
 from lab.milvus import Separate, query_node_port
 from lab.processes import Failed, wait_for
@@ -25,23 +23,15 @@ def thinned_table(name: str, shards: int) -> Table:
     return table
 
 
-@contextmanager
-def thinned(*tables: Table) -> Iterator[None]:
+def thinned(*tables: Table) -> AbstractContextManager[None]:
     """Flushed rows are deleted ten times a second, and nothing is flushed."""
-    ended = threading.Event()
 
-    def delete() -> None:
+    def delete(ended: threading.Event) -> None:
         while not ended.wait(0.1):
             for table in tables:
                 table.delete(1)
 
-    with ThreadPoolExecutor(1) as pool:
-        deleter = pool.submit(delete)
-        try:
-            yield
-        finally:
-            ended.set()
-        deleter.result()
+    return beside(delete)
 
 
 def hang(scene: Scene, milvus: Separate, node: int) -> None:

@@ -1,9 +1,9 @@
 """A collection whose rows are known at every moment, also while it is written to."""
 
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 
 import grpc
 from pymilvus import Collection, CollectionSchema, DataType, FieldSchema, MilvusException
@@ -12,6 +12,19 @@ from lab.meter import Wrong
 from lab.story import DIMENSIONS, INDEX, vector
 
 TIMEOUT = 60
+
+
+@contextmanager
+def beside(work: Callable[[threading.Event], None]) -> Iterator[None]:
+    """Runs `work` in a thread, and sets its event at the end. Its failure fails the case."""
+    ended = threading.Event()
+    with ThreadPoolExecutor(1) as pool:
+        worker = pool.submit(work, ended)
+        try:
+            yield
+        finally:
+            ended.set()
+        worker.result()
 
 
 class Table:
@@ -76,12 +89,10 @@ class Table:
             return False
         return True
 
-    @contextmanager
-    def written(self, deletes: bool = True) -> Iterator[None]:
+    def written(self, deletes: bool = True) -> AbstractContextManager[None]:
         """Under a writer: five batches a second, and a flush after every fifteen."""
-        ended = threading.Event()
 
-        def write() -> None:
+        def write(ended: threading.Event) -> None:
             while not ended.is_set():
                 for _ in range(15):
                     if ended.wait(0.2):
@@ -91,10 +102,4 @@ class Table:
                         self.delete(15)
                 self.flush()
 
-        with ThreadPoolExecutor(1) as pool:
-            writer = pool.submit(write)
-            try:
-                yield
-            finally:
-                ended.set()
-            writer.result()
+        return beside(write)
