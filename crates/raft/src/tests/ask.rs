@@ -231,6 +231,10 @@ fn every_member_can_be_asked_whoever_leads() {
         group.block(number, |handle| async move {
             handle.answer_as_member_with(Arc::new(move |request| echo(number, 0, request)));
         });
+        // A follower learns of the others only some time after there is a leader.
+        wait_for("the members", || {
+            (group.handle(number).status().members.len() == 3).then_some(())
+        });
     }
     for (from, to) in [(1, 1), (1, 2), (2, 3), (3, 1)] {
         let asked = |handle: Handle| async move {
