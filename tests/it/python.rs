@@ -58,7 +58,7 @@ impl Python {
     fn command(&self, script: &str, coordinators: &str) -> Command {
         let mut command = Command::new(&self.interpreter);
         command.arg(self.examples.join(script)).args(["--coordinators", coordinators]);
-        command.env("PYTHONPATH", &self.stubs).env("PYTHONDONTWRITEBYTECODE", "1");
+        command.env("PYTHONPATH", &self.stubs);
         command.envs(self.credentials.iter().cloned());
         command.stdin(Stdio::null()).kill_on_drop(true);
         command
@@ -75,7 +75,7 @@ impl Python {
     /// Runs a program that imports the examples; its standard output and error.
     async fn evaluate(&self, program: &str) -> (String, String) {
         let mut command = Command::new(&self.interpreter);
-        command.args(["-c", program]).env("PYTHONDONTWRITEBYTECODE", "1");
+        command.args(["-c", program]);
         let path = format!("{}:{}", self.stubs, self.examples.display());
         let done = command.env("PYTHONPATH", path).output().await.expect("python runs");
         let text = |bytes| String::from_utf8(bytes).expect("utf-8");

@@ -87,8 +87,6 @@ pub(crate) fn interpreter(workspace: &Workspace, tests: &str) -> anyhow::Result<
 
 fn with_lab(workspace: &Workspace, python: &Path) -> Command {
     let mut command = workspace.command(python);
-    // Only what is imported is compiled, once, and nothing is written beside the sources.
-    command.env("PYTHONPYCACHEPREFIX", workspace.target.join("python-cache"));
     command.env("PYTHONPATH", workspace.root.join(FOLDER));
     command
 }

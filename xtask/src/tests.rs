@@ -28,7 +28,7 @@ const QUICK_SEEDS: &str = "100";
 /// The tests of xtask itself.
 pub(crate) fn own(workspace: &Workspace) -> anyhow::Result<()> {
     let built = build::xtask(workspace)?;
-    run_all(built.has_no_warnings()?.programs.iter().map(|program| Ok(program.bare())))
+    run_all(built.has_no_warnings()?.programs.iter().map(|program| Ok(program.bare(workspace))))
 }
 
 /// Every test that [`simulations`] does not run.
@@ -107,15 +107,15 @@ fn run_all(commands: impl Iterator<Item = anyhow::Result<Command>>) -> anyhow::R
 
 impl Program {
     /// As cargo would start it.
-    fn bare(&self) -> Command {
-        let mut command = Command::new(&self.path);
+    fn bare(&self, workspace: &Workspace) -> Command {
+        let mut command = workspace.command(&self.path);
         command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder);
         command
     }
 
     /// With all that the tests of the product need.
     fn command(&self, workspace: &Workspace) -> anyhow::Result<Command> {
-        let mut command = self.bare();
+        let mut command = self.bare(workspace);
         command.env("CARGO_BIN_EXE_quorate", workspace.quorate()?);
         for (name, value) in
             [("RUST_TEST_THREADS", AT_ONCE.into()), ("BINARY", workspace.quorate()?)]

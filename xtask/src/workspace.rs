@@ -43,6 +43,10 @@ impl Workspace {
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
         command.current_dir(&self.root);
+        // Python compiles what is imported once, and writes nothing beside the sources. Container
+        // images often forbid it to write at all, and every process would compile all again.
+        command.env("PYTHONPYCACHEPREFIX", self.target.join("python-cache"));
+        command.env_remove("PYTHONDONTWRITEBYTECODE");
         command
     }
 
