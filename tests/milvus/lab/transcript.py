@@ -50,6 +50,8 @@ MASKS = [
     (r"^[0-9a-f]+, started, \S+, http", "MEMBER, started, NAME, http"),
 ]
 MARKS = '$@&<"?.x'
+# What a member answers from its own state, in etcd as well: it may lack another one's last write.
+LOCAL = re.compile(r"(?i)watch|keep-?alive|consistency s|serializable|status|member list")
 OFTEN = 9  # as many equal lines are shown as one
 
 
@@ -111,6 +113,7 @@ class Runner:
     def __init__(self, endpoints: str) -> None:
         self.base = [str(ETCDCTL), f"--endpoints={endpoints}"]
         self.client = Client(endpoints)
+        self.members = [Client(endpoint) for endpoint in endpoints.split(",")]
         self.revision, self.leases = 0, list[str]()
         self.beside = dict[str, subprocess.Popen[str]]()
         self.shown = dict[str, int]()
@@ -139,12 +142,19 @@ class Runner:
         header = json.loads(self.call(["get", "none", "-w", "json"]).stdout)["header"]
         self.revision, self.leases = header["revision"], []
 
+    def catch_up(self) -> None:
+        """A linearizable read returns when its member has applied all that was acknowledged."""
+        for member in self.members:
+            member.prefix(b"none")
+
     def call(self, arguments: list[str], stdin: str = "") -> subprocess.CompletedProcess[str]:
         command = ["timeout", str(PATIENCE), *self.base, *arguments]
         return subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
 
     def step(self, step: Step) -> Iterator[str]:
         mark, _, rest = step.line.partition(" ")
+        if LOCAL.search(rest):
+            self.catch_up()
         if mark == "$":
             done = self.call(self.arguments(rest), self.filled("\n".join(step.stdin)) + "\n")
             lines = self.normal(done.stdout)
