@@ -23,7 +23,10 @@ fn a_follower_that_lags_gets_a_snapshot_and_a_restart_begins_with_one() {
     wait_for("the log to be purged", || group.handle(leader).status().purged);
     group.start(lagging).unwrap();
     group.converge(last.index);
-    assert!(group.handle(lagging).status().counters.snapshots_installed > 0);
+    // It is counted only after its state can be read.
+    wait_for("the snapshot to be counted", || {
+        (group.handle(lagging).status().counters.snapshots_installed > 0).then_some(())
+    });
     let info = group.block(lagging, |handle| async move { handle.take_snapshot().await });
     assert_eq!(info.unwrap().index, last.index);
     group.stop(lagging);
