@@ -11,14 +11,6 @@ use tests::processes::{quorate, wait_for};
 
 const GAP: i64 = 1_000_000_000;
 
-fn alone() -> Group {
-    let mut group = Group::default();
-    group.start(&[1]);
-    group.must(&format!("member bootstrap {}", group.listed(&[1])));
-    group.agreed();
-    group
-}
-
 /// Deletes all data, and makes a group of the same members from a backup.
 fn restore(group: &mut Group, arguments: &str) -> Value {
     let members = group.running();
@@ -93,7 +85,7 @@ fn a_backup_under_load_becomes_a_group_that_keeps_its_workers_and_fences_old_ord
 
 #[test]
 fn each_restore_has_a_higher_generation_or_workers_are_refused_with_the_hint() {
-    let mut group = alone();
+    let mut group = Group::alone();
     let workers = Workers::start(&group, &["data"]);
     wait_for("the worker", || workers.count("registered") == 1);
     group.must("snapshot save backup");
@@ -118,7 +110,7 @@ fn each_restore_has_a_higher_generation_or_workers_are_refused_with_the_hint() {
 
 #[test]
 fn an_earlier_revision_is_restored_on_other_addresses() {
-    let mut group = alone();
+    let mut group = Group::alone();
     group.must("channel watch --collection 1 a b");
     let revision = group.status(1).unwrap().header.unwrap().revision;
     group.must("channel remove a");
@@ -136,7 +128,7 @@ fn an_earlier_revision_is_restored_on_other_addresses() {
 
 #[test]
 fn inspect_prints_the_records_of_now() {
-    let mut group = alone();
+    let mut group = Group::alone();
     group.must("snapshot take");
     let _workers = Workers::serving(&group);
     group.must("rg create spare");
@@ -164,7 +156,7 @@ fn inspect_prints_the_records_of_now() {
 
 #[test]
 fn a_save_that_fails_leaves_nothing_and_only_one_that_succeeds_deletes_old_ones() {
-    let group = alone();
+    let group = Group::alone();
     let save = "snapshot save --dir kept --keep 2";
     let first = group.must(save)["file"].clone();
     let kept = group.folder.path().join("kept");

@@ -1,12 +1,15 @@
 //! Goal: a coordinator without descriptors says so, stays idle and goes on when there are some
 //! again. Method: a real process under a low limit, and more connections than that.
 
+use std::io::Write;
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use proto::etcdserverpb::PutRequest;
 use rustix::param::clock_ticks_per_second;
 use serde_json::Value;
+use tests::members::Group;
 use tests::processes::{quorate, wait_for};
 
 /// Far too low for workers; the system would allow more.
@@ -75,4 +78,34 @@ fn a_member_without_descriptors_says_so_and_stays_idle() {
         let status = status.args(["status", "-o", "json", "--coordinators", address]).output();
         !status.unwrap().stdout.is_empty()
     });
+}
+
+#[test]
+fn leaked_connections_on_any_port_leave_descriptors_for_the_log_and_for_other_addresses() {
+    let mut group = Group::alone();
+    let limited = format!("ulimit -n {HARD}; exec \"$@\"");
+    group.member(1).stop();
+    group.member(1).launcher = ["sh", "-c", &limited, "sh"].map(Into::into).into();
+    group.start(&[1]);
+    group.agreed();
+    let (mut keys, member) = (group.keys(1), &group.members[0]);
+    let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+    wait_for("a write", || group.runtime.block_on(keys.put(put.clone())).is_ok());
+    let at = &member.addresses;
+    let leak = |address| (0..HARD).map(move |_| TcpStream::connect(address).unwrap());
+    let _leaked: Vec<_> = [&at.http, &at.peer].into_iter().flat_map(leak).collect();
+    wait_for("a line in the log", || member.log().contains("limit of open files"));
+    group.runtime.block_on(async {
+        keys.put(put).await.unwrap();
+        member.operator.take_snapshot(Default::default()).await.unwrap();
+    });
+    let mut probe = group.runtime.block_on(async {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind((tests::harness::own_host(), 0).into()).unwrap();
+        socket.connect(at.http.parse().unwrap()).await.unwrap().into_std().unwrap()
+    });
+    probe.set_nonblocking(false).unwrap();
+    probe.write_all(b"GET /livez HTTP/1.0\r\n\r\n").unwrap();
+    assert!(std::io::read_to_string(probe).unwrap().contains("200 OK"));
+    assert!(member.log().contains("too few file descriptors for limits.connections"));
 }

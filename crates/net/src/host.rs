@@ -6,6 +6,7 @@ use std::cell::RefCell;
 use std::fmt;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -199,7 +200,8 @@ impl Listener {
         let sockets = TcpIncoming::from(listener).with_nodelay(Some(true));
         let sockets = arrivals::patient(sockets.with_keepalive(Some(KEEP_ALIVE)));
         let admit = move |socket: TcpStream| {
-            Some((limit.admit(socket.peer_addr().ok()?.ip().to_canonical())?, socket))
+            let from = socket.peer_addr().ok()?.ip().to_canonical();
+            Some((limit.admit(from, socket.as_raw_fd())?, socket))
         };
         let sockets = sockets.filter_map(move |socket| ready(socket.ok().and_then(&admit)));
         let counted = |stream, permit| Ok(Connection::Tcp(Coalescing::new(stream), Some(permit)));

@@ -19,6 +19,19 @@ pub fn raise() {
     }
 }
 
+/// Says so if the limit of open files is reached before `limits.connections`.
+pub(crate) fn compare(connections: u64) {
+    let (usable, reserve) = net::host::ConnectionLimit::descriptors();
+    if usable < connections {
+        warn!(
+            usable,
+            reserve,
+            connections,
+            "too few file descriptors for limits.connections: raise ulimit -n"
+        );
+    }
+}
+
 /// How many are open, where the system tells, and how many may be.
 pub(crate) fn count() -> (u64, u64) {
     let open = std::fs::read_dir("/proc/self/fd").map_or(0, Iterator::count);

@@ -42,6 +42,7 @@ pub async fn run(
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), Error> {
     descriptors::raise();
+    descriptors::compare(config.access.connections);
     let coordinator = Coordinator::start(config).await?;
     if let Some(path) = &config.port_file {
         write_ports(path, coordinator.bound())

@@ -154,6 +154,15 @@ impl Group {
         group
     }
 
+    /// Starts and founds a group of one.
+    pub fn alone() -> Self {
+        let mut group = Self::default();
+        group.start(&[1]);
+        group.must(&format!("member bootstrap {}", group.listed(&[1])));
+        group.agreed();
+        group
+    }
+
     /// One more member, with the next number; it is not started.
     pub fn add(&mut self, network: Option<&Network>) -> &mut Member {
         let number = u8::try_from(self.members.len() + 1).unwrap();
