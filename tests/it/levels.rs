@@ -77,6 +77,7 @@ fn a_leader_with_every_port_open_proposes_nothing_above_the_level() {
     group.start(&[1]);
     group.agreed();
     group.must("member raise-level 6");
+    group.says("member raise-level 6", 0, "at level 6 already");
     let found = "Milvus finds its query coordinator here";
     wait_for("the key", || group.member(1).log().contains(found));
 }

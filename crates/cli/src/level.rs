@@ -3,7 +3,8 @@
 
 use client::Operator;
 use client::proto::{
-    GetStatusRequest, GetVersionRequest, ListMembersRequest, RaiseLevelRequest, ReadOptions,
+    GetStatusRequest, GetVersionRequest, ListMembersRequest, RaiseLevelRequest, ReadHeader,
+    ReadOptions, WriteOutcome, WriteReceipt,
 };
 use console::{Code, Consistency, Failure, Global, Output, connect, table};
 use futures::future::join_all;
@@ -39,6 +40,15 @@ pub(crate) async fn raise(
     let Some(level) = level else {
         return output.show(&levels(&operator, global).await?, text);
     };
+    let read = global.read_or(Consistency::Linearizable);
+    let status = operator.get_status(GetStatusRequest { read }).await?;
+    if status.level == level {
+        let ReadHeader { revision, index, .. } = status.header.unwrap_or_default();
+        output.note(&format!("the group is at level {level} already"));
+        let outcome = WriteOutcome::NoChange.into();
+        let receipt = WriteReceipt { outcome, revision, index, ..WriteReceipt::default() };
+        return show_receipt(output, Some(receipt));
+    }
     if !unchecked {
         check(level, &levels(&operator, global).await?)?;
     }
