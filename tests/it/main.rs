@@ -15,6 +15,7 @@ mod descriptors;
 mod directories;
 mod drains;
 mod etcd;
+mod fences;
 mod field_reports;
 mod files;
 mod fuzzed;

@@ -1,9 +1,11 @@
 //! Goal: what is left of a group without a quorum becomes a new one, deliberately and only then.
 //! Method: real processes and the command line.
 
+use std::fs;
+
 use serde_json::json;
 use tests::members::{Crowd, Group};
-use tests::processes::json;
+use tests::processes::{json, wait_for};
 
 #[test]
 fn the_last_of_three_becomes_a_group_and_grows_to_three_again() {
@@ -59,4 +61,62 @@ fn of_two_survivors_only_the_newer_is_recovered_and_the_other_is_passed_over() {
     assert_eq!(group.must("member recover --data-dir 2 --yes")["members_running"], json!([1]));
     group.start(&[2]);
     assert_eq!(json(&group.says("channel list", 0, "different groups"))[0]["name"], "a");
+}
+
+#[test]
+fn a_recover_that_was_cut_short_or_is_finished_can_be_repeated() {
+    let mut group = Group::found(None, |_| {});
+    group.must("channel watch --collection 1 a");
+    let (leader, _) = group.agreed();
+    group.members.iter_mut().for_each(|member| member.kill());
+    let recover = format!("member recover --data-dir {leader} --yes");
+    let (first, dir) = (group.must(&recover), group.member(leader).data.clone());
+    let names = ["FORMAT", "high-water", "journal", "snapshots"];
+    for missing in 0..=names.len() {
+        if missing > 0 {
+            // The old files have moved out, and so many of the new ones have not moved in.
+            fs::rename(dir.join("before-recovery-1"), dir.join("recovery")).unwrap();
+            fs::create_dir(dir.join("recovery/new")).unwrap();
+        }
+        for name in &names[..missing] {
+            fs::rename(dir.join(name), dir.join("recovery/new").join(name)).unwrap();
+        }
+        assert_eq!(group.must(&recover)["cluster_id"], first["cluster_id"]);
+    }
+    group.start(&[leader]);
+    assert_eq!(group.must("channel list")[0]["name"], "a");
+}
+
+#[test]
+fn the_settings_of_sled_are_rebuilt_and_its_lost_data_is_named() {
+    let mut group = Group::alone();
+    group.must("channel watch --collection 1 a");
+    let keys = group.member(1).data.join("journal/keys");
+    let whole = fs::read(keys.join("conf")).unwrap();
+    for at in [0, 15, whole.len() - 1] {
+        group.member(1).kill();
+        let mut damaged = whole.clone();
+        damaged[at] ^= 1;
+        fs::write(keys.join("conf"), damaged).unwrap();
+        group.start(&[1]);
+        assert_eq!(group.must("channel list")[0]["name"], "a");
+    }
+    group.member(1).kill();
+    fs::remove_file(keys.join("db")).unwrap();
+    group.says("snapshot restore 1 --dry-run", 0, "keys/db is missing");
+    group.member(1).start();
+    wait_for("the start to fail", || group.member(1).ended().is_some());
+    assert!(group.member(1).log().contains("keys/db is missing"));
+}
+
+#[test]
+fn offline_commands_need_no_temporary_folder_and_leave_no_copy() {
+    let mut group = Group::alone();
+    group.member(1).stop();
+    let dir = group.member(1).data.clone();
+    let before = dir.read_dir().unwrap().count();
+    group.environment.push(("TMPDIR", "/dev/null/none"));
+    group.must("log inspect 1");
+    group.must("snapshot restore 1 --dry-run");
+    assert_eq!(dir.read_dir().unwrap().count(), before);
 }

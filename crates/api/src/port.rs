@@ -22,6 +22,10 @@ use super::{
 use crate::health;
 use crate::limits;
 
+/// What an operator needs to look at a fenced member, save its data and lift the fence.
+const WHILE_FENCED: &str = "Identify GetVersion GetCaller GetStatus ListMembers GetWitness
+    CheckHealth ListFindings Backup SaveSnapshot Unfence";
+
 /// Serves the client port until the core stops.
 pub async fn serve(listener: Listener, api: Arc<ApiContext>) {
     let (core, stop) = (Arc::clone(&api.core), api.core.stop.clone());
@@ -60,7 +64,13 @@ pub async fn serve(listener: Listener, api: Arc<ApiContext>) {
         .add_service(reflection)
         .add_service(former);
     let (rules, not_admitted) = (roles::rules(), status::not_admitted);
-    let port = Port { name: "client", rules, not_admitted, has_tls: true };
+    let port = Port { name: "client", rules, not_admitted, fenced, has_tls: true };
     port::serve(&core, port, listener, services, stop).await;
     follow.abort();
+}
+
+fn fenced(raft: &raft::Handle, path: &str) -> Option<tonic::Status> {
+    let call = path.rsplit('/').next();
+    let is_listed = WHILE_FENCED.split_whitespace().any(|listed| Some(listed) == call);
+    (!is_listed && !path.starts_with("/grpc.")).then(|| status::no_leader(raft))
 }

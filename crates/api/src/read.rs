@@ -41,7 +41,7 @@ impl Reads {
         }
         let index = match consistency {
             v1::Consistency::Unspecified | v1::Consistency::Linearizable => {
-                if self.raft.place().cluster_id.is_none() {
+                if self.raft.place().cluster_id.is_none() || self.raft.is_fenced() {
                     return Err(status::no_leader(&self.raft));
                 }
                 self.raft.read_index().await.map_err(|error| match self.raft.trouble() {

@@ -25,7 +25,7 @@ const TABLE: Table = &[
         // Has to answer where the caller's token is unknown: in another group, or in none.
         (Needs::Nothing, "Identify"),
         (OPERATE, "Backup"),
-        (ADMINISTER, "ChangeMembers Restore"),
+        (ADMINISTER, "ChangeMembers Restore GetOrigin Unfence"),
     ]),
     ("quorate.v1.NodeService", &[
         (READ, "ListNodes DescribeNode ForecastDrain"),
@@ -54,7 +54,7 @@ const TABLE: Table = &[
 
 const STREAMS: &str = "Session Watch WatchCleanups WatchShardLeaders SaveSnapshot Backup Restore
     ServerReflectionInfo";
-const AUDITED: &str = "ChangeMembers TransferLeader SaveSnapshot Backup";
+const AUDITED: &str = "ChangeMembers TransferLeader SaveSnapshot Backup Unfence";
 
 pub(crate) fn rules() -> Rules {
     Rules::by_path(TABLE, STREAMS, AUDITED)

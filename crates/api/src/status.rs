@@ -123,7 +123,10 @@ pub fn propose(error: &ProposeError) -> Status {
         ProposeError::Overloaded => retriable(
             Code::ResourceExhausted,
             "OVERLOADED",
-            format!("more than {} writes are waiting", crate::limits::SUBMISSIONS_MAX),
+            format!(
+                "more than {} writes are waiting, or snapshots are far behind",
+                crate::limits::SUBMISSIONS_MAX
+            ),
             Duration::from_millis(100),
         ),
         ProposeError::DiskLow => with_reason(

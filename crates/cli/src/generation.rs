@@ -23,6 +23,10 @@ impl Generation {
         self.generation.is_some()
     }
 
+    pub(crate) fn allows(&self, generation: u16) -> bool {
+        self.generation.is_none_or(|given| given == generation)
+    }
+
     /// The one that was asked for, or the first above the state's and the last one `used`.
     pub(crate) fn choose(&self, contents: &Contents, used: u16) -> Result<u16, Failure> {
         let old = contents.generation;

@@ -3,6 +3,7 @@
 mod change;
 pub(crate) mod found;
 mod recover;
+mod unfence;
 
 use clap::Subcommand;
 use client::proto::{
@@ -28,6 +29,8 @@ pub(crate) enum Member {
     Change(change::Change),
     /// After the loss of most members: make a stopped survivor a new group of its own.
     Recover(recover::Recover),
+    /// After a mistaken recover or restore: let the old members serve again.
+    Unfence,
     /// List the members.
     List,
     /// Hand leadership over to another member.
@@ -120,6 +123,7 @@ pub(crate) async fn run(command: Member, global: &Global, output: &Output) -> Re
         Member::Bootstrap { members } => found::bootstrap(members, global, output).await,
         Member::Change(change) => change::run(change, global, output).await,
         Member::Recover(recover) => recover::run(recover, global, output).await,
+        Member::Unfence => unfence::run(&operator, global, output).await,
         Member::List => {
             let operator = console::waiting::not_for("NOT_BOOTSTRAPPED", operator);
             let answer = operator.list_members(ListMembersRequest { read: global.read() }).await?;

@@ -25,7 +25,7 @@ pub(crate) async fn check(
             | Command::Completions(_)
             | Command::Version(_)
             | Command::BenchQuery(_)
-            | Command::Member(Member::Bootstrap { .. } | Member::Recover(_))
+            | Command::Member(Member::Bootstrap { .. } | Member::Recover(_) | Member::Unfence)
             | Command::Snapshot(
                 Snapshot::Inspect { .. } | Snapshot::Verify { .. } | Snapshot::Restore(_)
             )

@@ -3,6 +3,7 @@
 //! [`Core`], and adds to it through a [`door::Door`].
 
 pub mod access;
+pub mod ancestry;
 pub mod clock;
 mod context;
 pub mod door;

@@ -17,6 +17,8 @@ pub const WRITE_WAIT_MAX: Duration = Duration::from_secs(10);
 pub const READ_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Longest time a request waits for a leader that is being established here.
 pub const ESTABLISH_WAIT_MAX: Duration = Duration::from_secs(2);
+/// Pause before a leader proposes its first command again.
+pub const ESTABLISH_AGAIN: Duration = Duration::from_millis(100);
 /// Event records kept in memory.
 pub const HISTORY_RECORDS_MAX: usize = 32_768;
 /// What they may take in memory, in bytes, about: one record can hold ten thousand moves.

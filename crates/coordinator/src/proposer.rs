@@ -2,6 +2,7 @@
 //! commit: what comes while an entry is in flight goes into the next one.
 //! It is the only way into the log, so the level is checked here; fences are in the commands.
 
+mod growth;
 mod weight;
 
 use std::sync::Arc;
@@ -49,6 +50,7 @@ pub enum RecordError {
 
 struct Submission {
     requests: Vec<Request>,
+    bytes: usize,
     done: oneshot::Sender<Result<Done, ProposeError>>,
 }
 
@@ -71,6 +73,7 @@ pub struct Proposer {
     queue: mpsc::Sender<Submission>,
     counters: Arc<Counters>,
     views: Views,
+    log: raft::ProposeHandle,
 }
 
 impl std::fmt::Debug for Submission {
@@ -85,8 +88,8 @@ impl Proposer {
     pub(crate) fn start(log: raft::ProposeHandle, clock: Arc<Clock>, views: Views) -> Self {
         let (queue, waiting) = mpsc::channel(limits::SUBMISSIONS_MAX);
         let counters = Arc::new(Counters::default());
-        net::host::spawn(run(waiting, log, clock, Arc::clone(&counters)));
-        Self { queue, counters, views }
+        net::host::spawn(run(waiting, log.clone(), clock, Arc::clone(&counters)));
+        Self { queue, counters, views, log }
     }
 
     /// Counters since the start.
@@ -133,8 +136,12 @@ impl Proposer {
             return Ok(Done { index: view.index, outcomes });
         }
         drop(view);
+        let bytes = requests.iter().map(weight::weigh).sum();
+        if requests.iter().any(|request| growth::adds_data(&request.command)) {
+            self.log.room_for(bytes).await?;
+        }
         let (done, outcome) = oneshot::channel();
-        match self.queue.try_send(Submission { requests, done }) {
+        match self.queue.try_send(Submission { requests, bytes, done }) {
             Ok(()) => outcome.await.unwrap_or(Err(ProposeError::Stopped)),
             Err(mpsc::error::TrySendError::Full(_)) => Err(ProposeError::Overloaded),
             Err(mpsc::error::TrySendError::Closed(_)) => Err(ProposeError::Stopped),
@@ -152,7 +159,7 @@ struct Batch {
 
 impl Batch {
     fn add(&mut self, submission: Submission) {
-        self.bytes += submission.requests.iter().map(weight::weigh).sum::<usize>();
+        self.bytes += submission.bytes;
         self.waiters.push((submission.requests.len(), submission.done));
         self.requests.extend(submission.requests);
     }

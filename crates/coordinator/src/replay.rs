@@ -1,7 +1,7 @@
 //! States that are not the running one: of the past, replayed from a snapshot and the log, and what
 //! a new group begins with.
 
-use raft::{EntryMeta, Fault, Replay, RestoreError, SectionReader, Seed};
+use raft::{EntryMeta, Fault, Lineage, Replay, RestoreError, SectionReader, Seed};
 use state::State;
 use state::epoch::{Revision, Timestamp};
 use tokio::sync::OwnedSemaphorePermit;
@@ -54,8 +54,10 @@ impl Replay for Past {
 }
 
 /// What a group of this generation begins with; none if the state is not of an earlier one.
+/// `replaced`: the groups that have had this state, the last one first.
 #[must_use]
-pub fn seed(state: State, generation: u16) -> Option<Seed> {
+pub fn seed(state: State, generation: u16, replaced: Vec<String>) -> Option<Seed> {
+    let lineage = Lineage::new(replaced, generation, state.witness().0);
     let state = state.in_generation(generation, Timestamp(wall_ms()))?;
-    Some(Seed { term: state.leader().term.0, job: job(state) })
+    Some(Seed { term: state.leader().term.0, job: job(state), lineage })
 }

@@ -47,14 +47,19 @@ impl Cluster for Etcd {
 
 #[tonic::async_trait]
 impl Maintenance for Etcd {
-    /// Nothing raises an alarm that has to be taken back by hand.
+    /// An alarm ends by itself once there is room, so there is nothing to disarm.
     async fn alarm(
         &self,
-        _request: Request<pb::AlarmRequest>,
+        request: Request<pb::AlarmRequest>,
     ) -> Result<Response<pb::AlarmResponse>, Status> {
         let revision = self.present()?.state.keys().revision();
         let header = self.header(response::header(revision));
-        Ok(Response::new(pb::AlarmResponse { header, alarms: Vec::new() }))
+        let lists = request.get_ref().action() == pb::alarm_request::AlarmAction::Get
+            && request.get_ref().alarm() != pb::AlarmType::Corrupt;
+        let full = self.core.raft.probed().disk_full.into_iter().filter(|_| lists);
+        let alarm = pb::AlarmType::Nospace.into();
+        let alarms = full.map(|member_id| pb::AlarmMember { member_id, alarm }).collect();
+        Ok(Response::new(pb::AlarmResponse { header, alarms }))
     }
 
     async fn status(

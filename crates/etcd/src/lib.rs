@@ -97,7 +97,13 @@ pub async fn serve(listener: Listener, core: Arc<Core>, stop: CancellationToken)
         .add_service(pb::cluster_server::ClusterServer::new(etcd.clone()))
         .add_service(pb::maintenance_server::MaintenanceServer::new(etcd));
     let (rules, not_admitted) = (roles::rules(), errors::not_admitted);
-    let port = Port { name: "etcd", rules, not_admitted, has_tls: true };
+    let port = Port {
+        name: "etcd",
+        rules,
+        not_admitted,
+        fenced: |_, _| Some(errors::no_leader()),
+        has_tls: true,
+    };
     port::serve(&core, port, listener, services, stop).await;
     told.abort();
 }

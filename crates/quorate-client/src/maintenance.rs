@@ -28,6 +28,26 @@ impl Operator {
         .await
     }
 
+    /// The restore or recovery that made the group of the member that answers.
+    pub async fn get_origin(&self) -> Result<proto::GetOriginResponse, Error> {
+        self.call(proto::GetOriginRequest {}, Repeat::Read, |channel, request| async move {
+            MaintenanceServiceClient::new(channel).get_origin(request).await
+        })
+        .await
+    }
+
+    /// Lifts the fence of one member: ask each through `pinned`.
+    pub async fn unfence(&self) -> Result<proto::UnfenceResponse, Error> {
+        let ask = |channel, request| async move {
+            MaintenanceServiceClient::new(channel).unfence(request).await
+        };
+        match self.call(proto::UnfenceRequest {}, Repeat::Untouched, ask).await {
+            // Such a version is never fenced.
+            Err(error) if error.is_unimplemented() => Ok(proto::UnfenceResponse::default()),
+            answer => answer,
+        }
+    }
+
     /// Changes the members, and waits until a new one has caught up. Not repeated when its outcome
     /// is unknown.
     pub async fn change_members(

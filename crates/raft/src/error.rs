@@ -295,6 +295,18 @@ pub enum BootstrapError {
     /// A running group counts on a member that has lost its data.
     #[error("{0}")]
     Wiped(Trouble),
+    /// A restore would make a second group beside one that works.
+    #[error(
+        "member {member} belongs to group {cluster_id}, which is still running: `quorate member \
+         replace {member}` gives it its data back. To restore all the same, stop all members of \
+         that group first"
+    )]
+    GroupLives {
+        /// The member without data.
+        member: u64,
+        /// The group that looks for it.
+        cluster_id: String,
+    },
     /// A member holds data.
     #[error("member {member} already holds data")]
     HasData {

@@ -1,6 +1,8 @@
 //! The handle on a running member: everything a server may ask of it. It holds no state of its own
 //! and decides nothing; the work is in the files it calls.
 
+pub(crate) mod propose;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,44 +10,33 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::error::{ClientWriteError, RaftError};
 use openraft::{Instant, ServerState};
 use tokio::sync::watch;
 
 use crate::error::{
-    AskError, BootstrapError, Fault, MembershipError, ProposeError, ReadError, TakeSnapshotError,
-    TransferError,
+    AskError, BootstrapError, Fault, MembershipError, ReadError, TakeSnapshotError, TransferError,
 };
 use crate::log::record::Position;
-use crate::machine::{Reply, SnapshotError, SnapshotJob};
+use crate::machine::{SnapshotError, SnapshotJob};
 use crate::member::{ClusterId, Member};
 use crate::membership::bootstrap::{self, Seed};
+use crate::membership::probing::{self, Probed};
 use crate::membership::trouble::{self, Trouble};
 use crate::membership::{self, MemberChange, Requirements};
 use crate::operate;
-use crate::proposal::{Attestation, Proposal};
 use crate::replica::Replica;
 use crate::snapshot::export;
 use crate::snapshot::past::{self, PastError, Replay};
 use crate::status::{
     Leadership, MemberState, MemberWitness, PeerStatus, Place, SnapshotInfo, Status,
 };
+use crate::succession::fence::{self, Successor, UnfenceError};
+use crate::succession::lineage::Lineage;
 use crate::transport::ask::{Answerer, Patience};
-use crate::types::{Body, Metrics, TypeConfig};
+use crate::types::Metrics;
 
 const HAND_OVER: Duration = Duration::from_secs(1);
 const SERVICE_END: Duration = Duration::from_millis(500);
-
-/// A proposal that was committed and applied here.
-#[derive(Clone, Debug)]
-pub struct Committed {
-    /// Its position in the log.
-    pub index: u64,
-    /// Its term.
-    pub term: u64,
-    /// What the machine answered.
-    pub reply: Reply,
-}
 
 /// A running member. Clones share it.
 #[derive(Clone)]
@@ -62,89 +53,9 @@ impl std::fmt::Debug for Handle {
     }
 }
 
-/// The right to append to the log. No [`Handle`] leads to it, so whoever is given it can be sure
-/// that it has seen every body: one that an older member cannot decode stops that member.
-#[derive(Clone, Debug)]
-pub struct ProposeHandle(pub(crate) Handle);
-
-impl ProposeHandle {
-    /// Proposes one body and waits until it was applied here.
-    ///
-    /// # Errors
-    /// See [`ProposeError`]; only `Unknown` leaves open whether it commits.
-    pub async fn propose(&self, stamp_ms: u64, body: Bytes) -> Result<Committed, ProposeError> {
-        self.0.propose(stamp_ms, body).await
-    }
-}
-
 impl Handle {
     pub(crate) fn new(replica: Arc<Replica>, peer_address: SocketAddr) -> Self {
         Self { replica, peer_address }
-    }
-
-    pub(crate) async fn propose(
-        &self,
-        stamp_ms: u64,
-        body: Bytes,
-    ) -> Result<Committed, ProposeError> {
-        let refused = |error| {
-            self.replica.meters.proposals_refused.add(1);
-            Err(error)
-        };
-        let (bytes, limit) = (body.len(), self.replica.options.body_max_bytes);
-        if bytes > limit {
-            return refused(ProposeError::TooLarge { bytes, limit });
-        }
-        if self.replica.disk.is_low() {
-            return refused(ProposeError::DiskLow);
-        }
-        let Ok(_one) = self.replica.proposals.try_acquire() else {
-            return refused(ProposeError::Overloaded);
-        };
-        if self.replica.stopping.load(Ordering::Relaxed) || self.replica.status.is_faulted() {
-            return Err(ProposeError::Stopped);
-        }
-        let Some(raft) = self.replica.raft() else { return Err(ProposeError::Stopped) };
-        let attest = self.attestation();
-        let proposal = Proposal { stamp_ms, attest, body };
-        self.replica.meters.proposals.add(1);
-        let write = raft.client_write(Body(proposal.encode()));
-        let written = tokio::time::timeout(self.replica.options.propose_timeout, write)
-            .await
-            .map_err(|_| ProposeError::Unknown)?;
-        let written = written.map_err(|error| self.propose_error(error))?;
-        let Position { index, term } = Position::of(&written.log_id);
-        let reply = written.data.0.ok_or(ProposeError::Unknown)?;
-        Ok(Committed { index, term, reply })
-    }
-
-    /// What this member has, for the others to compare while they apply.
-    fn attestation(&self) -> Option<Attestation> {
-        let ring = self.replica.status.ring();
-        let newest = ring.newest()?;
-        let fresh = ring.newest_digest().filter(|(at, _)| *at > self.replica.attested.get());
-        if let Some((at, _)) = fresh {
-            self.replica.attested.set(at);
-        }
-        Some(Attestation {
-            member: self.replica.me.member,
-            index: newest.index,
-            witness: newest.witness,
-            digest: fresh,
-        })
-    }
-
-    fn propose_error(
-        &self,
-        error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>,
-    ) -> ProposeError {
-        match error {
-            RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
-                let known = forward.leader_id.and_then(|id| self.replica.status.member(id));
-                ProposeError::NotLeader { hint: known.or(forward.leader_node) }
-            }
-            RaftError::APIError(_) | RaftError::Fatal(_) => ProposeError::Unknown,
-        }
     }
 
     /// An index that a linearizable read must have applied; returns once it was applied here.
@@ -275,7 +186,7 @@ impl Handle {
         }
         let given_up = *replica.given_up.borrow() == Some(metrics.current_term);
         match metrics.state {
-            ServerState::Leader if given_up => MemberState::Follower,
+            ServerState::Leader if given_up || self.is_fenced() => MemberState::Follower,
             ServerState::Leader => MemberState::Leader,
             ServerState::Candidate => MemberState::Candidate,
             ServerState::Follower => MemberState::Follower,
@@ -309,11 +220,13 @@ impl Handle {
         self.replica.place()
     }
 
-    /// True once everything that was committed when this member started is applied, and the member
-    /// belongs to a group and is not a suspect: it may serve reads.
+    /// True while this member keeps up with its group, and is neither a suspect nor fenced: it may
+    /// serve reads.
     pub fn caught_up(&self) -> bool {
         let replica = &self.replica;
         replica.caught_up.load(Ordering::Relaxed)
+            && !crate::readiness::is_behind(replica)
+            && !self.is_fenced()
             && !replica.status.is_suspect()
             && !replica.status.is_faulted()
     }
@@ -354,6 +267,34 @@ impl Handle {
     /// Resolves once this member knows that it was removed from its group.
     pub async fn removed(&self) {
         self.replica.removed.cancelled().await;
+    }
+
+    /// True while this member must serve no client, since another group has replaced its own.
+    pub fn is_fenced(&self) -> bool {
+        self.replica.peers.is_fenced()
+    }
+
+    /// Tells when that changes.
+    pub fn fence(&self) -> watch::Receiver<Option<Successor>> {
+        self.replica.peers.fence.subscribe()
+    }
+
+    /// Lifts the fence. False: there was none.
+    ///
+    /// # Errors
+    /// See [`UnfenceError`].
+    pub async fn unfence(&self) -> Result<bool, UnfenceError> {
+        fence::lift(&self.replica).await
+    }
+
+    /// Which groups this one has replaced, if it was restored or recovered.
+    pub fn lineage(&self) -> Option<Lineage> {
+        self.replica.lineage()
+    }
+
+    /// What the members have lately said of themselves. Asks nobody.
+    pub fn probed(&self) -> Probed {
+        probing::probed(&self.replica)
     }
 
     /// Why this member cannot take part in its group, if that is known.

@@ -20,13 +20,16 @@ pub mod offline;
 mod operate;
 mod options;
 mod proposal;
+mod readiness;
 mod reads;
 mod replica;
 pub mod simulation;
 mod snapshot;
+mod space;
 mod start;
 mod state_machine;
 mod status;
+mod succession;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -37,7 +40,8 @@ pub use error::{
     AnswerError, AskError, BootstrapError, Fault, MembershipError, OfflineError, ProposeError,
     ReadError, StartError, TakeSnapshotError, TransferError,
 };
-pub use handle::{Committed, Handle, ProposeHandle};
+pub use handle::Handle;
+pub use handle::propose::{Committed, ProposeHandle};
 pub use log::memory::MemoryDisk;
 pub use machine::{
     EntryMeta, Machine, Reply, RestoreError, SectionReader, SectionWriter, SnapshotError,
@@ -45,6 +49,7 @@ pub use machine::{
 };
 pub use member::{ClusterId, Member};
 pub use membership::bootstrap::Seed;
+pub use membership::probing::Probed;
 pub use membership::recovery::Survivor;
 pub use membership::trouble::Trouble;
 pub use membership::{MemberChange, Requirements};
@@ -54,5 +59,7 @@ pub use start::start;
 pub use status::{
     Counters, Leadership, MemberState, MemberWitness, PeerStatus, Place, SnapshotInfo, Status,
 };
+pub use succession::fence::{Successor, UnfenceError};
+pub use succession::lineage::Lineage;
 pub use transport::ask::{Answerer, Patience};
 pub use transport::faults::Faults;

@@ -116,9 +116,7 @@ pub(crate) async fn take_snapshot(replica: &Replica) -> Result<SnapshotInfo, Tak
     if let Some(file) = newest() {
         return Ok(file.info);
     }
-    if replica.disk.is_low() {
-        return Err(TakeSnapshotError::DiskLow);
-    }
+    let mut waits = replica.disk.snapshot_waits.subscribe();
     let give_up = tokio::time::Instant::now() + SNAPSHOT_DEADLINE;
     // Raft ignores the wish while it writes an older snapshot.
     while tokio::time::Instant::now() < give_up {
@@ -130,6 +128,12 @@ pub(crate) async fn take_snapshot(replica: &Replica) -> Result<SnapshotInfo, Tak
         );
         if snapshotted.await.is_ok() {
             break;
+        }
+        if waits.has_changed().unwrap_or(false)
+            && *waits.borrow_and_update()
+            && replica.disk.is_low()
+        {
+            return Err(TakeSnapshotError::DiskLow);
         }
     }
     newest().map(|file| file.info).ok_or(TakeSnapshotError::Timeout)

@@ -9,6 +9,7 @@ use std::time::Duration;
 use net::tls::MemberTls;
 
 use crate::log::memory::MemoryDisk;
+use crate::simulation::Disk;
 use crate::transport::faults::Faults;
 
 /// Where the log lives.
@@ -19,8 +20,10 @@ pub enum BackendKind {
     Journal,
     /// sled under the data directory.
     Sled,
-    /// Memory that outlives the member, for simulations; loses what was not synced on a crash.
+    /// Memory that outlives the member, for tests; loses what was not synced on a crash.
     Memory(MemoryDisk),
+    /// The journal, with a simulation between it and its files.
+    Simulated(Arc<dyn Disk>),
 }
 
 /// Timers of the election, in milliseconds.
@@ -61,6 +64,8 @@ pub struct Options {
     pub service_addresses: BTreeMap<String, String>,
     /// The newest behaviour level that this program knows, for the other members to ask.
     pub known_level: u32,
+    /// Reads the wall clock in milliseconds since 1970, only to compare it with the others'.
+    pub wall_ms: fn() -> u64,
     /// None: members speak plain TCP.
     pub tls: Option<Arc<MemberTls>>,
     /// Where the log lives.
@@ -80,7 +85,11 @@ pub struct Options {
     pub keep_log_entries: u64,
     /// Bytes of entries kept for them at most, whatever their number.
     pub keep_log_bytes: u64,
-    /// Free space in bytes below which proposals are refused.
+    /// Bytes of entries kept for a follower that is catching up, or four snapshots if that is more.
+    pub catch_up_log_bytes: u64,
+    /// Bytes of entries that no snapshot has at which writes wait. Large snapshots raise it.
+    pub log_bound_bytes: u64,
+    /// Free space in bytes below which the member keeps as little as it can, and avoids leading.
     pub disk_low_bytes: u64,
     /// Bytes of entries kept in memory.
     pub cache_bytes: usize,
@@ -107,6 +116,7 @@ impl Options {
             client_address: String::new(),
             service_addresses: BTreeMap::new(),
             known_level: 0,
+            wall_ms: || 0,
             tls: None,
             backend: BackendKind::default(),
             timers: Timers::default(),
@@ -116,6 +126,8 @@ impl Options {
             snapshot_quiet_bytes: 4 << 20,
             keep_log_entries: 10_000,
             keep_log_bytes: 64 << 20,
+            catch_up_log_bytes: 1 << 30,
+            log_bound_bytes: 256 << 20,
             disk_low_bytes: 256 << 20,
             cache_bytes: 32 << 20,
             proposals_max: 8192,

@@ -19,15 +19,19 @@ use crate::divergence::diverge::DivergenceCheck;
 use crate::election::debt::Debt;
 use crate::election::evidence::{self, Heard, Transfers};
 use crate::log::data_dir::DataDir;
-use crate::log::disk::DiskWatch;
 use crate::log::store::LogStore;
 use crate::member::Member;
 use crate::member_status::MemberStatus;
+use crate::membership::probing::Probes;
 use crate::membership::trouble::Trouble;
 use crate::options::Options;
 use crate::reads::Rounds;
 use crate::snapshot::snapshot_store::SnapshotStore;
+use crate::space::disk::DiskWatch;
+use crate::space::throttle::Throttle;
 use crate::status::{Leadership, Place};
+use crate::succession::lineage::Lineage;
+use crate::succession::visitors::Visitors;
 use crate::transport::ask::Asks;
 use crate::transport::peers::Peers;
 use crate::types::{Metrics, Raft};
@@ -52,6 +56,10 @@ pub(crate) struct Replica {
     pub(crate) trouble: Mutex<Option<(Trouble, Instant)>>,
     /// Cancelled once this member knows that its group goes on without it.
     pub(crate) removed: CancellationToken,
+    pub(crate) lineage: Mutex<Option<Lineage>>,
+    pub(crate) visitors: Visitors,
+    pub(crate) probes: Probes,
+    pub(crate) throttle: Throttle,
     pub(crate) started: Instant,
     pub(crate) leadership: watch::Sender<Leadership>,
     /// The term in which this member neither leads nor follows any more, whatever raft says.
@@ -61,6 +69,8 @@ pub(crate) struct Replica {
     pub(crate) debt: Debt,
     /// True once all that was committed when this member started is applied.
     pub(crate) caught_up: AtomicBool,
+    /// All that was committed at this time is applied.
+    pub(crate) current_as_of: Mutex<Option<Instant>>,
     /// Rounds of this leader, and rounds asked from another one.
     pub(crate) local_reads: OnceLock<Rounds>,
     pub(crate) remote_reads: OnceLock<Rounds>,
@@ -106,7 +116,7 @@ impl Replica {
     pub(crate) fn quorum_age(&self) -> Option<Duration> {
         let metrics = self.raft()?.metrics();
         let now = metrics.borrow_watched();
-        if now.state != ServerState::Leader {
+        if now.state != ServerState::Leader || self.peers.is_fenced() {
             return None;
         }
         if now.membership_config.voter_ids().count() <= 1 {
@@ -137,6 +147,7 @@ impl Replica {
 
     /// Says once that somebody looks for another member here.
     pub(crate) fn tell_stranger(&self, header: &PeerHeader) {
+        self.note_visitor(&header.cluster_id, header.from_member, None);
         let mut told = self.stranger.lock();
         if told.as_ref() != Some(header) {
             let PeerHeader { cluster_id, from_member, to_member } = header;

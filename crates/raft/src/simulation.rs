@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+pub use crate::log::journal::files::{Blocks, Folder};
 use crate::machine::Machine;
 use crate::options::Options;
 
@@ -10,6 +11,14 @@ use crate::options::Options;
 pub trait Starts {
     /// It may change the options and watch the machine.
     fn starts(&self, options: Options, machine: Box<dyn Machine>) -> (Options, Box<dyn Machine>);
+}
+
+/// A disk under the real journal.
+pub trait Disk: std::fmt::Debug + Send + Sync {
+    /// What the journal gets in place of its directory.
+    fn folder(&self, real: Box<dyn Folder>) -> Box<dyn Folder>;
+    /// The size at which the journal begins a new file.
+    fn segment_bytes(&self) -> u64;
 }
 
 thread_local! {

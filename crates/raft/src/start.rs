@@ -27,11 +27,12 @@ use crate::election::leadership;
 use crate::election::room;
 use crate::election::stall;
 use crate::error::{Fault, StartError};
-use crate::handle::{Handle, ProposeHandle};
+use crate::handle::Handle;
+use crate::handle::propose::ProposeHandle;
 use crate::log::backend::{LogBackend, MarkStore};
 use crate::log::data_dir::{self, DataDir};
-use crate::log::disk::DiskWatch;
 use crate::log::high_water::HighWater;
+use crate::log::journal::Journal;
 use crate::log::open::{open_log, start_error};
 use crate::log::record::Position;
 use crate::log::store::LogStore;
@@ -39,21 +40,27 @@ use crate::log::stores::{self, Store};
 use crate::machine::Machine;
 use crate::member::Member;
 use crate::member_status::MemberStatus;
+use crate::membership::probing::{self, Probes};
 use crate::membership::trouble;
 use crate::options::{BackendKind, Options};
 use crate::reads::{Rounds, Scope};
 use crate::replica::Replica;
 use crate::snapshot::snapshot_file::SnapshotFile;
 use crate::snapshot::snapshot_store::SnapshotStore;
+use crate::space::disk::DiskWatch;
+use crate::space::retention;
+use crate::space::throttle::Throttle;
 use crate::state_machine::{self, StateMachine};
 use crate::status::Leadership;
+use crate::succession::fence::Successor;
+use crate::succession::lineage::Lineage;
 use crate::transport::ask::Asks;
 use crate::transport::network::Network;
 use crate::transport::peers::Peers;
 use crate::transport::service::Service;
 use crate::transport::wire::MESSAGE_MAX;
 use crate::types::Raft;
-use crate::{maintenance, membership};
+use crate::{maintenance, membership, readiness};
 use net::host::{self, Listener, Taken};
 
 const INSTALL_TIMEOUT_MS: u64 = 30_000;
@@ -107,9 +114,12 @@ pub async fn start(
     host::spawn(membership::finish_changes(Arc::clone(&replica)));
     host::spawn(room::watch(Arc::clone(&replica)));
     host::spawn(compare::watch(Arc::clone(&replica)));
+    host::spawn(probing::watch(Arc::clone(&replica)));
     host::spawn(maintenance::catch_up(Arc::clone(&replica)));
-    host::spawn(maintenance::grow(Arc::clone(&replica)));
+    host::spawn(readiness::watch(Arc::clone(&replica)));
+    host::spawn(retention::watch(Arc::clone(&replica)));
     host::spawn(maintenance::fault(Arc::clone(&replica)));
+    replica.fenced().inspect(|trouble| tracing::error!("{trouble}"));
     let handle = Handle::new(replica, address);
     Ok((handle.clone(), ProposeHandle(handle)))
 }
@@ -193,6 +203,7 @@ impl Parts {
             restored.as_ref().map(|file| Position { index: file.info.index, term: file.info.term });
         let log = open_store(options, dir, restored_at, &meters, &status).await?;
         let peers = Peers::new(Arc::clone(dir), options.faults.clone());
+        peers.fence.send_replace(Successor::of_directory(dir.path())?);
         let peers = Arc::new(peers.secured(options.tls.clone(), net::tls::MemberTls::channel));
         let divergence = Arc::new(DivergenceCheck {
             status: Arc::clone(&status),
@@ -217,6 +228,11 @@ impl Parts {
         };
         Replica {
             me,
+            lineage: Mutex::new(Lineage::of_directory(dir.path())),
+            visitors: Mutex::default(),
+            probes: Probes::new(self.peers.fence.borrow().clone()),
+            throttle: Throttle::default(),
+            current_as_of: Mutex::default(),
             dir,
             raft: OnceLock::new(),
             log: machine.log,
@@ -360,7 +376,7 @@ fn backend(kind: BackendKind, dir: &DataDir) -> Result<Log, StartError> {
         BackendKind::Memory(disk) => {
             return Ok((Arc::new(disk.clone()), Box::new(disk), dir.path().join("memory")));
         }
-        BackendKind::Journal => Store::Journal,
+        BackendKind::Journal | BackendKind::Simulated(_) => Store::Journal,
         BackendKind::Sled => Store::Sled,
     };
     let mark = data_dir::mark_file(dir.path());
@@ -370,6 +386,11 @@ fn backend(kind: BackendKind, dir: &DataDir) -> Result<Log, StartError> {
     }
     // The mark is made first: a log without one is a log that lost it.
     let marks = HighWater::open(&mark).map_err(|error| start_error(&mark, error))?;
+    if let BackendKind::Simulated(disk) = kind {
+        let path = wanted.dir(dir.path());
+        let journal = Journal::simulated(&path, &*disk).map_err(|it| start_error(&path, it))?;
+        return Ok((Arc::new(journal), Box::new(marks), path));
+    }
     let (backend, path) = stores::open(dir, wanted)?;
     Ok((backend, Box::new(marks), path))
 }
@@ -393,8 +414,8 @@ fn config(options: &Options) -> Result<Config, StartError> {
         max_append_entries: Some(4096),
         api_batch_capacity: 4096,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(options.snapshot_every_entries.max(1)),
-        max_in_snapshot_log_to_keep: options.keep_log_entries,
-        purge_batch_size: options.keep_log_entries.clamp(1, 1024),
+        // `retention.rs` purges: openraft would not keep the log behind a snapshot that it sends.
+        max_in_snapshot_log_to_keep: u64::MAX,
         replication_lag_threshold: options
             .snapshot_every_entries
             .saturating_add(options.keep_log_entries)
@@ -410,7 +431,7 @@ fn serve(replica: &Arc<Replica>, listener: Listener) {
         .max_decoding_message_size(MESSAGE_MAX)
         .max_encoding_message_size(MESSAGE_MAX);
     // No client may keep out the member with which it shares an address.
-    let unlimited = host::ConnectionLimit::new(u64::MAX);
+    let unlimited = host::ConnectionLimit::for_members();
     let incoming =
         listener.incoming(replica.options.tls.clone(), net::tls::Protocol::Raft, unlimited);
     let ended = Arc::clone(replica);

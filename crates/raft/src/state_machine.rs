@@ -10,18 +10,20 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 use crate::applier::{Frozen, Progress, Task, Work};
 use crate::counters::Meters;
 use crate::divergence::diverge::DivergenceCheck;
 use crate::error::Fault;
 use crate::log::data_dir::DataDir;
-use crate::log::disk::{DiskWatch, is_full};
+use crate::log::disk::is_full;
 use crate::log::store::LogStore;
 use crate::machine::{RestoreError, SnapshotError};
 use crate::member_status::MemberStatus;
 use crate::snapshot::snapshot_file::SnapshotFile;
 use crate::snapshot::snapshot_store::SnapshotStore;
+use crate::space::disk::DiskWatch;
 use crate::transport::wire::MetaRecord;
 use crate::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use net::background;
@@ -90,17 +92,23 @@ impl StateMachine {
         mut frozen: Frozen,
     ) -> Result<SnapshotFile, SnapshotError> {
         loop {
+            let begun = Instant::now();
             let error = match self.write(frozen).await {
                 Err(SnapshotError::Io(error)) if is_full(&error) => error,
-                written => return written,
-            };
-            tracing::error!(%error, "a snapshot waits for room on the disk");
-            loop {
-                if tokio::time::timeout(LOOK_FOR_ROOM, self.log.closed()).await.is_ok() {
-                    return Err(error.into());
+                written => {
+                    self.disk.snapshot_waits.send_replace(false);
+                    return written;
                 }
-                if !self.disk.is_low() {
-                    break;
+            };
+            let snapshots = Arc::clone(&self.snapshots);
+            if !host::spawn_blocking(move || snapshots.remove_older()).await.unwrap_or(false) {
+                if !self.disk.snapshot_waits.send_replace(true) {
+                    tracing::error!(%error, "a snapshot waits for room on the disk");
+                }
+                // Only an attempt shows whether deletes have made the state small enough.
+                let pause = LOOK_FOR_ROOM.max(begun.elapsed() * 4);
+                if tokio::time::timeout(pause, self.log.closed()).await.is_ok() {
+                    return Err(error.into());
                 }
             }
             frozen = self.freeze().await.ok_or_else(ended)?;
@@ -159,10 +167,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
-        // A snapshot needs room; the watermark comes before the disk is full.
-        if !force && self.disk.is_low() {
-            return None;
-        }
         // Before the first entry there is nothing to write; only a forced one must be there.
         let frozen = self.freeze().await.filter(|frozen| force || frozen.last.is_some())?;
         Some(Builder { frozen: Mutex::new(Some(frozen)), machine: self.clone() })

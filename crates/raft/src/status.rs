@@ -138,7 +138,7 @@ pub struct Status {
     pub members: Vec<PeerStatus>,
     /// Bytes of the log on disk.
     pub log_bytes: u64,
-    /// True while proposals are refused because the disk is nearly full.
+    /// True while the disk is nearly full.
     pub disk_low: bool,
     /// Counters.
     pub counters: Counters,

@@ -32,6 +32,10 @@ use crate::config::{AccessConfig, Backend, Config};
 use crate::error::Error;
 use crate::{descriptors, http, shutdown};
 
+/// How long the calls on a port that closes may take to end.
+const CLOSE_WAIT: Duration = Duration::from_millis(500);
+const REOPEN_AGAIN: Duration = Duration::from_secs(1);
+
 /// The addresses a coordinator listens on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bound {
@@ -63,6 +67,7 @@ fn options(config: &Config, client: SocketAddr, backend: BackendKind) -> Options
     options.client_address = config.advertise_client.clone().unwrap_or_else(|| client.to_string());
     options.peer_address = config.advertise_peer.clone().unwrap_or_default();
     options.known_level = state::level::KNOWN;
+    options.wall_ms = coordinator::clock::wall_ms;
     options.backend = backend;
     options.timers = Timers {
         heartbeat_ms: config.raft.heartbeat_ms,
@@ -249,7 +254,7 @@ impl Listeners {
         let api = Arc::new(ApiContext::new(Arc::clone(core), config.version()));
         tasks.spawn(api::serve(self.client, Arc::clone(&api)).boxed());
         if let Some(taken) = self.etcd {
-            tasks.spawn(serve_etcd(taken, Arc::clone(core), core.stop.child_token()).boxed());
+            tasks.spawn(serve_etcd(taken, Arc::clone(core)).boxed());
         }
         if let Some(listener) = self.milvus {
             tasks.spawn(
@@ -274,20 +279,41 @@ fn doors(config: &Config, bound: Bound) -> Vec<Arc<dyn Door>> {
 }
 
 /// Clients of etcd spread their calls over all members that take a connection, and repeat no write.
-/// So the port is open only while this member is part of a group.
-async fn serve_etcd(taken: Taken, core: Arc<Core>, stop: CancellationToken) {
-    if stop.run_until_cancelled(core.raft.joined()).await.is_none() {
-        return;
-    }
-    let close = async {
-        stop.run_until_cancelled(core.raft.removed()).await;
-        stop.cancel();
-    };
-    match taken.listen() {
-        Ok(listener) => {
-            _ = tokio::join!(etcd::serve(listener, Arc::clone(&core), stop.clone()), close)
+/// So the port is open only while this member is part of a group, and not fenced.
+async fn serve_etcd(taken: Taken, core: Arc<Core>) {
+    let (field, address, mut taken) = (taken.field, taken.address, Some(taken));
+    let mut fence = core.raft.fence();
+    loop {
+        tokio::select! {
+            biased;
+            () = core.stop.cancelled() => return,
+            () = core.raft.removed() => return,
+            () = core.raft.joined().then(|()| fence.wait_for(Option::is_none).map(drop)) => {}
         }
-        Err(error) => tracing::error!(%error, "the etcd port stays closed"),
+        let taken_now = taken.take().map_or_else(|| Taken::take(field, address), Ok);
+        let listener = match taken_now.and_then(Taken::listen) {
+            Ok(listener) => listener,
+            Err(error) => {
+                tracing::error!(%error, "cannot open the etcd port; trying again");
+                tokio::time::sleep(REOPEN_AGAIN).await;
+                continue;
+            }
+        };
+        let stop = core.stop.child_token();
+        let close = async {
+            tokio::select! {
+                biased;
+                () = core.raft.removed() => {}
+                _ = fence.wait_for(Option::is_some) => {}
+            }
+            stop.cancel();
+            tokio::time::sleep(CLOSE_WAIT).await;
+        };
+        tokio::select! {
+            biased;
+            () = etcd::serve(listener, Arc::clone(&core), stop.clone()) => {}
+            () = close => {}
+        }
     }
 }
 

@@ -5,10 +5,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use coordinator::machine::read_state;
+use coordinator::ancestry;
 use coordinator::replay::{Past, seed};
 use raft::offline::{Beginning, inspect_log, is_data_dir, open_snapshot, replay};
-use raft::{OfflineError, Survivor};
+use raft::{Lineage, OfflineError, Survivor};
 use serde::Serialize;
 use state::State;
 use state::epoch::Revision;
@@ -71,6 +71,8 @@ pub struct Backup {
     /// If it is the last state that can be made of a directory.
     pub reach: Option<Reach>,
     cluster_id: String,
+    /// Other groups that a new one with this state replaces.
+    relatives: Vec<String>,
     state: State,
 }
 
@@ -79,6 +81,10 @@ const UNKNOWN_GROUP: &str = "unknown";
 
 fn refused(why: String) -> Error {
     OfflineError::Refused(why).into()
+}
+
+fn predecessors(dir: &Path) -> Vec<String> {
+    Lineage::of_directory(dir).map(|lineage| lineage.predecessors).unwrap_or_default()
 }
 
 /// An empty state that goes as far as this revision, or to the end.
@@ -100,9 +106,10 @@ impl Backup {
             Self::of_directory(path, at)?
         } else {
             let mut open = open_snapshot(path)?;
-            let state = read_state(&mut open);
-            let state = state.map_err(|source| Error::State { path: path.to_owned(), source })?;
-            Self { reach: None, cluster_id: open.header.cluster_id, state }
+            let read = ancestry::read_backup(&mut open);
+            let (state, relatives) =
+                read.map_err(|source| Error::State { path: path.to_owned(), source })?;
+            Self { reach: None, cluster_id: open.header.cluster_id, relatives, state }
         };
         let revision = backup.state.revision().0;
         match at {
@@ -128,6 +135,7 @@ impl Backup {
         Ok(Self {
             reach: at.is_none().then(|| Reach::from(&beginning)),
             cluster_id: log.cluster_id.unwrap_or_else(|| UNKNOWN_GROUP.to_owned()),
+            relatives: predecessors(dir),
             state: past.state,
         })
     }
@@ -152,12 +160,23 @@ impl Backup {
         }
     }
 
+    /// Tells it from all other states of its group.
+    #[must_use]
+    pub fn witness(&self) -> [u8; 16] {
+        self.state.witness().0
+    }
+
+    fn replaced(&self) -> Vec<String> {
+        [std::slice::from_ref(&self.cluster_id), &self.relatives].concat()
+    }
+
     /// Its sections with their kinds, as a member takes them.
     ///
     /// # Errors
     /// When the records are not those of the digest.
     pub fn sections(self) -> Result<Vec<(u16, Bytes)>, DigestMismatch> {
-        let mut sections = Vec::new();
+        let (kind, replaced) = ancestry::section(&self.replaced());
+        let mut sections = vec![(kind, replaced.into())];
         state::snapshot::write(&self.state, &mut |kind, bytes| {
             sections.push((kind, Bytes::copy_from_slice(bytes)));
             Ok::<(), DigestMismatch>(())
@@ -203,7 +222,8 @@ impl Recovery {
         tls: Option<net::tls::Connector>,
     ) -> Result<Self, Error> {
         let (survivor, past) = Survivor::open(dir, member, || until(None))?;
-        let members_running = survivor.compare(tls).await?;
+        let is_done = survivor.recovered.is_some();
+        let members_running = if is_done { Vec::new() } else { survivor.compare(tls).await? };
         let others = survivor.others.iter().map(|other| other.member);
         let loss = Loss {
             member: survivor.me.member,
@@ -214,8 +234,23 @@ impl Recovery {
             members_running,
         };
         let cluster_id = survivor.cluster().map_or(UNKNOWN_GROUP.to_owned(), |id| id.to_string());
-        let backup = Backup { reach: Some(loss.reach.clone()), cluster_id, state: past.state };
+        let successor = survivor.successor.iter().map(|it| it.cluster_id.clone());
+        let (reach, relatives) =
+            (Some(loss.reach.clone()), successor.chain(predecessors(dir)).collect());
+        let backup = Backup { reach, cluster_id, relatives, state: past.state };
         Ok(Self { backup, loss, survivor })
+    }
+
+    /// Where the old files are, if this is repeated before the member has run.
+    #[must_use]
+    pub fn done_before(&self) -> Option<&Path> {
+        self.survivor.recovered.as_deref()
+    }
+
+    /// The generation of the group that it was fenced for; 0: none.
+    #[must_use]
+    pub fn generation_used(&self) -> u16 {
+        self.survivor.successor.as_ref().map_or(0, |successor| successor.generation)
     }
 
     /// Makes it the only member of a new group. Returns its id, and where the old files are.
@@ -223,7 +258,8 @@ impl Recovery {
     /// # Errors
     /// When the directory cannot be written, or the generation is not a later one.
     pub fn finish(self, generation: u16) -> io::Result<(String, PathBuf)> {
-        let seed = seed(self.backup.state, generation);
+        let replaced = self.backup.replaced();
+        let seed = seed(self.backup.state, generation, replaced);
         let seed = seed.ok_or_else(|| io::Error::other("the generation is not a later one"))?;
         let (cluster, kept) = self.survivor.found(seed)?;
         Ok((cluster.to_string(), kept))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use coordinator::machine::job;
+use coordinator::ancestry;
 use coordinator::view::View;
 use proto::v1;
 use state::State;
@@ -59,7 +59,8 @@ pub(crate) async fn open(
 async fn file(api: &ApiContext, view: View, revision: u64) -> Result<Bytes, Status> {
     let state = if revision == 0 { view.state } else { state_at(api, Revision(revision)).await? };
     let _turn = api.forecast_turn().await?;
-    let file = api.core.raft.export((view.index, view.term), job(State::clone(&state))).await;
+    let job = ancestry::backup(State::clone(&state), api.core.raft.lineage());
+    let file = api.core.raft.export((view.index, view.term), job).await;
     file.map_err(|error| status::internal(error.to_string()))
 }
 

@@ -110,6 +110,7 @@ pub(crate) fn bootstrap_error(error: &BootstrapError) -> Status {
         BootstrapError::HasCluster { .. }
         | BootstrapError::HasData { .. }
         | BootstrapError::Wiped(_) => precondition("ALREADY_BOOTSTRAPPED"),
+        BootstrapError::GroupLives { .. } => precondition("GROUP_RUNNING"),
         BootstrapError::OtherMember { .. } => precondition("OTHER_MEMBER"),
         BootstrapError::Failed(_) => status::internal(error.to_string()),
     }

@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use proto::v1;
 use proto::v1::maintenance_service_server::{MaintenanceService, MaintenanceServiceServer};
+use raft::UnfenceError;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::ApiContext;
+use super::{ApiContext, status};
 
 /// Holds the largest section of a snapshot.
 const MESSAGE_BYTES_MAX: usize = 65 << 20;
@@ -52,6 +53,26 @@ impl MaintenanceService for Maintenance {
         request: Request<v1::BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
         backup::open(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn get_origin(
+        &self,
+        _request: Request<v1::GetOriginRequest>,
+    ) -> Result<Response<v1::GetOriginResponse>, Status> {
+        Ok(Response::new(restore::origin(&self.0).unwrap_or_default()))
+    }
+
+    async fn unfence(
+        &self,
+        _request: Request<v1::UnfenceRequest>,
+    ) -> Result<Response<v1::UnfenceResponse>, Status> {
+        let changed = self.0.core.raft.unfence().await.map_err(|error| match error {
+            UnfenceError::SuccessorRuns(_) => {
+                status::precondition("GROUP_RUNNING", error.to_string())
+            }
+            UnfenceError::Io(_) => status::internal(error.to_string()),
+        })?;
+        Ok(Response::new(v1::UnfenceResponse { changed }))
     }
 
     async fn restore(

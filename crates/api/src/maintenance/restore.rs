@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use coordinator::ancestry;
 use coordinator::replay::seed;
 use net::host::spawn_blocking;
 use proto::v1;
@@ -33,9 +34,9 @@ pub(super) async fn found(
     let members = members.into_iter().map(checked).collect::<Result<Vec<_>, _>>()?;
     api.core.raft.check_founders(&members).await.map_err(|error| bootstrap_error(&error))?;
     let _turn = api.forecast_turn().await?;
-    let state = receive(upload).await?;
+    let (state, groups) = receive(upload).await?;
     let backup = state.revision();
-    let seed = spawn_blocking(move || seed(state, generation.try_into().ok()?));
+    let seed = spawn_blocking(move || seed(state, generation.try_into().ok()?, groups));
     let seed = seed.await.map_err(|_| status::stopping())?.ok_or_else(|| {
         let allowed =
             format!("above {}, and at most {}", backup.generation(), Revision::GENERATION_MAX);
@@ -51,11 +52,26 @@ pub(super) async fn found(
     let state = led.map_err(|error| status::wait(&error, "the start of a leader"))?.state;
     // Only now is there a history to write it in.
     api.core.gate.audit_current();
-    Ok(v1::RestoreResponse {
+    Ok(described(&cluster, &state))
+}
+
+/// None: this group was not restored or recovered, or does not know from what.
+pub(super) fn origin(api: &ApiContext) -> Option<v1::GetOriginResponse> {
+    let lineage = api.core.raft.lineage()?;
+    Some(v1::GetOriginResponse {
+        backup_cluster_id: lineage.predecessors.first()?.clone(),
+        backup_witness: lineage.witness.to_vec().into(),
+        generation: lineage.generation.into(),
+        group: Some(described(&api.core.raft.place().cluster_id?, &api.core.views.now().state)),
+    })
+}
+
+fn described(cluster: &raft::ClusterId, state: &State) -> v1::RestoreResponse {
+    v1::RestoreResponse {
         cluster_id: cluster.to_string(),
         revision: state.revision().0,
         key_revision: state.keys().revision().0,
-    })
+    }
 }
 
 async fn next(upload: &mut Upload) -> Result<Option<v1::RestoreRequest>, Status> {
@@ -63,18 +79,20 @@ async fn next(upload: &mut Upload) -> Result<Option<v1::RestoreRequest>, Status>
     next.map_err(|_| status::bad_field("section", "none", "each has to arrive within 30 s"))?
 }
 
-async fn receive(mut upload: Upload) -> Result<State, Status> {
+/// The state, and the groups that have had it.
+async fn receive(mut upload: Upload) -> Result<(State, Vec<String>), Status> {
     let unsound = |why: &dyn ToString| status::bad_field("section", "the backup", &why.to_string());
-    let (mut restore, mut bytes) = (Restore::new(), 0_u64);
+    let (mut restore, mut bytes, mut groups) = (Restore::new(), 0_u64, Vec::new());
     while let Some(v1::RestoreRequest { section_kind, section, .. }) = next(&mut upload).await? {
         bytes = bytes.saturating_add(u64::try_from(section.len()).unwrap_or(u64::MAX));
         if bytes > STATE_BYTES_MAX {
             return Err(unsound(&"at most 16 GiB in all"));
         }
         let kind = u16::try_from(section_kind).map_err(|error| unsound(&error))?;
+        groups = ancestry::read(kind, &section).unwrap_or(groups);
         let taken = spawn_blocking(move || restore.section(kind, &section).map(|()| restore));
         restore = taken.await.map_err(|_| status::stopping())?.map_err(|error| unsound(&error))?;
     }
     let state = spawn_blocking(move || restore.finish()).await;
-    state.map_err(|_| status::stopping())?.map_err(|error| unsound(&error))
+    Ok((state.map_err(|_| status::stopping())?.map_err(|error| unsound(&error))?, groups))
 }

@@ -52,7 +52,7 @@ pub(crate) fn addresses(members: &[MemberAddress], global: &Global) -> Vec<Strin
 }
 
 /// The id of the group that has exactly these members, if there is one.
-async fn existing(
+pub(crate) async fn existing(
     operator: &Operator,
     members: &[MemberAddress],
 ) -> Result<Option<String>, Failure> {

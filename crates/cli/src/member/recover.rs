@@ -50,7 +50,14 @@ pub(super) async fn run(
     let recovery = recovery.map_err(refused)?;
     drop(progress);
     let (state, loss) = (recovery.backup.contents(), recovery.loss.clone());
-    let generation = arguments.generation.choose(&state, 0)?;
+    if let Some(kept) = recovery.done_before() {
+        let (generation, cluster_id) = (state.generation, Some(state.cluster_id.clone()));
+        let (may_be_missing, old_files) = (String::new(), Some(kept.display().to_string()));
+        let done = format!("member {} is recovered already: start it", loss.member);
+        let shown = Recovered { state, loss, may_be_missing, generation, cluster_id, old_files };
+        return output.show(&shown, |_| done);
+    }
+    let generation = arguments.generation.choose(&state, recovery.generation_used())?;
     let may_be_missing = format!(
         "every write that the lost members acknowledged without member {} after its entry {}, \
          that is after {}",

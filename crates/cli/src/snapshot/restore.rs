@@ -9,6 +9,7 @@ use clap::Args;
 use client::ErrorKind;
 use client::proto::MemberAddress;
 use console::{Code, Failure, Global, Output, Progress, connect_to};
+use futures::future::select_ok;
 use serde::Serialize;
 use server::restore::{Backup, Contents, Reach};
 
@@ -19,6 +20,9 @@ use crate::offline::refused;
 /// Beside the backups: the last generation that one of them was restored as. A backup itself cannot
 /// know, and the group that did may be gone.
 const LAST_GENERATION: &str = "quorate-generation";
+
+const DONE_BEFORE: &str = "these members were already restored from this backup: nothing was \
+    changed, and later writes stay. To go back again, start every member on an empty directory";
 
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
@@ -58,6 +62,8 @@ struct NewGroup {
     cluster_id: String,
     revision: u64,
     key_revision: i64,
+    /// False: it existed already.
+    created: bool,
 }
 
 pub(super) async fn run(
@@ -72,6 +78,10 @@ pub(super) async fn run(
     let used = last_generation(&record);
     let used = if arguments.generation.is_given() { used.unwrap_or(0) } else { used? };
     let contents = backup.contents();
+    if let Some(shown) = done_before(&arguments, &backup, global).await {
+        output.note(DONE_BEFORE);
+        return output.show(&shown, text);
+    }
     let generation = arguments.generation.choose(&contents, used)?;
     let reach = backup.reach.clone();
     reach.iter().for_each(|reach| warn_of_damage(reach, &contents, output));
@@ -110,8 +120,31 @@ pub(super) async fn run(
     drop(progress);
     found::warn_if_fragile(voters, output);
     let client::proto::RestoreResponse { cluster_id, revision, key_revision } = answer;
-    shown.group = Some(NewGroup { cluster_id, revision, key_revision });
+    shown.group = Some(NewGroup { cluster_id, revision, key_revision, created: true });
     output.show(&shown, text)
+}
+
+/// The group that exactly this restore has made, as when a job is run again. Whatever keeps it from
+/// being found is met again by the restore itself, which reports it.
+async fn done_before(arguments: &Restore, backup: &Backup, global: &Global) -> Option<Restored> {
+    let members = Some(&arguments.members).filter(|_| !arguments.dry_run)?;
+    let addresses = found::addresses(members, global);
+    let operator = connect_to(&addresses, global).ok()?;
+    let asked = addresses.iter().filter_map(|address| operator.pinned(address).ok());
+    let asked: Vec<_> = asked
+        .map(|one| Box::pin(async move { one.get_origin().await.map(|origin| (one, origin)) }))
+        .collect();
+    let ((member, origin), _) = select_ok(Some(asked).filter(|it| !it.is_empty())?).await.ok()?;
+    let (contents, generation) = (backup.contents(), u16::try_from(origin.generation).ok()?);
+    let client::proto::RestoreResponse { cluster_id, revision, key_revision } = origin.group?;
+    let is_same = origin.backup_cluster_id == contents.cluster_id
+        && *origin.backup_witness == backup.witness()
+        && arguments.generation.allows(generation)
+        && found::existing(&member, members).await.ok()?.is_some()
+        // It is not finished before a majority has the state.
+        && member.list_members(client::proto::ListMembersRequest::default()).await.is_ok();
+    let group = Some(NewGroup { cluster_id, revision, key_revision, created: false });
+    is_same.then(|| Restored { backup: contents, generation, reach: backup.reach.clone(), group })
 }
 
 /// Whole or not at all, and readable by whoever restores next.

@@ -207,9 +207,13 @@ async fn establish(
 ) -> Option<(Arc<LeaderTerm>, JoinSet<()>)> {
     parts.clock.lead_from(parts.views.now().state.now());
     let start = Command::LeaderStart { term, member: parts.member };
-    if let Err(error) = parts.record(vec![parts.request("leader", start)]).await {
-        warn!(%term, %error, "the start of the leadership was not recorded");
-        return None;
+    // Raft keeps a leader whose disk is full or whose followers are away, and elects no other.
+    let warning = net::LogThrottle::default();
+    while let Err(error) = parts.record(vec![parts.request("leader", start.clone())]).await {
+        if warning.allows() {
+            warn!(%term, %error, "the start of the leadership was not recorded; trying again");
+        }
+        tokio::time::sleep(crate::limits::ESTABLISH_AGAIN).await;
     }
     levels::raise_new_group(parts).await?;
     let view = parts.views.now();

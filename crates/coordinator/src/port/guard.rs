@@ -29,6 +29,7 @@ const PUBLIC_BYTES_MAX: usize = 4_096;
 pub(super) struct Guard {
     pub(super) gate: Arc<Gate>,
     pub(super) port: Arc<Port>,
+    pub(super) raft: raft::Handle,
     pub(super) times: Arc<CallTimes>,
 }
 
@@ -71,6 +72,11 @@ impl Service<Request<Body>> for Guarded {
                 Ok(pass) => pass,
                 Err(refusal) => return Ok(guard.status(&refusal).into_http()),
             };
+            if guard.raft.is_fenced()
+                && let Some(status) = (guard.port.fenced)(&guard.raft, uri.path())
+            {
+                return Ok(status.into_http());
+            }
             let (caller, call) = (pass.caller.clone(), Arc::new((guard, pass)));
             let metered = |body, is_answer| {
                 Body::new(Metered {

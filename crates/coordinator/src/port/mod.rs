@@ -33,6 +33,8 @@ pub struct Port {
     pub rules: Rules,
     /// Words a refusal for the clients of this port.
     pub not_admitted: fn(&Refusal) -> Status,
+    /// What a fenced member answers to the call with this path; none: it serves it.
+    pub fenced: fn(&raft::Handle, &str) -> Option<Status>,
     /// False: it stays unencrypted on a member with TLS.
     pub has_tls: bool,
 }
@@ -48,9 +50,10 @@ pub async fn serve(
     let (name, gate) = (port.name, Arc::clone(&core.gate));
     let tls = gate.tls.clone().filter(|_| port.has_tls);
     let incoming = listener.incoming(tls, Protocol::Grpc, gate.connections.clone());
+    let (raft, times) = (core.raft.clone(), Arc::clone(&core.call_times));
     let served = Server::builder()
         .layer(unserved::plainly())
-        .layer(Guard { gate, port: Arc::new(port), times: Arc::clone(&core.call_times) })
+        .layer(Guard { gate, port: Arc::new(port), raft, times })
         .http2_keepalive_interval(Some(KEEP_ALIVE))
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
         .initial_stream_window_size(limits::STREAM_WINDOW_BYTES)

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use proto::raft::v1::OldMember;
 use raft::{Member, MemberWitness, PeerStatus};
 
 use super::findings::{Reason, Verdict};
@@ -22,13 +23,14 @@ pub struct Answers {
     pub tls: BTreeMap<u64, proto::raft::v1::TlsReport>,
     /// What answers at the address of a member in its place.
     pub strangers: BTreeMap<u64, String>,
+    pub probed: raft::Probed,
 }
 
 /// Asks all members; one that hangs holds this up for less than a second.
 pub async fn ask(raft: &raft::Handle) -> Answers {
     let (witnesses, low_disks, tls) =
         tokio::join!(raft.witnesses(0), raft.low_disks(), raft.tls_reports());
-    Answers { witnesses, low_disks, tls, strangers: raft.strangers() }
+    Answers { witnesses, low_disks, tls, strangers: raft.strangers(), probed: raft.probed() }
 }
 
 pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
@@ -37,8 +39,18 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
     lagging(&answers.witnesses, verdict);
     for member in &answers.low_disks {
         let remedy = "free space on it, or enlarge it; the member goes on by itself";
-        let text = format!("the disk of member {member} is nearly full");
+        let is_full = answers.probed.disk_full.contains(member);
+        let so = if is_full { ": it has room for deletes, but not for new data" } else { "" };
+        let text = format!("the disk of member {member} is nearly full{so}");
         verdict.add(Reason::DiskLow, || (text, remedy));
+    }
+    replaced(&answers.probed, verdict);
+    for (member, ahead_s) in &answers.probed.clock_skews_s {
+        let (by, how) = (ahead_s.unsigned_abs(), if *ahead_s > 0 { "ahead of" } else { "behind" });
+        let text = format!("the clock of member {member} is {by} s {how} that of the asked member");
+        let remedy = "synchronise the clocks, as with NTP: once a member whose clock is ahead has \
+            led, times in events and backups stay ahead";
+        verdict.add(Reason::ClockSkew, || (text, remedy));
     }
     for learner in seats.iter().filter(|seat| !seat.voter) {
         let Member { member, peer_address, client_address, .. } = &learner.member;
@@ -52,6 +64,26 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
         let text = "two members vote: the loss of either stops all writes";
         let remedy = "start a third and run `quorate member add ID=PEER,CLIENT`";
         verdict.add(Reason::TwoVoters, || (text, remedy));
+    }
+}
+
+/// Both sides of a recovery or restore.
+fn replaced(probed: &raft::Probed, verdict: &mut Verdict) {
+    for member in &probed.fenced {
+        let text = format!("member {member} is fenced: it has met a group that replaces this one");
+        let remedy = "stop all members of this group; if the other group is a mistake, stop that \
+            one instead and run `quorate member unfence`";
+        verdict.add(Reason::MemberShutOut, || (text, remedy));
+    }
+    for OldMember { cluster_id, member, peer_address } in &probed.old_members {
+        let how = match peer_address.as_str() {
+            "" => String::from("in a version without the fence, and may serve clients"),
+            address => format!("at {address}"),
+        };
+        let text = format!("member {member} of the replaced group {cluster_id} still runs {how}");
+        let remedy = "stop it; to use it here, start it on an empty directory and run `quorate \
+            member add`";
+        verdict.add(Reason::OldMemberRunning, || (text, remedy));
     }
 }
 
@@ -72,7 +104,7 @@ fn differing(found: &[MemberWitness], verdict: &mut Verdict) {
 fn absent(answers: &Answers, verdict: &mut Verdict) {
     let silent = answers.witnesses.iter().filter_map(|it| Some((it.member, it.error.as_ref()?)));
     let has_tls = !answers.tls.is_empty();
-    for (member, error) in silent {
+    for (member, error) in silent.filter(|(member, _)| !answers.probed.fenced.contains(member)) {
         let text = match answers.strangers.get(&member) {
             Some(says) => {
                 format!("what answers at the address of member {member} is not that member: {says}")

@@ -92,6 +92,7 @@ pub async fn serve(listener: Listener, core: Arc<Core>, root: String) {
         name: "milvus",
         rules: Rules::Always(Rule::new("QueryCoord", Needs::Network)),
         not_admitted: |refusal| Status::new(refusal.code(), refusal.to_string()),
+        fenced: |_, _| Some(Status::unavailable("this coordinator is fenced")),
         has_tls: false,
     };
     let services = Routes::new(QueryCoordServer::new(service));

@@ -124,6 +124,34 @@ pub struct ProbeRequest {
     /// The group has committed the removal of the receiver.
     #[prost(bool, tag = "5")]
     pub removed: bool,
+    /// Set in the probes that each member sends to all others all the time.
+    #[prost(message, optional, tag = "6")]
+    pub prober: ::core::option::Option<Prober>,
+}
+/// What a member says of itself to whoever has the address of another member.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Prober {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub peer_address: ::prost::alloc::string::String,
+    /// It has lately heard a leader, or leads a quorum.
+    #[prost(bool, tag = "3")]
+    pub has_leader: bool,
+    /// Which groups its own has replaced; empty: none.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub lineage: ::prost::bytes::Bytes,
+}
+/// A running member of a group that was replaced.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OldMember {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub member: u64,
+    /// Empty: it does not tell, and so runs a version without the fence.
+    #[prost(string, tag = "3")]
+    pub peer_address: ::prost::alloc::string::String,
 }
 /// A leader that the caller believes to be gone.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -169,7 +197,7 @@ pub struct ProbeResponse {
     /// The answer to `doubt`; absent: it does not tell.
     #[prost(message, optional, tag = "8")]
     pub sighting: ::core::option::Option<LeaderSighting>,
-    /// It can take no writes: its disk is nearly full.
+    /// Its disk is nearly full.
     #[prost(bool, tag = "9")]
     pub disk_low: bool,
     /// Of a member without a group: the group that looks for it here.
@@ -184,6 +212,30 @@ pub struct ProbeResponse {
     /// Absent: it has no TLS.
     #[prost(message, optional, tag = "13")]
     pub tls: ::core::option::Option<TlsReport>,
+    /// Which groups its own has replaced; empty: none.
+    #[prost(bytes = "bytes", tag = "14")]
+    pub lineage: ::prost::bytes::Bytes,
+    /// The members of `wanted_by` that call it say that they have no leader.
+    #[prost(bool, tag = "15")]
+    pub wanted_without_leader: bool,
+    /// It has met the successor of its group, and serves nobody.
+    #[prost(bool, tag = "16")]
+    pub fenced: bool,
+    /// Members of replaced groups that have called it lately.
+    #[prost(message, repeated, tag = "17")]
+    pub old_members: ::prost::alloc::vec::Vec<OldMember>,
+    /// The peer addresses of all members that it knows; empty: it does not tell.
+    #[prost(string, repeated, tag = "18")]
+    pub member_addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The last entry that it knows to be committed; absent: it does not tell.
+    #[prost(uint64, optional, tag = "19")]
+    pub committed: ::core::option::Option<u64>,
+    /// It takes writes, whatever `disk_low` says.
+    #[prost(bool, tag = "20")]
+    pub has_room: bool,
+    /// Its wall clock in milliseconds since 1970; 0: it does not tell.
+    #[prost(uint64, tag = "21")]
+    pub wall_ms: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TlsReport {

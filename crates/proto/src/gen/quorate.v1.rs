@@ -7141,7 +7141,7 @@ pub struct RestoreRequest {
     pub members: ::prost::alloc::vec::Vec<MemberAddress>,
     #[prost(uint32, tag = "2")]
     pub generation: u32,
-    /// Of each later message: the next section of the backup, decompressed.
+    /// Of each later message: the next section of the backup, decompressed. Section 32769 names the groups that the new one replaces.
     #[prost(uint32, tag = "3")]
     pub section_kind: u32,
     #[prost(bytes = "bytes", tag = "4")]
@@ -7156,6 +7156,29 @@ pub struct RestoreResponse {
     /// The revision at which clients of etcd go on.
     #[prost(int64, tag = "3")]
     pub key_revision: i64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetOriginRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetOriginResponse {
+    /// The group and the witness of the state that it began with; empty: it was bootstrapped, or does not know.
+    #[prost(string, tag = "1")]
+    pub backup_cluster_id: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub backup_witness: ::prost::bytes::Bytes,
+    #[prost(uint32, tag = "3")]
+    pub generation: u32,
+    /// The group as it is now.
+    #[prost(message, optional, tag = "4")]
+    pub group: ::core::option::Option<RestoreResponse>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnfenceRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnfenceResponse {
+    /// False: it was not fenced.
+    #[prost(bool, tag = "1")]
+    pub changed: bool,
 }
 /// Generated client implementations.
 pub mod maintenance_service_client {
@@ -7316,6 +7339,38 @@ pub mod maintenance_service_client {
                 .insert(GrpcMethod::new("quorate.v1.MaintenanceService", "Restore"));
             self.inner.client_streaming(req, path, codec).await
         }
+        /// The restore or recovery that made the group of the asked member. Asks nobody else.
+        pub async fn get_origin(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetOriginRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetOriginResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.MaintenanceService/GetOrigin");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.MaintenanceService", "GetOrigin"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Lets the asked member serve again after it has met the successor of its group. Refused while that one still answers.
+        pub async fn unfence(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UnfenceRequest>,
+        ) -> std::result::Result<tonic::Response<super::UnfenceResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.MaintenanceService/Unfence");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.MaintenanceService", "Unfence"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -7356,6 +7411,16 @@ pub mod maintenance_service_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::RestoreRequest>>,
         ) -> std::result::Result<tonic::Response<super::RestoreResponse>, tonic::Status>;
+        /// The restore or recovery that made the group of the asked member. Asks nobody else.
+        async fn get_origin(
+            &self,
+            request: tonic::Request<super::GetOriginRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetOriginResponse>, tonic::Status>;
+        /// Lets the asked member serve again after it has met the successor of its group. Refused while that one still answers.
+        async fn unfence(
+            &self,
+            request: tonic::Request<super::UnfenceRequest>,
+        ) -> std::result::Result<tonic::Response<super::UnfenceResponse>, tonic::Status>;
     }
     /// Changes of the members, backups, and new groups from backups.
     #[derive(Debug)]
@@ -7594,6 +7659,86 @@ pub mod maintenance_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.MaintenanceService/GetOrigin" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetOriginSvc<T: MaintenanceService>(pub Arc<T>);
+                    impl<T: MaintenanceService> tonic::server::UnaryService<super::GetOriginRequest>
+                        for GetOriginSvc<T>
+                    {
+                        type Response = super::GetOriginResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetOriginRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MaintenanceService>::get_origin(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetOriginSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.MaintenanceService/Unfence" => {
+                    #[allow(non_camel_case_types)]
+                    struct UnfenceSvc<T: MaintenanceService>(pub Arc<T>);
+                    impl<T: MaintenanceService> tonic::server::UnaryService<super::UnfenceRequest> for UnfenceSvc<T> {
+                        type Response = super::UnfenceResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UnfenceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MaintenanceService>::unfence(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UnfenceSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

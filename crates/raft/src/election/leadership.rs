@@ -18,6 +18,7 @@ pub(crate) async fn follow(replica: Arc<Replica>, raft: Raft) {
     let mut metrics = raft.server_metrics();
     let mut applied = replica.status.applied.subscribe();
     let mut given_up = replica.given_up.subscribe();
+    let mut fence = replica.peers.fence.subscribe();
     let mut members_at = None;
     loop {
         let now = metrics.borrow_and_update().clone();
@@ -41,6 +42,7 @@ pub(crate) async fn follow(replica: Arc<Replica>, raft: Raft) {
             biased;
             () = replica.tasks_end.cancelled() => return,
             changed = given_up.changed() => if changed.is_err() { break },
+            changed = fence.changed() => if changed.is_err() { break },
             changed = metrics.changed() => if changed.is_err() { break },
             changed = applied.changed(), if waits => if changed.is_err() { break },
         }
@@ -69,7 +71,7 @@ fn judge(
     let term = Ballot::of(&metrics.vote).term;
     let own = applied.is_some_and(|applied| applied.term == term);
     let given_up = *replica.given_up.borrow() == Some(term);
-    match metrics.current_leader.filter(|_| !given_up) {
+    match metrics.current_leader.filter(|_| !given_up && !replica.peers.is_fenced()) {
         Some(leader) if leader == replica.me.member => {
             if metrics.state == ServerState::Leader && own {
                 Leadership::Leader { term }

@@ -1,5 +1,4 @@
-//! A leader whose disk is nearly full takes no more writes. It hands over to a member that has
-//! room.
+//! A leader whose disk is nearly full hands over to a member that has more room.
 
 use std::sync::Arc;
 use std::time::Duration;

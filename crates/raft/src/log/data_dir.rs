@@ -239,6 +239,15 @@ fn write_format(dir: &Path, format: &Format) -> io::Result<()> {
     sync_name(dir)
 }
 
+/// Writes a small file, or removes it; durable when it returns.
+pub(crate) fn set_file(dir: &Path, name: &str, bytes: Option<&[u8]>) -> io::Result<()> {
+    match bytes {
+        Some(bytes) => write_whole(dir, name, bytes),
+        None if !dir.join(name).try_exists()? => Ok(()),
+        None => fs::remove_file(dir.join(name)).and_then(|()| File::open(dir)?.sync_all()),
+    }
+}
+
 /// Writes a small file durably, whole or not at all.
 fn write_whole(dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let temporary = dir.join(format!("{name}.tmp"));

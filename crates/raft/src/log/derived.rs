@@ -1,12 +1,13 @@
 //! sled's own `snap.*` files: an index of its log, written at each open. It can be made anew from
 //! the log, so damage there costs nothing; whether the log is whole is judged in `open.rs`.
-//! Used by `sled.rs` before and after it tries to open.
+//! The same holds for `conf`, which only repeats the settings in `sled.rs`.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
 const INDEX: &str = "snap.";
+const SETTINGS: &str = "conf";
 const HALF_WRITTEN: &str = ".generating";
 
 /// Removes what a full disk or a kill during a start left. sled would take it for the newest index,
@@ -15,9 +16,9 @@ pub(super) fn remove_half_written(dir: &Path) -> io::Result<()> {
     remove_where(dir, |name| name.starts_with(INDEX) && name.ends_with(HALF_WRITTEN)).map(drop)
 }
 
-/// Removes the index; false when there is none.
+/// Removes the index and the settings; false when there is neither.
 pub(super) fn remove(dir: &Path) -> io::Result<bool> {
-    remove_where(dir, |name| name.starts_with(INDEX))
+    remove_where(dir, |name| name.starts_with(INDEX) || name == SETTINGS)
 }
 
 fn remove_where(dir: &Path, wanted: impl Fn(&str) -> bool) -> io::Result<bool> {

@@ -32,6 +32,8 @@ impl Kind {
     pub(crate) const MARK: Self = Self(5);
     pub(crate) const VERDICT: Self = Self(6);
     pub(crate) const SEGMENT: Self = Self(7);
+    pub(crate) const LINEAGE: Self = Self(8);
+    pub(crate) const FENCE: Self = Self(9);
     pub(crate) const SNAPSHOT_HEAD: Self = Self(10);
     pub(crate) const SNAPSHOT_SECTION: Self = Self(11);
     pub(crate) const SNAPSHOT_FOOT: Self = Self(12);

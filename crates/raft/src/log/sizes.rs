@@ -36,6 +36,11 @@ impl Sizes {
         }
     }
 
+    /// Bytes of the runs that begin after this entry.
+    pub(crate) fn after(&self, index: u64) -> u64 {
+        self.runs.iter().rev().take_while(|(begin, _)| *begin > index).map(|(_, run)| run).sum()
+    }
+
     /// The first of the newest entries that together take at most `bytes`, rounded to a run; `None`
     /// when all do.
     pub(crate) fn newest(&self, bytes: u64) -> Option<u64> {

@@ -40,7 +40,7 @@ impl SledLog {
                 if !derived::remove(dir)? {
                     return Err(error);
                 }
-                tracing::warn!(dir = %dir.display(), %error, "opening the log without its index");
+                tracing::warn!(dir = %dir.display(), %error, "rebuilding sled's index and conf");
                 Self::open_once(dir)
             }
             opened => opened,

@@ -137,6 +137,22 @@ impl LogStore {
         inner.vote.is_some() || inner.last.is_some()
     }
 
+    /// The vote, if there is nothing else.
+    pub(crate) fn lone_vote(&self) -> Option<Ballot> {
+        let inner = self.shared.inner.lock();
+        inner.vote.filter(|_| inner.last.is_none())
+    }
+
+    /// The last entry that is known to be committed; 0 before the first.
+    pub(crate) fn committed(&self) -> u64 {
+        self.shared.inner.lock().committed.map_or(0, |at| at.index)
+    }
+
+    /// Roughly how many bytes the entries after this one take.
+    pub(crate) fn bytes_after(&self, index: u64) -> u64 {
+        self.shared.inner.lock().sizes.after(index)
+    }
+
     /// The last entry, for members that compare logs; zeros before the first.
     pub(crate) fn end(&self) -> LogEnd {
         let last = self.shared.inner.lock().last;

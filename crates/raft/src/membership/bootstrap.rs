@@ -8,14 +8,17 @@ use std::time::Duration;
 
 use proto::raft::v1::ProbeResponse;
 use tokio::sync::SemaphorePermit;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::error::BootstrapError;
 use crate::log::record::{MembershipRecord, Position};
 use crate::machine::SnapshotJob;
 use crate::member::{ClusterId, Member};
+use crate::membership::probing;
 use crate::membership::trouble::Trouble;
 use crate::replica::Replica;
 use crate::state_machine::raft_snapshot;
+use crate::succession::lineage::Lineage;
 use crate::transport::wire::MetaRecord;
 use crate::types::{Raft, vote};
 use net::host;
@@ -30,6 +33,8 @@ pub struct Seed {
     pub job: Box<dyn SnapshotJob>,
     /// The terms of its leaders are above this one.
     pub term: u64,
+    /// Which groups it replaces.
+    pub lineage: Lineage,
 }
 
 impl Seed {
@@ -63,7 +68,7 @@ pub(crate) async fn bootstrap(
     if members.len() < 3 {
         // So few may all have lost their data while their group goes on. Its heartbeats say so.
         let heartbeats = Duration::from_millis(replica.options.timers.heartbeat_ms) * 3;
-        tokio::time::sleep(heartbeats.saturating_sub(replica.started.elapsed())).await;
+        sleep(heartbeats.saturating_sub(replica.started.elapsed())).await;
     }
     let wiped = |member, cluster| Err(BootstrapError::Wiped(Trouble::Wiped { member, cluster }));
     if let Some(cluster) = replica.wanted_by() {
@@ -74,7 +79,7 @@ pub(crate) async fn bootstrap(
             return wiped(told.member, cluster);
         }
     }
-    let cluster = enrol(replica, &members).await?;
+    let cluster = enrol(replica, &members, None).await?;
     let nodes: BTreeMap<u64, Member> =
         members.into_iter().map(|member| (member.member, member)).collect();
     raft.initialize(nodes).await.map_err(failed)?;
@@ -94,7 +99,8 @@ pub(crate) async fn restore(
         let member = old.member;
         return Err(BootstrapError::Members(format!("member {member} runs an older version")));
     }
-    let cluster = enrol(replica, &members).await?;
+    check_abandoned(replica, &members).await?;
+    let cluster = enrol(replica, &members, Some(seed.lineage.clone())).await?;
     let (snapshots, name) = (Arc::clone(&replica.snapshots), cluster.to_string());
     let (meta, term) = (seed.meta(&members), seed.term);
     let file = host::spawn_blocking(move || snapshots.draft(&name, meta, seed.job));
@@ -131,8 +137,43 @@ pub(crate) async fn check_founders(
     Ok(answers)
 }
 
+/// Fails while a group with a leader looks for one of these members: the new group would fence it.
+async fn check_abandoned(replica: &Replica, members: &[Member]) -> Result<(), BootstrapError> {
+    // One that has only just started has not been called yet. Of the others it is only known that
+    // they run now.
+    let running_since = if members.len() == 1 { replica.started } else { Instant::now() };
+    let heartbeats = Duration::from_millis(replica.options.timers.heartbeat_ms) * 3;
+    sleep_until(running_since + probing::EVERY + heartbeats).await;
+    // A group that was stopped a moment ago is forgotten within this time, and one that is between
+    // two leaders has elected the next.
+    let decided = Instant::now() + replica.visit_lasts();
+    loop {
+        let is_decided = Instant::now() > decided;
+        let mut answers = check_founders(replica, members).await?;
+        answers.push(ProbeResponse {
+            member: replica.me.member,
+            wanted_by: replica.wanted_by().map(|id| id.to_string()).unwrap_or_default(),
+            wanted_without_leader: replica.is_wanted_without_leader(),
+            ..ProbeResponse::default()
+        });
+        answers.retain(|told| !told.wanted_by.is_empty());
+        if is_decided || answers.is_empty() {
+            let wanted = answers.into_iter().find(|told| !told.wanted_without_leader);
+            return wanted.map_or(Ok(()), |told| {
+                Err(BootstrapError::GroupLives { member: told.member, cluster_id: told.wanted_by })
+            });
+        }
+        sleep(heartbeats).await;
+    }
+}
+
 /// Writes the id of the new group on all its members.
-async fn enrol(replica: &Replica, members: &[Member]) -> Result<ClusterId, BootstrapError> {
+async fn enrol(
+    replica: &Replica,
+    members: &[Member],
+    lineage: Option<Lineage>,
+) -> Result<ClusterId, BootstrapError> {
+    replica.set_lineage(lineage).await.map_err(failed)?;
     // A founding that broke off half way left its id here: the same one is used again.
     let cluster = replica.dir.cluster().map_or_else(ClusterId::random, Ok).map_err(failed)?;
     let (dir, founded) = (Arc::clone(&replica.dir), cluster.clone());
@@ -220,12 +261,16 @@ async fn probe(
 impl Replica {
     /// True when this member holds a vote, entries or a snapshot.
     pub(crate) async fn has_data(&self) -> bool {
-        if self.snapshots.newest().is_some() || self.log.holds_data() {
+        if self.snapshots.newest().is_some() {
             return true;
+        }
+        if self.log.holds_data() {
+            // A restore that died before its snapshot was stored has promised nothing to anybody.
+            return !self.log.lone_vote().is_some_and(|it| it.member == NOBODY && it.committed);
         }
         // The others are answered before the core runs; without data that is only a moment.
         while self.raft().is_none() && !self.service_end.is_cancelled() {
-            tokio::time::sleep(Duration::from_millis(2)).await;
+            sleep(Duration::from_millis(2)).await;
         }
         match self.raft() {
             Some(raft) => raft.is_initialized().await.unwrap_or(true),

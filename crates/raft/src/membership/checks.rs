@@ -122,7 +122,7 @@ impl Leader<'_> {
         if told.known_level < requirements.level {
             return refused(format!("member {new} runs a version that is too old for this group"));
         }
-        if told.disk_low {
+        if told.disk_low && !told.has_room {
             return refused(format!("the disk of member {new} is nearly full"));
         }
         Ok(())

@@ -3,6 +3,7 @@
 
 pub(crate) mod bootstrap;
 mod checks;
+pub(crate) mod probing;
 pub(crate) mod recovery;
 pub(crate) mod trouble;
 

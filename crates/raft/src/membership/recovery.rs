@@ -22,6 +22,8 @@ use crate::membership::bootstrap::Seed;
 use crate::offline::{self, Beginning};
 use crate::snapshot::past::Replay;
 use crate::snapshot::snapshot_store::SnapshotStore;
+use crate::succession::fence::{self, Successor};
+use crate::succession::lineage::Lineage;
 use crate::transport::faults::Faults;
 use crate::transport::peers::Peers;
 use crate::types::Membership;
@@ -33,7 +35,7 @@ const DRAFT: &str = "recovery.tmp";
 const SWAP: &str = "recovery";
 const NEW: &str = "new";
 /// What a new group does not go on with, beside the files that it has its own of.
-const LEFT_BEHIND: [&str; 4] = ["log", "verdicts", "events", data_dir::JOINED];
+const LEFT_BEHIND: [&str; 5] = ["log", "verdicts", "events", data_dir::JOINED, fence::FILE];
 
 /// The locked directory of a stopped member.
 pub struct Survivor {
@@ -43,6 +45,10 @@ pub struct Survivor {
     pub me: Member,
     /// The other members.
     pub others: Vec<Member>,
+    /// The group that it was fenced for.
+    pub successor: Option<Successor>,
+    /// Where its old files are, if it was recovered already and has not run since.
+    pub recovered: Option<PathBuf>,
     membership: MembershipRecord,
     dir: Arc<DataDir>,
 }
@@ -83,7 +89,10 @@ impl Survivor {
         let me = me.pop().ok_or_else(|| {
             refused("it is not among the members that it knows: use `quorate snapshot restore`")
         })?;
-        Ok((Self { beginning, me, others, membership, dir }, past))
+        let successor = Successor::of_directory(path).unwrap_or_default();
+        let is_new = others.is_empty() && beginning.index == Some(1) && beginning.can_start;
+        let recovered = kept_names(path).take_while(|kept| is_new && kept.exists()).last();
+        Ok((Self { beginning, me, others, successor, recovered, membership, dir }, past))
     }
 
     /// Its group, if the directory still says that.
@@ -100,7 +109,7 @@ impl Survivor {
     /// The other members that still run with their data.
     ///
     /// # Errors
-    /// When the quorum is not lost, or another member has more than this one.
+    /// When the quorum is not lost, the group has a successor, or another member has more.
     pub async fn compare(
         &self,
         tls: Option<net::tls::Connector>,
@@ -110,7 +119,8 @@ impl Survivor {
         let peers = peers.secured(tls, |tls, to| net::tls::client_channel(to, Some(tls.clone())));
         // A member that refuses us is not lost.
         for other in &self.others {
-            if net::tls::speaks_tls(&other.peer_address).await
+            if !net::host::is_simulated()
+                && net::tls::speaks_tls(&other.peer_address).await
                 && peers.probe(other, None, ASK_DEADLINE).await.is_err()
             {
                 return refused(format!(
@@ -121,12 +131,29 @@ impl Survivor {
             }
         }
         let asked = self.others.iter().map(|other| async {
-            let told = peers.probe(other, None, ASK_DEADLINE).await.ok()?;
-            // Without the id of our group, whoever answers there may be of it.
-            let may_be_ours = self.dir.cluster().is_none() || peers.is_ours(other, &told);
-            (may_be_ours && told.has_data).then_some(told)
+            Some((other.clone(), peers.probe(other, None, ASK_DEADLINE).await.ok()?))
         });
-        let answers: Vec<ProbeResponse> = join_all(asked).await.into_iter().flatten().collect();
+        let answers: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+        let (cluster, lineage) = (self.cluster(), Lineage::of_directory(self.dir.path()));
+        if let Some(cluster) = &cluster
+            && let Some(successor) = Successor::among(&answers, cluster, lineage.as_ref())
+        {
+            return refused(format!(
+                "group {} at {} has already replaced this one: start this member on an empty \
+                 directory, and use `quorate member add`",
+                successor.cluster_id,
+                successor.addresses()
+            ));
+        }
+        // Without the id of our group, whoever answers there may be of it.
+        let ours = answers.into_iter().filter(|(other, told)| {
+            told.has_data && (cluster.is_none() || peers.is_ours(other, told))
+        });
+        self.judge(&ours.map(|(_, told)| told).collect::<Vec<_>>())
+    }
+
+    fn judge(&self, answers: &[ProbeResponse]) -> Result<Vec<u64>, OfflineError> {
+        let refused = |why: String| Err(OfflineError::Refused(why));
         let running: Vec<u64> = answers.iter().map(|told| told.member).collect();
         let left = [running.as_slice(), &[self.me.member]].concat();
         if let Some(told) = answers.iter().find(|told| told.leader != 0) {
@@ -214,6 +241,7 @@ fn write(
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let dir = DataDir::open(path, me.member)?;
     let (position, meta) = (seed.position(), seed.meta(std::slice::from_ref(me)));
+    Lineage::write(Some(&seed.lineage), path)?;
     let ballot = Ballot { term: seed.term, member: me.member, committed: false };
     SnapshotStore::open(data_dir::snapshot_dir(path))?.write(cluster.as_str(), meta, seed.job)?;
     let mark = Mark { sequence: 1, position: Some(position), ballot: Some(ballot) };
@@ -238,6 +266,10 @@ pub(crate) fn finish(dir: &Path) -> io::Result<()> {
     if is_cut_short(dir) { swap(dir).map(drop) } else { Ok(()) }
 }
 
+fn kept_names(dir: &Path) -> impl Iterator<Item = PathBuf> {
+    (1..u32::MAX).map(|number| dir.join(format!("before-recovery-{number}")))
+}
+
 /// Every step may be repeated.
 fn swap(dir: &Path) -> io::Result<PathBuf> {
     let (old, new) = (dir.join(SWAP), dir.join(SWAP).join(NEW));
@@ -260,8 +292,7 @@ fn swap(dir: &Path) -> io::Result<PathBuf> {
         }
         fs::remove_dir(new)?;
     }
-    let mut names = (1..u32::MAX).map(|number| dir.join(format!("before-recovery-{number}")));
-    let kept = names.find(|name| !name.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
+    let kept = kept_names(dir).find(|name| !name.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
     fs::rename(old, &kept)?;
     File::open(dir)?.sync_all()?;
     Ok(kept)

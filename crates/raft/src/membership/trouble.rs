@@ -1,5 +1,5 @@
-//! Why this very member cannot take part in its group: it lost its data, was removed, or runs at
-//! another address. The others know; all that it would notice by itself is silence.
+//! Why this very member cannot take part in its group: it lost its data, was removed, runs at
+//! another address, or is fenced. The others know; all that it would notice by itself is silence.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,10 +9,10 @@ use parking_lot::MutexGuard;
 use proto::raft::v1::PeerHeader;
 use tokio::time::Instant;
 
-use crate::election::evidence::lease;
 use crate::member::{ClusterId, Member};
 use crate::membership::bootstrap::is_advertised;
 use crate::replica::Replica;
+use crate::succession::fence::Successor;
 
 const LOOK: Duration = Duration::from_secs(1);
 const JOIN_LOOK: Duration = Duration::from_millis(50);
@@ -41,6 +41,15 @@ pub enum Trouble {
         /// What the group has in its place.
         expected: String,
     },
+    /// Another group has taken the place of its own.
+    Fenced {
+        /// Its number.
+        member: u64,
+        /// The members whose addresses that group has not taken.
+        old: Vec<u64>,
+        /// That group.
+        successor: Successor,
+    },
 }
 
 impl Trouble {
@@ -54,6 +63,13 @@ impl Trouble {
             Self::Moved { here, expected } => {
                 format!("the group expects member {} at another address, {expected}", here.member)
             }
+            Self::Fenced { member, successor, .. } => format!(
+                "member {member} is fenced: a recovery or restore has replaced its group by group \
+                 {}, generation {}, which it has met at {}",
+                successor.cluster_id,
+                successor.generation,
+                successor.addresses()
+            ),
         }
     }
 
@@ -70,6 +86,11 @@ impl Trouble {
             Self::Moved { here: Member { member, peer_address, client_address }, .. } => {
                 format!("run `quorate member update {member}={peer_address},{client_address}`")
             }
+            Self::Fenced { old, .. } => format!(
+                "stop the old members {old:?}, then start them on empty directories and run \
+                 `quorate member add`; if the new group is a mistake, stop that one instead and \
+                 run `quorate member unfence`"
+            ),
         }
     }
 }
@@ -81,10 +102,12 @@ impl Replica {
 
     /// See `Handle::trouble`.
     pub(crate) fn trouble(&self) -> Option<Trouble> {
+        if let Some(fenced) = self.fenced() {
+            return Some(fenced);
+        }
         let (trouble, seen) = self.seen_trouble().clone()?;
-        // A group without a leader asks once in every election; one that stops asking is gone.
         let is_over = matches!(trouble, Trouble::Wiped { .. })
-            && (self.dir.cluster().is_some() || seen.elapsed() > lease(&self.options.timers) * 4);
+            && (self.dir.cluster().is_some() || seen.elapsed() > self.visit_lasts());
         (!is_over).then_some(trouble)
     }
 
@@ -92,7 +115,7 @@ impl Replica {
     pub(crate) fn wanted_by(&self) -> Option<ClusterId> {
         match self.trouble()? {
             Trouble::Wiped { cluster, .. } => Some(cluster),
-            Trouble::Removed { .. } | Trouble::Moved { .. } => None,
+            Trouble::Removed { .. } | Trouble::Moved { .. } | Trouble::Fenced { .. } => None,
         }
     }
 
@@ -102,6 +125,7 @@ impl Replica {
         if let Some(cluster) = ClusterId::parse(&header.cluster_id)
             && header.to_member == member
         {
+            self.note_visitor(&header.cluster_id, header.from_member, None);
             self.note_trouble(Some(Trouble::Wiped { member, cluster }));
         }
     }

@@ -220,6 +220,8 @@ impl LogReport {
                     LogError::Io(source) => OfflineError::Io { file: dir.clone(), source },
                     other => damaged(&dir, words(other)),
                 })?;
+                let lost = journal::check_keys(&dir).err();
+                self.damage.extend(lost.map(|error| format!("journal: {}", words(error))));
                 (remains, dir.join(journal::KEYS))
             }
         };

@@ -1,21 +1,25 @@
 //! A large file that goes to the disk in small steps: a sync of the log waits behind one step, not
-//! behind the whole file. Used for snapshots, written and received.
+//! behind the whole file. It leaves the last room on the disk to the log. Used for snapshots.
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use crate::log::disk::free_bytes;
+use crate::space::disk::RESERVE_BYTES;
 
 const STEP_BYTES: usize = 1 << 20;
 
 /// Durable once it is flushed.
 pub(crate) struct PacedFile {
     file: File,
+    path: PathBuf,
     unsynced_bytes: usize,
 }
 
 impl PacedFile {
     pub(crate) fn create(path: &Path) -> io::Result<Self> {
-        Ok(Self { file: File::create(path)?, unsynced_bytes: 0 })
+        Ok(Self { file: File::create(path)?, path: path.to_owned(), unsynced_bytes: 0 })
     }
 }
 
@@ -24,6 +28,9 @@ impl Write for PacedFile {
         if self.unsynced_bytes >= STEP_BYTES {
             self.file.sync_data()?;
             self.unsynced_bytes = 0;
+            if free_bytes(&self.path).is_some_and(|free| free < RESERVE_BYTES) {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
         }
         self.file.write(bytes).inspect(|written| self.unsynced_bytes += written)
     }

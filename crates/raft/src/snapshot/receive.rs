@@ -2,15 +2,18 @@
 //! then handed to raft. One at a time. Called by `service.rs`.
 
 use std::io::Write;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use proto::raft::v1::InstallSnapshotRequest;
 use tonic::{Status, Streaming};
 
+use crate::log::disk::free_bytes;
 use crate::replica::Replica;
 use crate::snapshot::paced_file::PacedFile;
 use crate::snapshot::snapshot_file::SnapshotFile;
+use crate::space::disk::RESERVE_BYTES;
 use crate::state_machine::raft_snapshot;
 use crate::transport::wire::{self, MetaRecord};
 use crate::types::{Raft, Vote};
@@ -33,10 +36,9 @@ pub(crate) async fn receive(
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     let meta = wire::decode_meta(&first.meta)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
-    if replica.disk.is_low() {
-        return Err(Status::resource_exhausted("the disk is nearly full"));
-    }
+    make_room(replica, first.total_bytes).await?;
     let path = replica.snapshots.incoming();
+    let mut unfinished = Unfinished(Some(path.clone()));
     let mut file = PacedFile::create(&path).map_err(|error| internal(&error))?;
     let total = first.total_bytes;
     let mut next = Some(first).filter(|message| !message.chunk.is_empty());
@@ -80,8 +82,31 @@ pub(crate) async fn receive(
         return Err(Status::invalid_argument("the file differs from the one announced"));
     }
     let snapshot = raft_snapshot(snapshot).map_err(|error| internal(&error))?;
+    // Raft goes on with the file even if the leader stops waiting.
+    unfinished.0 = None;
     let answer = raft.install_full_snapshot(vote, snapshot).await;
     answer.map(|answer| answer.vote).map_err(|error| Status::unavailable(error.to_string()))
+}
+
+/// Removes half a file, which would take the room that the next attempt needs.
+struct Unfinished(Option<PathBuf>);
+
+impl Drop for Unfinished {
+    fn drop(&mut self) {
+        let _overwritten_later = self.0.as_ref().map(std::fs::remove_file);
+    }
+}
+
+async fn make_room(replica: &Replica, bytes: u64) -> Result<(), Status> {
+    let (snapshots, needed) = (Arc::clone(&replica.snapshots), bytes.saturating_add(RESERVE_BYTES));
+    let fits = host::spawn_blocking(move || {
+        let fits = || free_bytes(snapshots.dir()).is_none_or(|free| free >= needed);
+        fits() || (snapshots.remove_older() && fits())
+    });
+    if fits.await.map_err(|error| internal(&error))? {
+        return Ok(());
+    }
+    Err(Status::resource_exhausted(format!("no room on the disk for a snapshot of {bytes} bytes")))
 }
 
 fn internal(error: &impl ToString) -> Status {

@@ -22,6 +22,8 @@ const KEPT: usize = 2;
 pub(crate) struct SnapshotStore {
     dir: PathBuf,
     newest: Mutex<Option<SnapshotFile>>,
+    /// Held while files are listed, renamed or removed.
+    names: Mutex<()>,
 }
 
 impl SnapshotStore {
@@ -35,7 +37,7 @@ impl SnapshotStore {
                 fs::remove_file(&path).map_err(StartError::io(fail()))?;
             }
         }
-        Ok(Self { dir, newest: Mutex::new(None) })
+        Ok(Self { dir, newest: Mutex::new(None), names: Mutex::new(()) })
     }
 
     /// The files, newest first; none was looked into.
@@ -96,7 +98,9 @@ impl SnapshotStore {
     pub(crate) fn keep(&self, file: SnapshotFile) -> io::Result<SnapshotFile> {
         let name = format!("snapshot-{:020}-{:020}{SUFFIX}", file.info.term, file.info.index);
         let path = self.dir.join(name);
+        let names = self.names.lock();
         fs::rename(&file.info.path, &path)?;
+        drop(names);
         File::open(&self.dir)?.sync_all()?;
         let file = file.renamed(path);
         {
@@ -105,18 +109,35 @@ impl SnapshotStore {
                 *newest = Some(file.clone());
             }
         }
-        self.prune(&file.info)?;
+        self.prune(&file.info, KEPT)?;
         Ok(file)
     }
 
-    fn prune(&self, newest: &SnapshotInfo) -> io::Result<()> {
+    /// Gives up the snapshot before the newest, for its room. False: there was none.
+    pub(crate) fn remove_older(&self) -> bool {
+        let Some(newest) = self.newest() else { return false };
+        self.prune(&newest.info, 1).unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot remove the older snapshot");
+            false
+        })
+    }
+
+    /// Of all files, unfinished ones too.
+    pub(crate) fn size_bytes(&self) -> u64 {
+        let _names = self.names.lock();
+        let files = fs::read_dir(&self.dir).into_iter().flatten().flatten();
+        files.filter_map(|file| Some(file.metadata().ok()?.len())).sum()
+    }
+
+    fn prune(&self, newest: &SnapshotInfo, kept: usize) -> io::Result<bool> {
+        let _names = self.names.lock();
         let mut paths = names(&self.dir)?;
         paths.retain(|(place, _)| *place <= (newest.index, newest.term));
         paths.sort_by_key(|(place, _)| std::cmp::Reverse(*place));
-        for (_, path) in paths.into_iter().skip(KEPT) {
+        for (_, path) in paths.iter().skip(kept) {
             fs::remove_file(path)?;
         }
-        Ok(())
+        Ok(paths.len() > kept)
     }
 }
 

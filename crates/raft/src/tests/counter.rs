@@ -16,9 +16,11 @@ pub(crate) struct View {
     pub(crate) forget_at: Arc<AtomicU64>,
     /// Snapshots that were begun.
     pub(crate) snapshots: Arc<AtomicU64>,
+    /// Restores that were begun.
+    pub(crate) restores: Arc<AtomicU64>,
     /// So many of the first ones find no room.
     pub(crate) without_room: Arc<AtomicU64>,
-    /// No snapshot ends while this is held.
+    /// No snapshot is written to its end or restored while this is held.
     pub(crate) gate: Arc<Mutex<()>>,
 }
 
@@ -96,6 +98,8 @@ impl Machine for Counter {
         _term: u64,
         sections: &mut dyn SectionReader,
     ) -> Result<(), RestoreError> {
+        self.view.restores.fetch_add(1, Ordering::Relaxed);
+        drop(self.view.gate.lock());
         let mut numbers = Vec::new();
         while let Some((kind, bytes)) = sections.section()? {
             match kind {

@@ -122,3 +122,22 @@ fn a_new_leader_finishes_a_change_that_was_cut_short() {
     send_members(&group, None, &[&[1, 2, 3], &[1, 2]]);
     wait_for("the second step", || (voters(&group) == 2).then_some(()));
 }
+
+#[test]
+fn a_restore_that_died_between_its_vote_and_its_snapshot_can_be_repeated() {
+    use crate::log::backend::{LogBackend, Mark, MarkStore, MetaKey};
+    use crate::log::record::{Ballot, Kind, encode_small};
+    for founder in [1, 2] {
+        let (mut group, mut disk) = (Group::bare(0, |_| {}), crate::MemoryDisk::default());
+        let vote = encode_small(Kind::BALLOT, &Ballot { term: 1_000, member: 0, committed: true });
+        disk.save_meta(MetaKey::Vote, &vote).unwrap();
+        disk.write(&Mark::default()).unwrap();
+        group.disks.push(disk);
+        (1..=2).for_each(|number| group.add(number));
+        let job = Box::new(super::counter::Counter::default());
+        let lineage = crate::Lineage::new(Vec::new(), 1, [0; 16]);
+        let seed = crate::Seed { job, term: 1_000, lineage };
+        group.block(founder, async |handle| handle.restore(group.members(), seed).await).unwrap();
+        group.converge(group.propose(1).index);
+    }
+}

@@ -8,6 +8,7 @@ mod damage;
 mod diverge;
 mod garbage;
 mod group;
+mod guards;
 mod members;
 pub(crate) mod noise;
 mod older;

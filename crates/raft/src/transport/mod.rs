@@ -2,6 +2,7 @@
 
 pub(crate) mod ask;
 pub(crate) mod faults;
+mod lent;
 pub(crate) mod network;
 pub(crate) mod peers;
 pub(crate) mod piggyback;

@@ -23,8 +23,8 @@ use crate::member_status::MemberStatus;
 use crate::snapshot::snapshot_file::SnapshotFile;
 use crate::state_machine::RaftSnapshot;
 use crate::transport::peers::{Client, Peers, Purpose};
-use crate::transport::piggyback;
 use crate::transport::wire;
+use crate::transport::{lent, piggyback};
 use crate::types::{
     AppendRequest, AppendResult, RpcError, TransferRequest, TypeConfig, Vote, VoteRequest,
     VoteResponse,
@@ -178,6 +178,8 @@ impl Link {
         let may_wait = move |request: &AppendRequest| {
             request.entries.is_empty() && !peers.askers.is_waiting(to)
         };
+        let broken = self.peers.followers.streams(to);
+        let (input, lent) = lent::lend(input);
         let outbound = stream::once(async { first })
             .chain(piggyback::merged(input, may_wait))
             .map(move |request| {
@@ -190,14 +192,20 @@ impl Link {
             .map_err(|_| rpc_error(&Status::deadline_exceeded("the stream does not open")))?;
         let opened = self.answered(opened)?;
         let faults = self.peers.faults.clone();
-        let responses = stream::unfold(Some(opened.into_inner()), move |open| {
+        let responses = stream::unfold(Some((opened.into_inner(), lent, broken)), move |open| {
             let owed = Arc::clone(&owed);
             async move {
-                let mut open = open?;
-                match next_response(&mut open, &owed).await? {
-                    Ok(answer) => Some((Ok(answer), Some(open))),
-                    Err(error) => Some((Err(error), None)),
+                let (mut open, lent, broken) = open?;
+                if broken.is_cancelled() {
+                    let status = Status::aborted("the follower is too far behind");
+                    return Some((Err(rpc_error(&status)), None));
                 }
+                let answer = next_response(&mut open, &owed).await?;
+                if let Ok(Ok(Some(held))) = &answer {
+                    self.peers.followers.holds(to, held.index);
+                }
+                let open = answer.is_ok().then_some((open, lent, broken));
+                Some((answer, open))
             }
         });
         Ok(responses.take_until(async move { faults.cut_of(to, me).await }).boxed())
@@ -293,6 +301,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let mut client = self.client(Purpose::Snapshot)?;
         let header = self.peers.header(self.to.member);
+        let index = snapshot.snapshot.info.index;
+        let _sending = self.peers.followers.sends_snapshot(self.to.member, index);
         let messages = chunks(vote, snapshot, header);
         let (sent, mut progress) = tokio::sync::watch::channel(0_u64);
         let counted = messages.inspect(move |_| {
@@ -318,6 +328,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         };
         let vote = wire::decode_ballot(&answer.into_inner().record)
             .map_err(|error| network_error(&error))?;
+        self.peers.followers.holds(self.to.member, index);
         Ok(SnapshotResponse::new(vote))
     }
 

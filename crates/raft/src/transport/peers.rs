@@ -9,13 +9,17 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use proto::raft::v1::raft_service_client::RaftServiceClient;
 use proto::raft::v1::{
-    LeaderDoubt, LogEnd, PeerHeader, ProbeRequest, ProbeResponse, WitnessRequest, WitnessResponse,
+    LeaderDoubt, LogEnd, PeerHeader, ProbeRequest, ProbeResponse, Prober, WitnessRequest,
+    WitnessResponse,
 };
+use tokio::sync::watch;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
 use crate::log::data_dir::DataDir;
 use crate::member::{ClusterId, Member};
+use crate::space::followers::Followers;
+use crate::succession::fence::Successor;
 use crate::transport::faults::Faults;
 use crate::transport::piggyback::Askers;
 use crate::transport::wire::MESSAGE_MAX;
@@ -49,6 +53,9 @@ pub(crate) struct Peers {
     dial: Dial,
     pub(crate) faults: Faults,
     pub(crate) askers: Askers,
+    pub(crate) followers: Followers,
+    /// While there is a successor, only probes pass, in either direction.
+    pub(crate) fence: watch::Sender<Option<Successor>>,
     channels: Mutex<BTreeMap<(String, Purpose), Channel>>,
     /// Members at whose address another one answers, and what that one says.
     strangers: Mutex<BTreeMap<u64, String>>,
@@ -62,6 +69,8 @@ impl Peers {
             dial: Box::new(host::channel),
             faults,
             askers: Askers::default(),
+            followers: Followers::default(),
+            fence: watch::Sender::new(None),
             channels: Mutex::default(),
             strangers: Mutex::default(),
         }
@@ -91,8 +100,24 @@ impl Peers {
         }
     }
 
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.fence.borrow().is_some()
+    }
+
+    pub(crate) fn refuse_if_fenced(&self) -> Result<(), Status> {
+        if self.is_fenced() {
+            return Err(Status::unavailable(format!("member {} is fenced", self.me)));
+        }
+        Ok(())
+    }
+
     /// A client of a member; connects when it is used.
     pub(crate) fn client(&self, to: &Member, purpose: Purpose) -> Result<Client, Status> {
+        self.refuse_if_fenced()?;
+        self.connect(to, purpose)
+    }
+
+    fn connect(&self, to: &Member, purpose: Purpose) -> Result<Client, Status> {
         if self.faults.is_cut(self.me, to.member) {
             return Err(Status::unavailable("the link is cut"));
         }
@@ -155,8 +180,9 @@ impl Peers {
     /// Forgets all but these members.
     pub(crate) fn retain(&self, members: &[Member]) {
         self.disconnect(|address| members.iter().all(|member| member.peer_address != address));
-        let mut strangers = self.strangers.lock();
-        strangers.retain(|number, _| members.iter().any(|member| member.member == *number));
+        let is_member = |number| members.iter().any(|member| member.member == number);
+        self.strangers.lock().retain(|number, _| is_member(*number));
+        self.followers.retain(is_member);
     }
 
     fn disconnect(&self, from: impl Fn(&str) -> bool) {
@@ -184,6 +210,22 @@ impl Peers {
         let found = found.is_some();
         let request = ProbeRequest { header: Some(header), found, ..ProbeRequest::default() };
         self.ask(to, request, deadline).await
+    }
+
+    /// Asks who is there, and says who asks.
+    pub(crate) async fn introduce(
+        &self,
+        to: &Member,
+        prober: Prober,
+        deadline: Duration,
+    ) -> Result<ProbeResponse, Status> {
+        let mut header = self.header(to.member);
+        if !prober.has_leader {
+            // With its id, a member without data would wait to be replaced in this group.
+            header.cluster_id.clear();
+        }
+        let (header, prober) = (Some(header), Some(prober));
+        self.ask(to, ProbeRequest { header, prober, ..ProbeRequest::default() }, deadline).await
     }
 
     /// Asks an empty member to belong to this group, which has committed up to `joins_at`.
@@ -252,7 +294,7 @@ impl Peers {
         request: ProbeRequest,
         deadline: Duration,
     ) -> Result<ProbeResponse, Status> {
-        let mut client = self.client(to, Purpose::Control)?;
+        let mut client = self.connect(to, Purpose::Control)?;
         let told = self.call(to.member, deadline, client.probe(request)).await?;
         if told.member != to.member {
             self.disconnect(|address| address == to.peer_address);

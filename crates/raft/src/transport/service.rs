@@ -53,6 +53,7 @@ impl Service {
         if self.replica.peers.faults.is_cut(header.from_member, me) {
             return Err(Status::unavailable("the link is cut"));
         }
+        self.replica.peers.refuse_if_fenced()?;
         Ok(header.from_member)
     }
 
@@ -168,9 +169,10 @@ impl pb::raft_service_server::RaftService for Service {
         let breaking = Arc::clone(&broken);
         let faults = self.replica.peers.faults.clone();
         let me = self.replica.me.member;
+        let peers = Arc::clone(&self.replica.peers);
         let requests = stream::once(async { first })
-            .chain(inbound.scan(breaking, |breaking, message| {
-                let request = read_append(message);
+            .chain(inbound.scan(breaking, move |breaking, message| {
+                let request = peers.refuse_if_fenced().and_then(|()| read_append(message));
                 std::future::ready(match request {
                     Ok(request) => Some(request),
                     Err(status) => {
@@ -360,6 +362,9 @@ impl pb::raft_service_server::RaftService for Service {
         } else if self.replica.dir.cluster().is_none() {
             self.replica.note_wanted(&header);
         }
+        if let Some(prober) = &message.prober {
+            self.replica.note_visitor(&prober.cluster_id, header.from_member, Some(prober));
+        }
         if message.removed && self.replica.has_data().await {
             self.check(Some(header.clone()))?;
             self.replica.note_trouble(Some(Trouble::Removed { member: header.to_member }));
@@ -369,6 +374,7 @@ impl pb::raft_service_server::RaftService for Service {
             Some(doubt) => Some(self.sighting(doubt).await),
             None => None,
         };
+        let seats = self.replica.status.seats();
         Ok(Response::new(pb::ProbeResponse {
             cluster_id: self.replica.dir.cluster().map(|id| id.to_string()).unwrap_or_default(),
             member: self.replica.me.member,
@@ -383,6 +389,14 @@ impl pb::raft_service_server::RaftService for Service {
             wanted_by: self.replica.wanted_by().map(|id| id.to_string()).unwrap_or_default(),
             leader: self.replica.place().leader.unwrap_or_default(),
             caller_address: caller.map(|caller| caller.peer_address).unwrap_or_default(),
+            lineage: self.replica.lineage_record(),
+            wanted_without_leader: self.replica.is_wanted_without_leader(),
+            fenced: self.replica.peers.is_fenced(),
+            old_members: self.replica.old_members(),
+            member_addresses: seats.into_iter().map(|seat| seat.member.peer_address).collect(),
+            committed: Some(self.replica.log.committed()),
+            has_room: !self.replica.disk.is_full(),
+            wall_ms: (self.replica.options.wall_ms)(),
         }))
     }
 }

@@ -6,9 +6,10 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A directory of files.
-pub(crate) trait Folder: Send + Sync + 'static {
+pub trait Folder: Send + Sync + 'static {
     fn names(&self) -> io::Result<Vec<String>>;
     /// Makes an empty file, or empties the one that is there.
     fn create(&self, name: &str) -> io::Result<Arc<dyn Blocks>>;
@@ -20,10 +21,14 @@ pub(crate) trait Folder: Send + Sync + 'static {
     fn free_bytes(&self) -> Option<u64> {
         None
     }
+    /// How long a sync takes in a simulation, where it must not block; `None`: there is no room.
+    fn sync_delay(&self) -> Option<Duration> {
+        Some(Duration::ZERO)
+    }
 }
 
 /// One file.
-pub(crate) trait Blocks: Send + Sync + 'static {
+pub trait Blocks: Send + Sync + 'static {
     fn length(&self) -> io::Result<u64>;
     /// Fills `into`, or fails.
     fn read(&self, at: u64, into: &mut [u8]) -> io::Result<()>;

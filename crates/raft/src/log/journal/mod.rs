@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
@@ -26,6 +27,7 @@ use self::walk::{Reader, walk};
 use crate::log::backend::{LogBackend, LogError, MetaKey, Visit};
 use crate::log::disk::is_full;
 use crate::log::sled::SledLog;
+use crate::simulation::Disk;
 
 /// A file is closed once it has this size: what is purged is given back by whole files.
 const SEGMENT_BYTES: u64 = 16 << 20;
@@ -138,9 +140,12 @@ impl Journal {
     /// Opens the journal in a directory, which may be empty. Nothing that is found is changed
     /// before [`LogBackend::renew`].
     pub(crate) fn open(dir: &Path) -> Result<Self, LogError> {
-        std::fs::create_dir_all(dir.join(KEYS))?;
-        let keys = SledLog::open(&dir.join(KEYS))?;
-        Self::on(Box::new(Directory::new(dir)), Box::new(keys), SEGMENT_BYTES)
+        Self::on(Box::new(Directory::new(dir)), open_keys(dir)?, SEGMENT_BYTES)
+    }
+
+    /// The same on a simulated disk.
+    pub(crate) fn simulated(dir: &Path, disk: &dyn Disk) -> Result<Self, LogError> {
+        Self::on(disk.folder(Box::new(Directory::new(dir))), open_keys(dir)?, disk.segment_bytes())
     }
 
     /// Opens a journal in any folder, with any store for its keys.
@@ -223,6 +228,25 @@ impl Journal {
         }
         found
     }
+}
+
+/// Fails if the small store is lost, which sled would take for a new one.
+pub(crate) fn check_keys(dir: &Path) -> Result<(), LogError> {
+    let is_lost = match std::fs::metadata(dir.join(KEYS).join("db")) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => true,
+        found => found?.len() == 0,
+    };
+    if is_lost && !segment::numbers(&Directory::read_only(dir))?.is_empty() {
+        let detail = "keys/db is missing or empty: it holds the vote, and where the log begins";
+        return Err(LogError::Damaged(detail.into()));
+    }
+    Ok(())
+}
+
+fn open_keys(dir: &Path) -> Result<Box<dyn LogBackend>, LogError> {
+    std::fs::create_dir_all(dir.join(KEYS))?;
+    check_keys(dir)?;
+    Ok(Box::new(SledLog::open(&dir.join(KEYS))?))
 }
 
 struct Found {
@@ -385,5 +409,9 @@ impl LogBackend for Journal {
 
     fn size_bytes(&self) -> u64 {
         self.state().files.values().map(|file| file.length).sum()
+    }
+
+    fn sync_delay(&self) -> Option<Duration> {
+        self.folder.sync_delay()
     }
 }

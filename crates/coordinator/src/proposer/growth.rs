@@ -1,0 +1,112 @@
+//! Which commands bring new data from callers. Only those wait for snapshots, or are refused on a
+//! full disk: deletes are the cure, and sessions, leases and placement keep served what there is.
+
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use state::access::AccessCommand;
+use state::catalog::CatalogChange;
+use state::command::Command;
+use state::keys::command::{KeysCommand, Operation};
+use state::overrides::command::BalanceCommand;
+use state::overrides::reason::Deed;
+use state::serving::command::QueryCommand;
+
+pub(super) fn adds_data(command: &Command) -> bool {
+    match command {
+        Command::WatchChannels(_) | Command::CommitMeta { .. } => true,
+        Command::Keys(command) => of_keys(command),
+        Command::Query(command) => of_query(command),
+        Command::Balance(command) => of_balance(command),
+        Command::Access(command) => match command {
+            AccessCommand::AddUser { .. } => true,
+            AccessCommand::UpdateUser { .. }
+            | AccessCommand::RemoveUser { .. }
+            | AccessCommand::RecordAttempts(_) => false,
+        },
+        Command::LeaderStart { .. }
+        | Command::RegisterSession(_)
+        | Command::SessionsObserved { .. }
+        | Command::SetStopping { .. }
+        | Command::UnsetStopping { .. }
+        | Command::Revoke { .. }
+        | Command::ExpireSession { .. }
+        | Command::NodeExited { .. }
+        | Command::MarkDropped { .. }
+        | Command::RemoveChannel { .. }
+        | Command::Release { .. }
+        | Command::NodeAck(_)
+        | Command::OpTimeout { .. }
+        | Command::ExtendDeadline { .. }
+        | Command::EffectDone { .. }
+        | Command::Place(_)
+        | Command::Freeze { .. }
+        | Command::Thaw { .. }
+        | Command::SetPolicy { .. }
+        | Command::SetLevel { .. }
+        | Command::RegisterCleaner { .. }
+        | Command::DeregisterCleaner { .. }
+        | Command::Tick => false,
+    }
+}
+
+fn of_keys(command: &KeysCommand) -> bool {
+    match command {
+        KeysCommand::Transact(transaction) => transaction
+            .parts
+            .iter()
+            .flat_map(|part| part.success.iter().chain(&part.failure))
+            .any(|operation| matches!(operation, Operation::Put(_))),
+        KeysCommand::Grant { .. } => true,
+        KeysCommand::Revoke { .. }
+        | KeysCommand::Compact { .. }
+        | KeysCommand::LeasesObserved { .. }
+        | KeysCommand::ExpireLeases { .. }
+        | KeysCommand::Hold { .. }
+        | KeysCommand::GiveUp { .. } => false,
+    }
+}
+
+fn of_query(command: &QueryCommand) -> bool {
+    match command {
+        QueryCommand::PutCatalog { changes } => changes.iter().any(|change| match change {
+            CatalogChange::Database { .. }
+            | CatalogChange::Collection(_)
+            | CatalogChange::Partition { .. } => true,
+            CatalogChange::Segments { put, grow, .. } => !(put.is_empty() && grow.is_empty()),
+            CatalogChange::DropPartition { .. } | CatalogChange::DropCollection { .. } => false,
+        }),
+        QueryCommand::Load(_) | QueryCommand::CreateGroup { .. } => true,
+        QueryCommand::RequestRefresh { .. }
+        | QueryCommand::ExcludePartitions { .. }
+        | QueryCommand::UpdateGroups { .. }
+        | QueryCommand::DropGroup { .. }
+        | QueryCommand::TransferNodes { .. }
+        | QueryCommand::TransferReplicas { .. }
+        | QueryCommand::UpdateLoad(_)
+        | QueryCommand::Arrange(_)
+        | QueryCommand::Release { .. }
+        | QueryCommand::SyncPartition { .. }
+        | QueryCommand::RefreshTarget { .. }
+        | QueryCommand::Place(_)
+        | QueryCommand::Report { .. }
+        | QueryCommand::Capacity { .. }
+        | QueryCommand::Timeout(_)
+        | QueryCommand::SetSwitch { .. } => false,
+    }
+}
+
+fn of_balance(command: &BalanceCommand) -> bool {
+    match command {
+        BalanceCommand::Pin(_) | BalanceCommand::KeepPlan { .. } => true,
+        BalanceCommand::GiveReason { deed, .. } => match deed {
+            Deed::Query(command) => of_query(command),
+            Deed::SetStopping { .. } | Deed::Freeze { .. } => false,
+        },
+        BalanceCommand::Unpin { .. }
+        | BalanceCommand::Pause(_)
+        | BalanceCommand::Resume { .. }
+        | BalanceCommand::LoadsObserved { .. }
+        | BalanceCommand::FollowPlan { .. }
+        | BalanceCommand::Expire => false,
+    }
+}

@@ -1,0 +1,123 @@
+//! Each member keeps asking who is at the addresses of the others. Raft alone would not find a
+//! successor there in time: followers do not call each other.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use parking_lot::Mutex;
+use proto::raft::v1::{OldMember, ProbeResponse, Prober};
+use tokio::time::{Instant, sleep_until};
+
+use crate::election::evidence::lease;
+use crate::member::Member;
+use crate::replica::Replica;
+use crate::succession::fence::{self, Successor};
+
+pub(crate) const EVERY: Duration = Duration::from_millis(400);
+/// Nothing depends on clocks but the times that people read, so this is generous.
+const CLOCK_SKEW_MAX_MS: u64 = 10_000;
+
+/// What the members have lately said of themselves.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Probed {
+    /// Other members that are fenced.
+    pub fenced: Vec<u64>,
+    /// Members without room for writes.
+    pub disk_full: Vec<u64>,
+    /// Running members of groups that this one has replaced.
+    pub old_members: Vec<OldMember>,
+    /// By how many seconds the clock of a member is ahead of the one here, where they differ.
+    pub clock_skews_s: BTreeMap<u64, i64>,
+}
+
+pub(crate) struct Probes {
+    /// Held for a whole round, so that no late answer fences again. Has the fence that is on disk.
+    pub(crate) round: tokio::sync::Mutex<Option<Successor>>,
+    others: Mutex<Probed>,
+}
+
+impl Probes {
+    pub(crate) fn new(fence: Option<Successor>) -> Self {
+        Self { round: tokio::sync::Mutex::new(fence), others: Mutex::default() }
+    }
+}
+
+/// Runs until the member stops, or is removed.
+pub(crate) async fn watch(replica: Arc<Replica>) {
+    let watching = async {
+        loop {
+            let next = Instant::now() + EVERY;
+            // One that is joining goes through the members of the past.
+            if replica.debt.is_none() || replica.place().leader.is_none() {
+                round(&replica).await;
+            }
+            sleep_until(next).await;
+        }
+    };
+    replica.tasks_end.run_until_cancelled(replica.removed.run_until_cancelled(watching)).await;
+}
+
+/// See `Handle::probed`.
+pub(crate) fn probed(replica: &Replica) -> Probed {
+    let mut probed = replica.probes.others.lock().clone();
+    probed.disk_full.extend(replica.disk.is_full().then_some(replica.me.member));
+    probed.old_members.extend(replica.old_members());
+    probed.old_members.sort_by_key(|old| (old.cluster_id.clone(), old.member));
+    probed.old_members.dedup_by_key(|old| (old.cluster_id.clone(), old.member));
+    probed
+}
+
+/// Whoever answers at the addresses of the other members.
+pub(crate) async fn ask_all(replica: &Replica) -> Vec<(Member, ProbeResponse)> {
+    let prober = &Prober {
+        cluster_id: replica.dir.cluster().map(|id| id.to_string()).unwrap_or_default(),
+        peer_address: replica.me.peer_address.clone(),
+        has_leader: replica.place().leader.is_some(),
+        lineage: replica.lineage_record(),
+    };
+    let asked = replica.others().0.into_iter().map(|other| async move {
+        let told = replica.peers.introduce(&other, prober.clone(), lease(&replica.options.timers));
+        let told = told.await.ok()?;
+        Some((other, told))
+    });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+async fn round(replica: &Replica) {
+    let mut stored = replica.probes.round.lock().await;
+    let before_ms = (replica.options.wall_ms)();
+    let answers = ask_all(replica).await;
+    let after_ms = (replica.options.wall_ms)();
+    fence::judge(replica, &answers, &mut stored).await;
+    let mut probed = Probed::default();
+    for (asked, told) in answers {
+        if !replica.peers.is_ours(&asked, &told) {
+            continue;
+        }
+        replica.learn_lineage(&told.lineage).await;
+        let member = asked.member;
+        probed.fenced.extend(told.fenced.then_some(member));
+        probed.disk_full.extend((told.disk_low && !told.has_room).then_some(member));
+        probed.old_members.extend(told.old_members);
+        if let Some(ahead_s) = skew_s(told.wall_ms, before_ms, after_ms) {
+            probed.clock_skews_s.insert(member, ahead_s);
+            if !replica.probes.others.lock().clock_skews_s.contains_key(&member) {
+                tracing::warn!(
+                    member,
+                    ahead_s,
+                    "clock skew: that member's clock differs from ours"
+                );
+            }
+        }
+    }
+    *replica.probes.others.lock() = probed;
+}
+
+/// The other clock was read between two readings of ours, however long the answer took.
+fn skew_s(theirs_ms: u64, before_ms: u64, after_ms: u64) -> Option<i64> {
+    let nearest_ms = theirs_ms.max(before_ms).min(after_ms);
+    let ahead_ms = theirs_ms.checked_signed_diff(nearest_ms).filter(|_| theirs_ms != 0)?;
+    (ahead_ms.unsigned_abs() > CLOCK_SKEW_MAX_MS).then_some(ahead_ms / 1_000)
+}

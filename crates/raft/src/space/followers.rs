@@ -1,0 +1,72 @@
+//! What the followers of this leader still need of its log. Only those that make progress count:
+//! one that is down or hangs gets a snapshot when it is back.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// A follower that has acknowledged nothing new for so long is not waited for.
+const PROGRESS_LASTS: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(crate) struct Followers(Mutex<BTreeMap<u64, Follower>>);
+
+#[derive(Default)]
+struct Follower {
+    /// The last entry that it holds, and since when.
+    matched: Option<(u64, Instant)>,
+    /// The last entry of the snapshot that it is being sent, until this is cancelled.
+    snapshot: Option<(u64, CancellationToken)>,
+    /// Breaks its stream of entries.
+    stream: CancellationToken,
+}
+
+impl Followers {
+    /// The log after this entry is needed until the guard is dropped.
+    pub(crate) fn sends_snapshot(&self, member: u64, index: u64) -> DropGuard {
+        let over = CancellationToken::new();
+        self.0.lock().entry(member).or_default().snapshot = Some((index, over.clone()));
+        over.drop_guard()
+    }
+
+    /// Cancelled when this stream holds up a purge.
+    pub(crate) fn streams(&self, member: u64) -> CancellationToken {
+        let broken = CancellationToken::new();
+        self.0.lock().entry(member).or_default().stream = broken.clone();
+        broken
+    }
+
+    /// Takes in that a follower holds this entry.
+    pub(crate) fn holds(&self, member: u64, index: u64) {
+        let mut all = self.0.lock();
+        let matched = &mut all.entry(member).or_default().matched;
+        if matched.is_none_or(|(before, _)| before != index) {
+            *matched = Some((index, Instant::now()));
+        }
+    }
+
+    /// The lowest entry, from `least` on, after which some follower needs the log.
+    pub(crate) fn need_after(&self, least: u64) -> Option<u64> {
+        let all = self.0.lock();
+        let needs = all.values().flat_map(|Follower { matched, snapshot, .. }| {
+            let matched = matched.filter(|(_, since)| since.elapsed() < PROGRESS_LASTS);
+            let snapshot = snapshot.as_ref().filter(|(_, over)| !over.is_cancelled());
+            [matched.map(|(index, _)| index), snapshot.map(|(index, _)| *index)]
+        });
+        needs.flatten().filter(|index| *index >= least).min()
+    }
+
+    /// openraft purges nothing that a stream has yet to send, however slow that one is.
+    pub(crate) fn break_streams_before(&self, index: u64) {
+        let all = self.0.lock();
+        let behind = all.values().filter(|it| it.matched.is_none_or(|(held, _)| held < index));
+        behind.for_each(|follower| follower.stream.cancel());
+    }
+
+    pub(crate) fn retain(&self, is_member: impl Fn(u64) -> bool) {
+        self.0.lock().retain(|member, _| is_member(*member));
+    }
+}

@@ -1,0 +1,115 @@
+//! Asks for snapshots and purges by bytes, by the room on the disk and by what followers need;
+//! openraft itself counts entries only. Tells the throttle how far the log may still grow.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use net::host;
+use tokio::time::{Instant, sleep};
+
+use crate::log::disk::free_bytes;
+use crate::replica::Replica;
+use crate::space::disk::{RESERVE_BYTES, Usage};
+
+/// A busy log grows by tens of megabytes a second.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// In place of the options while the disk is low.
+const LOW_SNAPSHOT_EVERY_BYTES: u64 = 8 << 20;
+const LOW_KEEP_LOG_BYTES: u64 = 4 << 20;
+/// Fewer entries are not worth the sync that a purge takes.
+const PURGE_ENTRIES: u64 = 1_024;
+
+/// Runs until the member stops.
+pub(crate) async fn watch(replica: Arc<Replica>) {
+    replica.tasks_end.run_until_cancelled(run(&replica)).await;
+}
+
+/// Ends when the core has stopped.
+async fn run(replica: &Arc<Replica>) -> Option<()> {
+    let (raft, options) = (replica.raft()?, &replica.options);
+    let (mut applied, mut quiet_since, mut asked_at) = (None, Instant::now(), Instant::now());
+    let mut purging = None;
+    loop {
+        let low = usage(replica).await;
+        replica.disk.note(low);
+        replica.throttle.set(headroom(replica, low));
+        if applied != replica.status.applied() {
+            (applied, quiet_since) = (replica.status.applied(), Instant::now());
+        }
+        let mut due_bytes = options.snapshot_every_bytes;
+        if low.is_some() {
+            due_bytes = due_bytes.min(LOW_SNAPSHOT_EVERY_BYTES);
+        }
+        if quiet_since.elapsed() >= options.snapshot_quiet {
+            // So that a restart of a group at rest replays next to nothing.
+            due_bytes = due_bytes.min(options.snapshot_quiet_bytes);
+        }
+        if replica.disk.is_full() && asked_at.elapsed() >= options.snapshot_quiet {
+            // A delete of a few bytes may have made the state much smaller.
+            due_bytes = 1;
+        }
+        // Raft ignores the wish while it writes another snapshot, and the bytes then stay counted.
+        if replica.log.grown_bytes() >= due_bytes.max(1) {
+            raft.trigger().snapshot().await.ok()?;
+            asked_at = Instant::now();
+        }
+        if let Some(overdue) = purging.filter(|upto| *upto >= replica.log.first()) {
+            replica.peers.followers.break_streams_before(overdue);
+        }
+        if let Some(upto) = purge_upto(replica, low) {
+            raft.trigger().purge_log(upto).await.ok()?;
+            purging = Some(upto);
+        }
+        sleep(LOOK_EVERY).await;
+    }
+}
+
+/// None unless the disk is low.
+async fn usage(replica: &Arc<Replica>) -> Option<Usage> {
+    let replica = replica.disk.is_low().then(|| Arc::clone(replica))?;
+    let measure = move || {
+        let newest_snapshot = replica.snapshots.newest().map_or(0, |file| file.info.bytes);
+        let free = || free_bytes(replica.dir.path());
+        // Before a snapshot or the log runs into the end of the disk.
+        if free()? < newest_snapshot.saturating_add(RESERVE_BYTES * 4) {
+            replica.snapshots.remove_older();
+        }
+        // A file that is removed meanwhile counts twice for a moment, and never not at all.
+        let other_snapshots = replica.snapshots.size_bytes().saturating_sub(newest_snapshot);
+        let log = replica.log.size_bytes();
+        Some(Usage { free: free()?, log, newest_snapshot, other_snapshots })
+    };
+    host::spawn_blocking(measure).await.ok()?
+}
+
+/// By how many bytes the log may still grow; none: by more than half of its bound.
+fn headroom(replica: &Replica, low: Option<Usage>) -> Option<u64> {
+    let (options, newest) = (&replica.options, replica.snapshots.newest());
+    let (index, bytes) = newest.map_or((0, 0), |file| (file.info.index, file.info.bytes));
+    let bound = options.log_bound_bytes.max(options.snapshot_every_bytes.saturating_mul(4));
+    let bound = bound.max(bytes.saturating_mul(2));
+    let uncovered = replica.log.bytes_after(index);
+    // On a low disk these bytes count twice: they may make the next snapshot that much larger.
+    let headroom = bound.min(low.map_or(u64::MAX, Usage::headroom)).saturating_sub(uncovered);
+    Some(headroom).filter(|left| *left < bound / 2)
+}
+
+/// The last entry that should go now.
+fn purge_upto(replica: &Replica, low: Option<Usage>) -> Option<u64> {
+    let (options, log, snapshot) = (&replica.options, &replica.log, replica.snapshots.newest()?);
+    let (first, index) = (log.first(), snapshot.info.index);
+    let beyond = |bytes| log.newest(bytes).map(|kept| kept.saturating_sub(1));
+    let batch = options.keep_log_entries.clamp(1, PURGE_ENTRIES);
+    let by_count = index.checked_sub(options.keep_log_entries);
+    let by_count = by_count.filter(|upto| upto.saturating_add(1) >= first.saturating_add(batch));
+    let keep_bytes = options.keep_log_bytes.min(low.map_or(u64::MAX, |_| LOW_KEEP_LOG_BYTES));
+    let upto = by_count.max(beyond(keep_bytes))?.min(index);
+
+    // A follower gets at most half of the room that the log could have.
+    let free = || replica.disk.free_bytes().saturating_sub(snapshot.info.bytes);
+    let room = low.map_or_else(free, Usage::headroom).saturating_add(log.bytes_after(0));
+    let wanted = options.catch_up_log_bytes.max(snapshot.info.bytes.saturating_mul(4));
+    let least = first.saturating_sub(1).max(beyond(wanted.min(room / 2)).unwrap_or(0));
+    let needed = replica.peers.followers.need_after(least);
+    Some(upto.min(needed.unwrap_or(u64::MAX))).filter(|upto| *upto >= first.max(1))
+}
