@@ -1,4 +1,4 @@
-//! Goal: no fault of network, disk, power or clock makes three members forget, go back, or differ.
+//! Goal: no fault of network, disk, power, clock or operator makes members forget or differ.
 //! `SEED=7 cargo test -p tests stack::one_seed -- --nocapture` runs one seed and tells it;
 //! `STACK_SEEDS=500 cargo test -p tests stack::every` runs more than the gate does.
 
@@ -29,4 +29,6 @@ fn faults_put_in_on_purpose_are_found() {
     find(ONE, Planted::EarlyAcknowledgement, 50);
     find(ONE, Planted::StaleReads, 50);
     find(ONE, Planted::SkippedEntry, 50);
+    find(ONE, Planted::MissingFence, 50);
+    find(ONE, Planted::UncheckedHole, 50);
 }

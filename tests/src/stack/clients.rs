@@ -17,17 +17,19 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
 use super::history::{Answer, Call, History};
+use super::member::{CLIENT_PORT, ETCD_PORT};
 use super::seeds::Planted;
 use super::wire::Machines;
+use super::world::SPARE;
 use sim::Rng;
 
 /// Registers that are keys; the last one is the setting.
-const KEYS: usize = 4;
+pub(super) const KEYS: usize = 4;
 /// Changing it changes nothing that the simulation does.
 const SETTING: &str = "balance_silent_ms";
 /// So that each value of the history is an allowed one.
 const SETTING_BASE: u64 = 1_000;
-const PATIENCE: Duration = Duration::from_millis(1_500);
+pub(super) const PATIENCE: Duration = Duration::from_millis(1_500);
 
 /// How often something happened to clients.
 pub(super) type Counts = Arc<Mutex<BTreeMap<&'static str, u64>>>;
@@ -40,9 +42,11 @@ pub(super) fn count(counts: &Counts, what: &'static str) {
 #[derive(Clone)]
 pub(super) struct Client {
     members: Vec<(KvClient<Channel>, AdminServiceClient<Channel>)>,
+    /// The etcd port and the client port of each machine, the spare one too.
+    pub(super) ports: Vec<[Channel; 2]>,
     history: History,
-    counts: Counts,
-    planted: Option<Planted>,
+    pub(super) counts: Counts,
+    pub(super) planted: Option<Planted>,
 }
 
 impl Client {
@@ -58,12 +62,13 @@ impl Client {
             let endpoint = endpoint.http2_keep_alive_interval(Duration::from_secs(2));
             machines.dial_channel(&endpoint.keep_alive_timeout(Duration::from_secs(1)))
         };
-        let member = |member| {
-            let keys = KvClient::new(channel(member, super::member::ETCD_PORT));
-            (keys, AdminServiceClient::new(channel(member, super::member::CLIENT_PORT)))
-        };
+        let both = |member| [ETCD_PORT, CLIENT_PORT].map(|port| channel(member, port));
+        let ports: Vec<_> = (1..=SPARE).map(both).collect();
+        let member =
+            |[etcd, client]: [Channel; 2]| (KvClient::new(etcd), AdminServiceClient::new(client));
         Self {
-            members: (1..=3).map(member).collect(),
+            members: ports.iter().take(3).cloned().map(member).collect(),
+            ports,
             history: history.clone(),
             counts: Arc::clone(counts),
             planted,

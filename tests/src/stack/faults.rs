@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::clients::count;
 use super::net::Way;
-use super::world::World;
+use super::world::{SPARE, World};
 use sim::Rng;
 
 /// Everything that some run must have met.
@@ -18,6 +18,7 @@ pub(super) const ALL: &[&str] = &[
     "a process stands still",
     "a machine loses power",
     "all machines lose power",
+    "the power fails in a write",
     "a slow disk",
     "a full disk",
     "a clock jumps",
@@ -51,7 +52,7 @@ impl Faults {
         }
         self.next_at = now + self.chance.between(50, 1_000);
         let Some(what) = self.chance.pick(ALL).copied() else { return };
-        let at = self.chance.index(world.members.len());
+        let at = self.chance.index(3);
         let lasts = self.chance.between(50, 2_000);
         self.happen(world, what, at, now + lasts);
         count(&world.counts, what);
@@ -67,7 +68,7 @@ impl Faults {
         };
         match what {
             "a member is cut off" => {
-                for other in (0..=3).filter(|other| *other != number) {
+                for other in (0..=SPARE).filter(|other| *other != number) {
                     way(number, other, Way::Cut);
                     way(other, number, Way::Cut);
                 }
@@ -77,15 +78,18 @@ impl Faults {
             "a slow way" => way(number, other, Way::Open(self.chance.between(10, 150))),
             "a process is killed" => world.members[at].kill(until),
             "a process stands still" => world.members[at].stopped_until = until,
-            "a machine loses power" => lose_power(world, at, until),
-            "all machines lose power" => (0..3).for_each(|at| lose_power(world, at, until)),
+            "a machine loses power" => world.lose_power(at, until),
+            "all machines lose power" => (0..SPARE).for_each(|at| world.lose_power(at, until)),
+            "the power fails in a write" => {
+                world.members[at].disk.condition().fails_in_next_sync = true;
+            }
             "a slow disk" => {
                 let delay = Duration::from_millis(self.chance.between(5, 600));
-                world.members[at].disk.set_sync_delay(delay);
+                world.members[at].disk.condition().sync_delay = delay;
                 self.mend.push((until, Mend::Disk(at)));
             }
             "a full disk" => {
-                world.members[at].disk.set_full(true);
+                world.members[at].disk.condition().is_full = true;
                 self.mend.push((until, Mend::Room(at)));
             }
             _ => {
@@ -101,23 +105,17 @@ impl Faults {
             apply(world, &mend);
         }
         for member in &mut world.members {
+            member.disk.condition().fails_in_next_sync = false;
             member.stopped_until = 0;
             member.back_at = world.now;
         }
     }
 }
 
-fn lose_power(world: &mut World, at: usize, until: u64) {
-    let member = &mut world.members[at];
-    world.net.set_dark(member.number, true);
-    member.kill(until);
-    member.disk.crash();
-}
-
 fn apply(world: &World, mend: &Mend) {
     match mend {
         Mend::Way(from, to) => world.net.set(*from, *to, Way::Open(2)),
-        Mend::Disk(at) => world.members[*at].disk.set_sync_delay(Duration::ZERO),
-        Mend::Room(at) => world.members[*at].disk.set_full(false),
+        Mend::Disk(at) => world.members[*at].disk.condition().sync_delay = Duration::ZERO,
+        Mend::Room(at) => world.members[*at].disk.condition().is_full = false,
     }
 }

@@ -6,13 +6,16 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use proto::v1::MemberAddress;
-use raft::{BackendKind, MemoryDisk};
+use raft::BackendKind;
 use server::Coordinator;
 use server::config::Config;
 use tokio::runtime::{Builder, EnterGuard, Runtime};
+use tokio::task::AbortHandle;
 use tokio::time::{advance, sleep};
 
+use super::disk::Disk;
 use super::wire;
 use crate::harness;
 
@@ -47,8 +50,8 @@ impl Process {
         self.runtime.enter()
     }
 
-    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.runtime.spawn(task);
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+        self.runtime.spawn(task.boxed()).abort_handle()
     }
 
     /// Lets it work until `now`. If it was stopped meanwhile, it finds that time has jumped.
@@ -70,7 +73,7 @@ impl Process {
 pub(super) struct Member {
     pub(super) number: usize,
     config: Config,
-    pub(super) disk: MemoryDisk,
+    pub(super) disk: Disk,
     root: PathBuf,
     lives: u64,
     pub(super) process: Option<Process>,
@@ -95,7 +98,7 @@ impl Member {
         Self {
             number,
             config,
-            disk: MemoryDisk::default(),
+            disk: Disk::default(),
             root: root.join(number.to_string()),
             lives: 0,
             process: None,
@@ -118,20 +121,32 @@ impl Member {
         self.life.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub(super) fn start(&mut self, now: u64) {
-        wire::enter(self.number);
+    /// Its directory, while it does not run.
+    pub(super) fn dir(&mut self) -> PathBuf {
         // The lock of a process that was killed goes with its last file: a new life gets a copy.
         let last = self.root.join(self.lives.to_string());
         self.lives += 1;
         let dir = self.root.join(self.lives.to_string());
         copy(&last, &dir);
-        self.config.data_dir = dir;
+        let _none_yet = std::fs::remove_dir_all(last);
+        dir
+    }
+
+    /// Ends it, and starts it on an empty directory.
+    pub(super) fn wipe(&mut self) {
+        self.kill(0);
+        self.lives += 1;
+    }
+
+    pub(super) fn start(&mut self, now: u64) {
+        wire::enter(self.number);
+        self.config.data_dir = self.dir();
         let process = Process::new(now);
         self.life = Arc::new(Mutex::new(Life::Starting));
         let (life, config, disk) = (Arc::clone(&self.life), self.config.clone(), self.disk.clone());
         process.spawn(async move {
             let set = |now| *life.lock().unwrap_or_else(PoisonError::into_inner) = now;
-            match Coordinator::start_on(&config, BackendKind::Memory(disk)).await {
+            match Coordinator::start_on(&config, BackendKind::Simulated(Arc::new(disk))).await {
                 Ok(coordinator) => {
                     set(Life::Running);
                     let mut fault = coordinator.fault();

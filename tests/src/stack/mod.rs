@@ -1,13 +1,16 @@
-//! A simulation of the whole stack: the real server with openraft and gRPC, three members on one
+//! A simulation of the whole stack: the real server with openraft, gRPC and the journal, on one
 //! thread, over a simulated network, disk and clock. One seed gives one run, byte for byte.
 
 mod checker;
 mod clients;
 mod clock;
+mod disaster;
+mod disk;
 mod faults;
 mod history;
 mod member;
 mod net;
+mod operator;
 mod seeds;
 mod watched;
 mod wire;

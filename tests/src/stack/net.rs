@@ -79,7 +79,7 @@ pub(super) struct State {
     under_way: BTreeMap<(u64, u64), Sent>,
     held: BTreeMap<u64, Sent>,
     /// Machines without power: they answer nothing, and nobody is told.
-    dark: [bool; 4],
+    dark: [bool; super::world::SPARE + 1],
     listeners: BTreeMap<SocketAddr, mpsc::Sender<Wire>>,
     pairs: BTreeMap<u64, Pair>,
     wake: Vec<Waker>,

@@ -9,7 +9,7 @@ use std::thread;
 
 use serde_json::{Value, json};
 
-use super::{faults, world};
+use super::{disaster, faults, operator, world};
 use sim::running::{number, on_all_cores, say};
 
 /// Says to a process of the tests which seed to run, and what to break in it.
@@ -19,8 +19,13 @@ const THREAD: &str = "simulated";
 static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 const REPORT: &str = "report of the run: ";
 /// What else some run must have met.
-const MET: &[&str] =
-    &["reads answered", "writes answered", "calls without answer", "snapshots restored"];
+const MET: &[&str] = &[
+    "reads answered",
+    "writes answered",
+    "calls without answer",
+    "snapshots restored",
+    "torn writes",
+];
 
 /// A fault of the product, put in to see that it is found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,10 +36,19 @@ pub enum Planted {
     StaleReads,
     /// One member leaves out an entry now and then.
     SkippedEntry,
+    /// A new group does not know which one it replaces.
+    MissingFence,
+    /// A restore applies every entry that can be read, also behind a hole.
+    UncheckedHole,
 }
 
-const PLANTED: &[Planted] =
-    &[Planted::EarlyAcknowledgement, Planted::StaleReads, Planted::SkippedEntry];
+const PLANTED: &[Planted] = &[
+    Planted::EarlyAcknowledgement,
+    Planted::StaleReads,
+    Planted::SkippedEntry,
+    Planted::MissingFence,
+    Planted::UncheckedHole,
+];
 
 /// How a run ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -157,8 +171,13 @@ pub fn hold(test: &str, seeds: u64) {
         failed.len(),
         &failed[..failed.len().min(5)]
     );
-    let missing: Vec<_> =
-        faults::ALL.iter().chain(MET).filter(|what| !counts.contains_key(**what)).collect();
+    let missing: Vec<_> = faults::ALL
+        .iter()
+        .chain(MET)
+        .chain(operator::MET)
+        .chain(disaster::MET)
+        .filter(|what| !counts.contains_key(**what))
+        .collect();
     assert!(missing.is_empty(), "what no run met proves nothing: {missing:?}");
 }
 

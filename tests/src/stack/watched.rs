@@ -8,11 +8,14 @@ use raft::{EntryMeta, Fault, Machine, Reply, RestoreError, SectionReader, Snapsh
 
 use super::seeds::Planted;
 
+const TERMS_OF_A_GENERATION: u64 = 1_000_000_000;
+
 /// What members had after each entry.
 #[derive(Debug, Default)]
 pub(super) struct Applied {
     planted: Option<Planted>,
-    witnesses: BTreeMap<u64, (u64, [u8; 16])>,
+    /// By generation and index.
+    witnesses: BTreeMap<(u64, u64), (u64, [u8; 16])>,
     last: [u64; 4],
     pub(super) restored: u64,
     /// The first difference.
@@ -33,7 +36,8 @@ impl Applied {
         if let Some(last) = usize::try_from(member).ok().and_then(|at| self.last.get_mut(at)) {
             *last = index;
         }
-        let known = *self.witnesses.entry(index).or_insert((term, witness));
+        let known =
+            *self.witnesses.entry((term / TERMS_OF_A_GENERATION, index)).or_insert((term, witness));
         if known != (term, witness) && self.differs.is_none() {
             self.differs = Some(format!(
                 "after entry {index} member {member} has another state: {:?}, not {known:?}",

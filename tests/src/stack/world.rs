@@ -1,5 +1,6 @@
 //! The world of one run: three members and their clients on one thread, one millisecond after the
 //! other. Founds a group, lets faults happen, mends everything, and expects it to come to rest.
+//! An operator changes the members meanwhile, or deals with a disaster afterwards.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -9,12 +10,14 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::checker;
-use super::clients::{Client, Counts};
+use super::clients::{Client, Counts, count};
 use super::clock;
+use super::disaster;
 use super::faults::Faults;
 use super::history::History;
 use super::member::{Life, Member, Process};
 use super::net::Net;
+use super::operator::Turnover;
 use super::seeds::{Ended, Planted};
 use super::watched::Applied;
 use super::wire::{self, Machines};
@@ -24,6 +27,8 @@ use sim::Rng;
 const EPOCH_MS: u64 = 1_790_000_000_000;
 /// How long the machines run already.
 const BOOT_MS: u64 = 1_000_000;
+/// The number of the last machine, which is not in the group at first.
+pub(super) const SPARE: usize = 4;
 const CLIENTS: u64 = 4;
 /// How long faults happen.
 const TROUBLE_MS: u64 = 7_000;
@@ -34,7 +39,8 @@ pub(super) struct World {
     pub(super) now: u64,
     pub(super) net: Net,
     pub(super) members: Vec<Member>,
-    clients: Process,
+    pub(super) clients: Process,
+    pub(super) chance: Rng,
     pub(super) counts: Counts,
     applied: Arc<Mutex<Applied>>,
     /// What happened, for people.
@@ -54,8 +60,9 @@ pub(super) fn run(seed: u64, planted: Option<Planted>, dir: &Path) -> Ended {
     let mut world = World {
         now: 0,
         net,
-        members: (1..=3).map(|number| Member::new(number, dir)).collect(),
+        members: (1..=SPARE).map(|number| Member::new(number, dir)).collect(),
         clients: Process::new(0),
+        chance: Rng::new(chance.next()),
         counts: Counts::default(),
         applied,
         told: Vec::new(),
@@ -67,9 +74,12 @@ pub(super) fn run(seed: u64, planted: Option<Planted>, dir: &Path) -> Ended {
         Client::new(&machines, &history, &world.counts, planted)
     };
     if planted == Some(Planted::EarlyAcknowledgement) {
-        world.members.iter().for_each(|member| member.disk.acknowledge_early());
+        world.members.iter().for_each(|member| member.disk.condition().acknowledges_early = true);
     }
-    let outcome = world.live(&client, chance).and_then(|()| checker::check(&history.ops()));
+    let outcome = world.live(&client, chance, seed.is_multiple_of(2));
+    let outcome = outcome.and_then(|()| checker::check(&history.ops())).and_then(|()| {
+        if seed.is_multiple_of(2) { Ok(()) } else { disaster::strike(&mut world, &client) }
+    });
     let (trace, packets) = world.net.trace();
     let mut counts = world.counts.lock().unwrap_or_else(PoisonError::into_inner).clone();
     counts.insert("packets", packets);
@@ -86,9 +96,9 @@ impl World {
         self.told.push(format!("{:>6} ms  {what}", self.now));
     }
 
-    fn live(&mut self, client: &Client, mut chance: Rng) -> Result<(), String> {
+    fn live(&mut self, client: &Client, mut chance: Rng, changes: bool) -> Result<(), String> {
         (0..3).for_each(|at| self.members[at].start(0));
-        let addresses = self.members.iter().map(Member::address).collect();
+        let addresses = self.members.iter().take(3).map(Member::address).collect();
         let founding = client.clone();
         self.wait_for("a group", async move {
             while founding.bootstrap(Vec::clone(&addresses)).await.is_err() {
@@ -97,41 +107,60 @@ impl World {
             founding.wait_for_keys().await;
         })?;
         self.tell("the group takes writes");
-        for _ in 0..CLIENTS {
-            self.clients.spawn(client.clone().run(Rng::new(chance.next())));
-        }
+        let run = |_| self.clients.spawn(client.clone().run(Rng::new(chance.next())));
+        let running: Vec<_> = (0..CLIENTS).map(run).collect();
+        let turnover = changes.then(|| Turnover::begin(self, client));
         let mut faults = Faults::new(Rng::new(chance.next()));
         let end = self.now + TROUBLE_MS;
         while self.now < end {
             faults.step(self);
+            turnover.iter().for_each(|turnover| turnover.step(self));
             self.tick()?;
         }
         faults.end(self);
         self.tell("everything is mended");
-        self.rest(client)
+        turnover.map_or(Ok(()), |turnover| turnover.end(self, client))?;
+        self.rest(client)?;
+        running.iter().for_each(|client| client.abort());
+        Ok(())
+    }
+
+    /// Counts and tells something that some run has to meet.
+    pub(super) fn met(&mut self, what: &'static str) {
+        count(&self.counts, what);
+        self.tell(what);
+    }
+
+    pub(super) fn lose_power(&mut self, at: usize, until: u64) {
+        let member = &mut self.members[at];
+        self.net.set_dark(member.number, true);
+        member.kill(until);
+        member.disk.lose_power(&mut self.chance);
+    }
+
+    pub(super) fn pass(&mut self, ms: u64) -> Result<(), String> {
+        (0..ms).try_for_each(|_| self.tick())
     }
 
     /// Waits until a task of the clients is done.
-    fn wait_for(
+    pub(super) fn wait_for<T: Send + 'static>(
         &mut self,
         what: &str,
-        task: impl Future<Output = ()> + Send + 'static,
-    ) -> Result<(), String> {
-        let done = Arc::new(std::sync::atomic::AtomicBool::new(false));
-        let set = Arc::clone(&done);
-        self.clients.spawn(async move {
-            task.await;
-            set.store(true, std::sync::atomic::Ordering::Relaxed);
-        });
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T, String> {
+        let (tell, mut done) = tokio::sync::oneshot::channel();
+        self.clients.spawn(async move { _ = tell.send(task.await) });
         let end = self.now + PATIENCE_MS;
-        while !done.load(std::sync::atomic::Ordering::Relaxed) {
+        loop {
+            if let Ok(output) = done.try_recv() {
+                return Ok(output);
+            }
             if self.now >= end {
                 let lives: Vec<Life> = self.members.iter().map(Member::life).collect();
                 return Err(format!("no rest: {what} within {PATIENCE_MS} ms; {lives:?}"));
             }
             self.tick()?;
         }
-        Ok(())
     }
 
     /// All members are back, answer reads of everything, and have the same.
@@ -184,6 +213,11 @@ impl World {
         wire::enter(member.number);
         if let Some(process) = &mut member.process {
             process.run_until(now);
+        }
+        if member.disk.condition().has_failed {
+            self.met("torn writes");
+            self.lose_power(at, now + 300);
+            return Ok(());
         }
         match member.life() {
             Life::Ended(why) => Err(format!("member {} ended by itself: {why}", member.number)),

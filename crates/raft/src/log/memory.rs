@@ -1,4 +1,4 @@
-//! A log in memory for simulations: it outlives the member that uses it, is durable only after a
+//! A log in memory for tests: it outlives the member that uses it, is durable only after a
 //! sync, and loses everything else in a crash. Never for production.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,6 @@ use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 
 use crate::log::backend::{LogBackend, LogError, Mark, MarkStore, MetaKey, Visit};
-use net::host;
 
 #[derive(Clone, Default)]
 struct Image {
@@ -52,10 +51,6 @@ struct Disk {
     mark: Option<Mark>,
     sync_delay: Duration,
     broken: bool,
-    full: bool,
-    /// Set when it says that it has written what it has not: so many changes were there when it
-    /// said so last. They are on the disk after the next sync.
-    early: Option<usize>,
 }
 
 impl Disk {
@@ -89,7 +84,6 @@ impl MemoryDisk {
         disk.unsynced.clear();
         disk.current = disk.durable.clone();
         disk.broken = false;
-        disk.early = disk.early.map(|_| 0);
     }
 
     /// A crash after which the first `kept` of the writes that were not synced are on the disk.
@@ -113,16 +107,6 @@ impl MemoryDisk {
     pub fn break_writes(&self) {
         self.disk.lock().broken = true;
         self.awake.notify_all();
-    }
-
-    /// Has no room for anything, or has it again. Only a simulation waits for that.
-    pub fn set_full(&self, full: bool) {
-        self.disk.lock().full = full;
-    }
-
-    /// From now on says that it has written what it has not, as a disk with a cache may do.
-    pub fn acknowledge_early(&self) {
-        self.disk.lock().early = Some(0);
     }
 }
 
@@ -172,19 +156,13 @@ impl LogBackend for MemoryDisk {
 
     fn sync(&self) -> Result<(), LogError> {
         let mut disk = self.disk.lock();
-        // In a simulation the writer has waited, since nobody may block there.
-        if !host::is_simulated() {
-            let delay = disk.sync_delay;
-            let waits = |disk: &mut Disk| !disk.broken && disk.sync_delay == delay;
-            self.awake.wait_while_for(&mut disk, waits, delay);
-        }
+        let delay = disk.sync_delay;
+        let waits = |disk: &mut Disk| !disk.broken && disk.sync_delay == delay;
+        self.awake.wait_while_for(&mut disk, waits, delay);
         if disk.broken {
             return Err(std::io::Error::other("the disk is broken on purpose").into());
         }
-        let all = disk.unsynced.len();
-        let written = disk.early.unwrap_or(all);
-        disk.early = disk.early.map(|written| all.saturating_sub(written));
-        let changes: Vec<Change> = disk.unsynced.drain(..written.min(all)).collect();
+        let changes = std::mem::take(&mut disk.unsynced);
         changes.iter().for_each(|change| disk.durable.apply(change));
         Ok(())
     }
@@ -197,11 +175,6 @@ impl LogBackend for MemoryDisk {
         let disk = self.disk.lock();
         let bytes: usize = disk.current.entries.values().map(Bytes::len).sum();
         u64::try_from(bytes).unwrap_or(u64::MAX)
-    }
-
-    fn sync_delay(&self) -> Option<Duration> {
-        let disk = self.disk.lock();
-        (!disk.full).then_some(disk.sync_delay)
     }
 }
 
