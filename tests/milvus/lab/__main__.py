@@ -110,6 +110,7 @@ def arguments() -> argparse.Namespace:
     living.add_argument("--old", type=Path, metavar="PROGRAM", help="a release, for `upgrade`")
     about = "who is the query coordinator"
     living.add_argument("--coordinator", choices=COORDINATORS, default="quorate", help=about)
+    plain("fences", "brings old members back after a recover or restore, under etcdctl")
     compare_flags(plain("compare", "measures our query coordinator and Milvus' own in turns"))
     return parser.parse_args()
 
@@ -118,12 +119,15 @@ def run_many(
     options: argparse.Namespace, processes: Processes, data: Path, found: dict[str, object]
 ) -> None:
     """Commands that start several clusters. They import late for the reason that `run` has."""
+    from lab import fences
     from lab.compare.rounds import Rounds
     from lab.living import cases
     from lab.stories.series import Series
 
     if options.command == "stories":
         Series(options, data).run(found)
+    elif options.command == "fences":
+        fences.run(processes, data, found)
     elif options.command == "living":
         cases.run(options.case, options.coordinator == "quorate", options.old, data, found)
     else:
@@ -206,7 +210,7 @@ def judged(options: argparse.Namespace) -> int:
         data = (options.keep or Path(folder)).absolute()
         try:
             with Processes(data / "logs") as processes:
-                many = options.command in ("stories", "living", "compare")
+                many = options.command in ("stories", "living", "compare", "fences")
                 (run_many if many else run)(options, processes, data, found)
         except (Failed, Interrupted) as error:
             found["failed"] = str(error)

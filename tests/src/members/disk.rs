@@ -29,14 +29,17 @@ impl Disk {
         self.folder.path()
     }
 
+    pub fn free_bytes(&self) -> u64 {
+        statvfs(self.path()).map(|disk| disk.f_bavail * disk.f_frsize).unwrap()
+    }
+
     /// Takes all the room that there is now, but for so many bytes.
     pub fn fill(&self, but_bytes: u64) {
         let ballast = File::options().create(true).append(true).open(self.path().join(BALLAST));
         let mut ballast = ballast.unwrap();
         let length = |file: &File| file.metadata().unwrap().len();
-        let room = statvfs(self.path()).map(|disk| disk.f_bavail * disk.f_frsize).unwrap();
         // Most of it in one step, which fails if the member was quicker. The rest block by block.
-        let most = room.saturating_sub(8 << 20);
+        let most = self.free_bytes().saturating_sub(8 << 20);
         let _taken = fallocate(&ballast, FallocateFlags::empty(), length(&ballast), most);
         while ballast.write_all(&[0; 4_096]).is_ok() {}
         ballast.set_len(length(&ballast).saturating_sub(but_bytes)).unwrap();
