@@ -24,6 +24,7 @@ mod hangs;
 mod history;
 mod leases;
 mod levels;
+mod logins;
 mod members;
 mod naming;
 mod observability;

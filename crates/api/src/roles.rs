@@ -1,6 +1,6 @@
 //! The least role for every call. docs/roles.md has the same for people, and a test holds us to it.
 
-use coordinator::access::rules::{ADMINISTER, Needs, OPERATE, READ, Rules, Table, WORKER};
+use coordinator::access::rules::{ADMINISTER, Needs, OPERATE, READ, Rule, Rules, Table, WORKER};
 
 #[rustfmt::skip]
 const TABLE: Table = &[
@@ -57,5 +57,8 @@ const STREAMS: &str = "Session Watch WatchCleanups WatchShardLeaders SaveSnapsho
 const AUDITED: &str = "ChangeMembers TransferLeader SaveSnapshot Backup Unfence";
 
 pub(crate) fn rules() -> Rules {
-    Rules::by_path(TABLE, STREAMS, AUDITED)
+    Rules::by_path(TABLE, STREAMS, AUDITED, |rule| Rule {
+        is_renewal: rule.call == "Session",
+        ..rule
+    })
 }

@@ -31,7 +31,7 @@ impl UserService for Users {
         let request = request.into_inner();
         let name = name(&request.name)?;
         let role = ROLES.into_iter().find(|role| wire(*role) == request.role);
-        let credential = credential(&name, request.credential).await?;
+        let credential = credential(&self.0, &name, request.credential).await?;
         let command = match (request.is_new, role, credential) {
             (is_new, None, _) if is_new || request.role != 0 => {
                 return Err(status::bad_field("role", request.role, ROLES_ALLOWED));
@@ -102,7 +102,11 @@ fn name(text: &str) -> Result<UserName, Status> {
     Ok(name)
 }
 
-async fn credential(name: &UserName, given: Option<Given>) -> Result<Option<Credential>, Status> {
+async fn credential(
+    api: &ApiContext,
+    name: &UserName,
+    given: Option<Given>,
+) -> Result<Option<Credential>, Status> {
     let bad = |field, allowed| Err(status::bad_field(field, "(not shown)", allowed));
     match given {
         None | Some(Given::Certificate(false)) => Ok(None),
@@ -112,8 +116,13 @@ async fn credential(name: &UserName, given: Option<Given>) -> Result<Option<Cred
         }
         Some(Given::Token(_)) => bad("token", "the user's name, a dot and 64 hex digits"),
         Some(Given::Password(text)) if (1..=password::BYTES_MAX).contains(&text.len()) => {
+            // Only the leader is sure to have the present credential.
+            api.writes.leader_term().await?;
+            let present = api.core.views.now().state.user(name).map(|user| user.credential);
             let name = name.clone();
-            let made = net::host::spawn_blocking(move || password::credential(&name, &text)).await;
+            let made =
+                net::host::spawn_blocking(move || password::credential(&name, &text, present))
+                    .await;
             let made = made.map_err(|_| status::stopping())?;
             made.map(Some).map_err(|error| status::internal(error.to_string()))
         }

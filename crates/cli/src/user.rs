@@ -18,6 +18,9 @@ use serde_json::json;
 use crate::operator::show_receipt;
 use crate::shape::Receipt;
 
+/// A password with fewer characters gets a warning.
+const PASSWORD_ADVISED: usize = 12;
+
 /// Commands about users.
 #[derive(Debug, Subcommand)]
 pub(crate) enum User {
@@ -153,6 +156,12 @@ async fn put(
         let password = net::tls::read_text(path).map_err(|why| Failure::usage(why.to_string()))?;
         if password.contains(['\n', '\r']) {
             return Err(Failure::usage(format!("{}: a password is one line", path.display())));
+        }
+        if password.chars().count() < PASSWORD_ADVISED {
+            output.note(&format!(
+                "warning: this password is weak; use {PASSWORD_ADVISED} characters or more, or a \
+                 token"
+            ));
         }
         request.credential = Some(Credential::Password(password));
     } else if proof.certificate {

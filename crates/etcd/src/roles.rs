@@ -1,6 +1,6 @@
 //! The least role for every call. docs/roles.md has the same for people, and a test holds us to it.
 
-use coordinator::access::rules::{Needs, OPERATE, READ, Rules, Table, WORKER};
+use coordinator::access::rules::{Needs, OPERATE, READ, Rule, Rules, Table, WORKER};
 
 #[rustfmt::skip]
 const TABLE: Table = &[
@@ -18,5 +18,10 @@ const TABLE: Table = &[
 const STREAMS: &str = "Watch LeaseKeepAlive";
 
 pub(crate) fn rules() -> Rules {
-    Rules::by_path(TABLE, STREAMS, "")
+    Rules::by_path(TABLE, STREAMS, "", |rule| Rule {
+        // The Go client logs in before it opens any stream.
+        is_renewal: matches!(rule.call, "LeaseKeepAlive" | "Authenticate"),
+        token_headers: ["token", "authorization"],
+        ..rule
+    })
 }

@@ -2,8 +2,11 @@
 
 use std::path::PathBuf;
 
+use client::proto::{self as v1, node_service_client::NodeServiceClient};
 use client::{Credentials, Endpoints, KeyPairFiles, Operator, Options};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::transport::Endpoint;
@@ -109,6 +112,32 @@ impl Group {
         let answer = self.runtime.block_on(channel.clone().oneshot(request)).ok()?;
         let status = Status::from_header_map(answer.headers());
         Some((status.unwrap_or_else(|| Status::new(Code::Ok, "")), answer.map(Body::new)))
+    }
+
+    /// Registers a data worker at the first member. Its stream is open until the result is dropped.
+    pub fn register(
+        &self,
+        credentials: &Credentials,
+        name: &str,
+        address: &str,
+    ) -> Result<(mpsc::Sender<v1::SessionRequest>, tonic::Streaming<v1::SessionResponse>), Status>
+    {
+        let register = v1::Register {
+            name: name.into(),
+            address: address.into(),
+            role: v1::Role::Data.into(),
+            incarnation: "first".into(),
+            ..Default::default()
+        };
+        let body = Some(v1::session_request::Body::Register(register));
+        let (say, said) = mpsc::channel(1);
+        say.try_send(v1::SessionRequest { seq: 1, body }).unwrap();
+        let said = ReceiverStream::new(said);
+        let channel = self.channel(&self.members[0].addresses.client, credentials);
+        self.runtime.block_on(async {
+            let mut heard = NodeServiceClient::new(channel).session(said).await?.into_inner();
+            heard.message().await.map(|_| (say, heard))
+        })
     }
 
     /// The code and the text of a page of a member.

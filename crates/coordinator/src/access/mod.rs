@@ -5,6 +5,7 @@ pub(crate) mod attempts;
 pub mod caller;
 pub mod config;
 pub(crate) mod expiry;
+mod logins;
 pub mod password;
 mod quota;
 pub mod refusal;
@@ -21,16 +22,16 @@ use net::tls::{MemberTls, Protocol};
 use parking_lot::Mutex;
 use state::access::UserRole;
 use state::ids::{Text, UserName};
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use tonic::codegen::http::{HeaderMap, header};
+use tonic::codegen::http::HeaderMap;
 use tracing::warn;
 
 use self::attempts::Attempts;
 use self::caller::{Caller, Proof};
 use self::config::AccessConfig;
 use self::expiry::Expiry;
-use self::quota::{Quotas, Ticket};
+use self::logins::Logins;
+use self::quota::{Key, Quotas, Ticket};
 use self::refusal::Refusal;
 use self::rules::{Needs, Rule};
 use crate::view::Views;
@@ -49,7 +50,7 @@ pub struct Gate {
     views: Views,
     quotas: Mutex<Quotas>,
     pub connections: ConnectionLimit,
-    logins: Arc<Semaphore>,
+    logins: Logins,
     pub(crate) attempts: Attempts,
     /// By the reasons in [`refusal::REASONS`].
     pub refused: [AtomicU64; 3],
@@ -87,7 +88,7 @@ impl Gate {
             views,
             quotas: Mutex::new(Quotas::new(config.limits)),
             connections: ConnectionLimit::new(config.connections),
-            logins: Arc::new(Semaphore::new(1)),
+            logins: Logins::default(),
             attempts: Attempts::default(),
             refused: Default::default(),
             turned_away: Mutex::default(),
@@ -135,7 +136,7 @@ impl Gate {
         // Where callers without a name are let in at all, they may do everything.
         let mut caller =
             Caller { proof: Proof::None, role: UserRole::Administer, address, call: rule.call };
-        let mut lacks = None;
+        let (mut lacks, token) = (None, token(headers, rule.token_headers));
         let judged = match rule.needs {
             _ if remote.is_over_limit => {
                 Err(Refusal::Limit { name: "limits.connections", max: config.connections })
@@ -146,9 +147,11 @@ impl Gate {
             Needs::Network => Err(Refusal::Network(address)),
             _ if self.is_strict && !remote.is_encrypted => Err(Refusal::Unencrypted),
             Needs::Nothing | Needs::Listed(_) => Ok(()),
-            Needs::Role(needs) => match self.identify(&mut caller, remote, headers).await {
+            Needs::Role(needs) => match self.identify(&mut caller, remote, token).await {
                 Err(refusal @ (Refusal::Wrong { .. } | Refusal::Limit { .. })) => Err(refusal),
-                Err(Refusal::Undecided) if token(headers).is_some() => Err(Refusal::Undecided),
+                Err(Refusal::Undecided) if token.and_then(net::tls::token_user).is_some() => {
+                    Err(Refusal::Undecided)
+                }
                 identified => {
                     let is_bare = config.require_client_cert && remote.identity.is_none();
                     lacks = is_bare.then_some(Refusal::NoCertificate).or(identified.err());
@@ -157,7 +160,7 @@ impl Gate {
                 }
             },
         };
-        let ticket = judged.and_then(|()| self.ticket(&caller));
+        let ticket = judged.and_then(|()| self.ticket(&caller, rule.is_renewal));
         let ticket = ticket.map_err(|refusal| self.refuse(&caller, refusal))?;
         if let (Some(tls), Some(shown)) = (&self.tls, &remote.identity)
             && Expiry::of(shown.ends_s, config.warn_days) != Expiry::Far
@@ -232,37 +235,38 @@ impl Gate {
         }
     }
 
-    /// A token goes before a certificate, which may be shared by all users of a machine.
+    /// A token takes precedence over a certificate, which may be shared by all users of a machine.
     async fn identify(
         &self,
         caller: &mut Caller,
         remote: &Remote,
-        headers: &HeaderMap,
+        token: Option<&str>,
     ) -> Result<(), Refusal> {
-        let proof = match (token(headers), &remote.identity) {
-            // But a token that is lost or revoked, and still set, must not bar the way in.
+        // Milvus and proxies have uses of their own for the header, so one that is no token matters
+        // only if nothing else names the caller. etcd clients then log in again.
+        let of_token = token.and_then(Proof::of_token);
+        let is_malformed = self.is_strict && token.is_some() && of_token.is_none();
+        let unnamed = |refusal| if is_malformed { Refusal::Malformed } else { refusal };
+        let proof = match (of_token, &remote.identity) {
+            // A token that is lost or revoked, and still set, must not bar a member's way in.
             _ if self.tls.as_ref().is_some_and(|tls| tls.is_member(remote)) => Proof::Member,
-            (Some(token), _) => match Proof::of_token(token) {
-                Some(proof) => proof,
-                // A proxy in front of an open group may have a use of its own for the header.
-                None if !self.is_strict => return Err(Refusal::Anonymous),
-                None => return Err(Refusal::Malformed),
-            },
+            (Some(proof), _) => proof,
             (None, Some(shown)) => {
-                Proof::Certificate(UserName::new(&shown.common_name).or(Err(Refusal::Anonymous))?)
+                let name = UserName::new(&shown.common_name);
+                Proof::Certificate(name.map_err(|_| unnamed(Refusal::Anonymous))?)
             }
-            (None, None) => return Err(Refusal::Anonymous),
+            (None, None) => return Err(unnamed(Refusal::Anonymous)),
         };
         let mut role = proof.role(&self.views.now().state);
         if role.is_none() {
             // The user may have been added a moment ago. Asking costs, so it counts for the limits.
-            let _ticket = self.ticket(caller)?;
+            let _ticket = self.ticket(caller, false)?;
             if !Box::pin(self.catch_up()).await {
                 return Err(Refusal::Undecided);
             }
             role = proof.role(&self.views.now().state);
         }
-        caller.role = role.ok_or_else(|| unproven(&proof))?;
+        caller.role = role.ok_or_else(|| unnamed(unproven(&proof)))?;
         caller.proof = proof;
         Ok(())
     }
@@ -276,8 +280,12 @@ impl Gate {
         matches!(tokio::time::timeout(CATCH_UP_WAIT, fresh).await, Ok(Some(_)))
     }
 
-    fn ticket(&self, caller: &Caller) -> Result<Ticket, Refusal> {
-        self.quotas.lock().open((caller.address, caller.proof.user().cloned()))
+    fn ticket(&self, caller: &Caller, is_renewal: bool) -> Result<Ticket, Refusal> {
+        self.quotas.lock().open(Key {
+            address: caller.address,
+            user: caller.proof.user().cloned(),
+            is_renewal,
+        })
     }
 
     fn refuse(&self, caller: &Caller, refusal: Refusal) -> Refusal {
@@ -299,12 +307,15 @@ impl Gate {
     }
 }
 
-/// Clients of etcd send it in a header of their own.
-fn token(headers: &HeaderMap) -> Option<&str> {
-    let value = headers.get(header::AUTHORIZATION).or_else(|| headers.get("token"))?;
-    let value = value.to_str().unwrap_or_default().trim();
-    let bearer = value.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-    Some(bearer.map_or(value, |(_, token)| token.trim())).filter(|token| !token.is_empty())
+/// The first value of these headers that has the form of a token, or else any.
+fn token<'a>(headers: &'a HeaderMap, names: [&str; 2]) -> Option<&'a str> {
+    let values = names.into_iter().flat_map(|name| headers.get_all(name)).map(|value| {
+        let value = value.to_str().unwrap_or_default().trim();
+        let bearer =
+            value.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+        bearer.map_or(value, |(_, token)| token.trim())
+    });
+    values.filter(|value| !value.is_empty()).min_by_key(|it| net::tls::token_user(it).is_none())
 }
 
 fn check_role(caller: &Caller, needs: UserRole) -> Result<(), Refusal> {

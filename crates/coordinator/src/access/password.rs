@@ -2,28 +2,33 @@
 //! that token: so a login at one member is good at all, and nothing is kept off the log.
 
 use std::num::NonZeroU32;
-use std::sync::Arc;
-use std::time::Duration;
 
 use ring::pbkdf2::{PBKDF2_HMAC_SHA256, derive};
 use state::access::{Credential, TokenHash};
 use state::ids::UserName;
-use tokio::time::timeout;
 
 use super::Gate;
-use super::caller::Proof;
+use super::caller::{Caller, Proof};
 use super::refusal::Refusal;
 
-/// Clients log in again for every stream, so a login may take tens of milliseconds and no more.
+/// When a member fails, all its clients log in elsewhere at once, and are checked one by one within
+/// the few seconds that they wait. So a check may take tens of milliseconds and no more.
 const ROUNDS: u32 = 100_000;
-const TURN_WAIT: Duration = Duration::from_secs(5);
 pub const BYTES_MAX: usize = 1_024;
 
-/// What is kept of a new password. Takes tens of milliseconds.
+/// What is kept of a password: the present credential if it fits, since a new salt would revoke the
+/// token that clients hold. Takes tens of milliseconds.
 ///
 /// # Errors
 /// When the system has no randomness.
-pub fn credential(name: &UserName, password: &str) -> Result<Credential, getrandom::Error> {
+pub fn credential(
+    name: &UserName,
+    password: &str,
+    present: Option<Credential>,
+) -> Result<Credential, getrandom::Error> {
+    if let Some(same) = present.filter(|present| token(name, *present, password).is_some()) {
+        return Ok(same);
+    }
     let mut salt = [0; 16];
     getrandom::fill(&mut salt)?;
     let token = TokenHash::of(&stretch(name, password, salt, ROUNDS));
@@ -46,28 +51,43 @@ impl Gate {
             self.refuse_current(Refusal::Wrong { what: "password", user: user.to_owned() })
         };
         // An unknown name is not recorded: it may be a password in the wrong place.
-        let name = UserName::new(name).ok().filter(|name| state.user(name).is_some());
-        let name = name.ok_or_else(|| wrong("(unknown)"))?;
-        let token = match state.user(&name).map(|user| user.credential) {
-            Some(Credential::Password { salt, rounds, .. }) if password.len() <= BYTES_MAX => {
-                // One at a time: guessing must not take the processors from the group.
-                let turn = timeout(TURN_WAIT, Arc::clone(&self.logins).acquire_owned()).await;
-                let busy = Refusal::Limit { name: "password checks at a time", max: 1 };
-                let (turn, name) = (turn.map_err(|_| self.refuse_current(busy))?, name.clone());
-                let stretched = net::host::spawn_blocking(move || {
-                    let _turn = turn;
-                    stretch(&name, &password, salt, rounds)
-                });
-                stretched.await.map_err(|_| Refusal::Undecided)?
-            }
-            _ => password,
+        const UNKNOWN: &str = "(unknown)";
+        let name = UserName::new(name).map_err(|_| wrong(UNKNOWN))?;
+        let credential = state.user(&name).map(|user| user.credential);
+        // A login may wait for long, and must not keep an old state in memory meanwhile.
+        drop(state);
+        let holds = |token: &str| {
+            Proof::Token(name.clone(), TokenHash::of(token)).role(&self.views.now().state).is_some()
         };
-        let role = Proof::Token(name.clone(), TokenHash::of(&token)).role(&state);
-        role.map(|_| Some(token)).ok_or_else(|| wrong(name.as_str()))
+        // A token cannot be guessed, so it waits for nobody.
+        if matches!(credential, Some(Credential::Token(_))) && holds(trimmed(&password)) {
+            return Ok(Some(trimmed(&password).to_owned()));
+        }
+        let from = Caller::current().map_or(net::Remote::UNKNOWN.address, |caller| caller.address);
+        let failed = || wrong(credential.map_or(UNKNOWN, |_| name.as_str()));
+        let token = self.logins.check(from, name.clone(), credential, password, failed).await?;
+        // The password may have been changed meanwhile.
+        if holds(&token) { Ok(Some(token)) } else { Err(failed()) }
     }
 }
 
-fn stretch(name: &UserName, password: &str, salt: [u8; 16], rounds: u32) -> String {
+/// A password is trimmed when it is set from a file, and clients may send that file as it is. One
+/// that was set through the API keeps its whitespace.
+pub(super) fn token_as_sent(name: &UserName, credential: Credential, sent: &str) -> Option<String> {
+    let untrimmed = Some(sent).filter(|sent| *sent != trimmed(sent));
+    token(name, credential, trimmed(sent)).or_else(|| token(name, credential, untrimmed?))
+}
+
+fn trimmed(password: &str) -> &str {
+    password.trim_start_matches('\u{feff}').trim()
+}
+
+fn token(name: &UserName, credential: Credential, password: &str) -> Option<String> {
+    let Credential::Password { token, salt, rounds } = credential else { return None };
+    Some(stretch(name, password, salt, rounds)).filter(|made| token.matches(&TokenHash::of(made)))
+}
+
+pub(super) fn stretch(name: &UserName, password: &str, salt: [u8; 16], rounds: u32) -> String {
     let (rounds, mut secret) = (NonZeroU32::new(rounds).unwrap_or(NonZeroU32::MIN), [0; 32]);
     derive(PBKDF2_HMAC_SHA256, rounds, &salt, password.as_bytes(), &mut secret);
     format!("{name}.{}", secret.map(|byte| format!("{byte:02x}")).concat())

@@ -18,7 +18,13 @@ const BURST: Duration = Duration::from_secs(1);
 /// Idle callers are not looked for while there are fewer.
 const SWEEP_FROM: usize = 1_024;
 
-type Key = (IpAddr, Option<UserName>);
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Key {
+    pub(super) address: IpAddr,
+    pub(super) user: Option<UserName>,
+    /// Renewals have an account of their own: many processes may be one caller.
+    pub(super) is_renewal: bool,
+}
 
 #[derive(Debug)]
 pub(super) struct Quotas {
@@ -40,6 +46,8 @@ struct Account {
 /// One open call.
 #[derive(Debug)]
 pub struct Ticket {
+    /// A stream of renewals pays for its bytes alone: under which limits, and until when.
+    own_bytes: Option<Mutex<(CallerLimits, Instant)>>,
     account: Arc<Mutex<Account>>,
 }
 
@@ -78,6 +86,7 @@ impl Quotas {
             });
             self.swept = self.accounts.len();
         }
+        let own_bytes = key.is_renewal.then(|| Mutex::new((limits, now)));
         let fresh = || Mutex::new(Account::new(limits, now)).into();
         let shared = self.accounts.entry(key).or_insert_with(fresh);
         let mut account = shared.lock();
@@ -93,7 +102,7 @@ impl Quotas {
         }
         account.open += 1;
         charge(&mut account.requests_paid, now, 1, limits.requests_per_second);
-        Ok(Ticket { account: Arc::clone(shared) })
+        Ok(Ticket { own_bytes, account: Arc::clone(shared) })
     }
 }
 
@@ -109,6 +118,13 @@ impl Ticket {
     pub fn charge(&self, requests: usize, bytes: usize) -> Option<Wait> {
         let now = Instant::now();
         let Account { limits, requests_paid, bytes_paid, .. } = &mut *self.account.lock();
+        let mut own = self.own_bytes.as_ref().map(Mutex::lock);
+        let bytes_paid = own.as_deref_mut().map_or(bytes_paid, |own| {
+            if own.0 != *limits {
+                *own = (*limits, now);
+            }
+            &mut own.1
+        });
         let paid = [
             charge(requests_paid, now, requests, limits.requests_per_second),
             charge(bytes_paid, now, bytes, limits.bytes_per_second),
@@ -148,7 +164,18 @@ mod tests {
         CallerLimits { requests_per_second: 10, streams: 2, bytes_per_second: 1_000 };
 
     fn key(host: u32) -> Key {
-        (IpAddr::V4(host.into()), None)
+        Key { address: IpAddr::V4(host.into()), user: None, is_renewal: false }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stream_of_renewals_waits_for_its_own_bytes_only() {
+        let mut quotas = Quotas::new(LIMITS);
+        let mut open = || quotas.open(Key { is_renewal: true, ..key(1) }).unwrap();
+        let busy = open();
+        assert!(busy.charge(1, 100_000).is_some());
+        assert!(open().charge(1, 20).is_none());
+        quotas.set(CallerLimits { bytes_per_second: 2_000, ..LIMITS });
+        assert!(busy.charge(1, 20).is_none());
     }
 
     #[tokio::test(start_paused = true)]

@@ -25,11 +25,22 @@ pub struct Rule {
     pub is_stream: bool,
     /// It changes the group or hands out all its data, and leaves no event that would say who.
     pub is_audited: bool,
+    /// A lease or session depends on it, so it never waits for bytes that other calls used.
+    pub is_renewal: bool,
+    /// Where a token is looked for, in this order.
+    pub token_headers: [&'static str; 2],
 }
 
 impl Rule {
     pub const fn new(call: &'static str, needs: Needs) -> Self {
-        Self { call, needs, is_stream: false, is_audited: false }
+        Self {
+            call,
+            needs,
+            is_stream: false,
+            is_audited: false,
+            is_renewal: false,
+            token_headers: ["authorization", "token"],
+        }
     }
 }
 
@@ -52,16 +63,17 @@ pub enum Rules {
 }
 
 impl Rules {
-    /// `streams` and `audited` list the calls for which these fields of [`Rule`] are set.
+    /// `streams` and `audited` list the calls for which these fields of [`Rule`] are set, and
+    /// `adjust` sets the others.
     #[must_use]
-    pub fn by_path(table: Table, streams: &str, audited: &str) -> Self {
+    pub fn by_path(table: Table, streams: &str, audited: &str, adjust: fn(Rule) -> Rule) -> Self {
         let mut rules = HashMap::new();
         for &(service, rows) in table {
             for &(needs, calls) in rows {
                 for call in calls.split_whitespace() {
                     let [is_stream, is_audited] = [streams, audited]
                         .map(|list| list.split_whitespace().any(|one| one == call));
-                    let rule = Rule { call, needs, is_stream, is_audited };
+                    let rule = adjust(Rule { is_stream, is_audited, ..Rule::new(call, needs) });
                     rules.insert(format!("/{service}/{call}"), rule);
                 }
             }
