@@ -29,6 +29,7 @@ mod members;
 mod naming;
 mod observability;
 mod outlooks;
+mod own_ca;
 mod ownership;
 mod parity;
 mod process;

@@ -12,6 +12,7 @@ use state::command::Command;
 use state::ids::UserName;
 use tonic::{Request, Response, Status};
 
+use super::events::audit::PROGRAMS;
 use super::{ApiContext, status};
 
 const ROLES: [UserRole; 4] =
@@ -90,13 +91,14 @@ fn wire(role: UserRole) -> i32 {
     })
 }
 
-/// Names travel in headers, and must not look like another name in the audit.
+/// A name must not look like another name in the audit.
 fn name(text: &str) -> Result<UserName, Status> {
     let name = UserName::new(text).map_err(|error| status::bad_text("name", &error))?;
-    if !text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._@-".contains(&byte)) {
-        return Err(status::bad_field("name", text, "only a-z, A-Z, 0-9 and ._@- are allowed"));
+    if input::trim(text) != text {
+        return Err(status::bad_field("name", text, "no whitespace is allowed around it"));
     }
-    if RESERVED.contains(&text) {
+    let is_program = PROGRAMS.iter().chain(&["cli:"]).any(|start| text.starts_with(start));
+    if RESERVED.contains(&text) || is_program {
         return Err(status::bad_field("name", text, "the group uses this name itself"));
     }
     Ok(name)
@@ -108,9 +110,15 @@ async fn credential(
     given: Option<Given>,
 ) -> Result<Option<Credential>, Status> {
     let bad = |field, allowed| Err(status::bad_field(field, "(not shown)", allowed));
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._@-".contains(&byte);
     match given {
         None | Some(Given::Certificate(false)) => Ok(None),
         Some(Given::Certificate(true)) => Ok(Some(Credential::Certificate)),
+        // The name is part of the token, which travels in a header.
+        Some(_) if !name.as_str().bytes().all(is_plain) => {
+            let allowed = "only a-z, A-Z, 0-9 and ._@- are allowed, except with a certificate";
+            Err(status::bad_field("name", name, allowed))
+        }
         Some(Given::Token(token)) if net::tls::token_user(&token) == Some(name.as_str()) => {
             Ok(Some(Credential::Token(TokenHash::of(&token))))
         }

@@ -73,6 +73,8 @@ fn ended(error: server::Error) -> Failure {
     let code = match &error {
         error if error.is_integrity() => Code::Integrity,
         server::Error::Listen { .. } | server::Error::Start(_) => Code::Conflict,
+        // Service managers do not restart after a wrong configuration.
+        server::Error::Tls(error) if net::tls::is_out_of_date(error) => Code::Unavailable,
         server::Error::Tls(_) => Code::Usage,
         server::Error::Io { .. } | server::Error::Fault(_) => Code::Failed,
     };

@@ -26,7 +26,7 @@ const PASSWORD_ADVISED: usize = 12;
 pub(crate) enum User {
     /// Add a user. Without other flags it gets a token, which is printed this once.
     Add {
-        /// Letters, digits and ._@-
+        /// Letters, digits and ._@-; with --certificate, its common name.
         name: String,
         /// What the user may do; each role includes those before it.
         #[arg(long, value_enum, ignore_case = true)]

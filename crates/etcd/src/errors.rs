@@ -154,7 +154,9 @@ pub(crate) fn read(error: &ReadError) -> Status {
 /// Clients match on these texts, to log in again.
 pub(crate) fn not_admitted(refusal: &Refusal) -> Status {
     match refusal {
-        Refusal::Anonymous => Status::invalid_argument("etcdserver: user name is empty"),
+        Refusal::Anonymous | Refusal::Nameless => {
+            Status::invalid_argument("etcdserver: user name is empty")
+        }
         Refusal::Wrong { what: "password", .. } => Status::invalid_argument(
             "etcdserver: authentication failed, invalid user ID or password",
         ),

@@ -64,6 +64,10 @@ impl Attempts {
 
     /// Never ends. Without a leader, an attempt is in this member's own log lines only.
     pub(crate) async fn record(&self, core: &Core) {
+        tokio::join!(self.write_noted(core), core.gate.refuse_failed_handshakes());
+    }
+
+    async fn write_noted(&self, core: &Core) {
         let mut paid = Instant::now();
         loop {
             self.more.notified().await;

@@ -177,6 +177,18 @@ impl Gate {
         Ok(pass)
     }
 
+    /// Counts failed handshakes as refusals: most clients show no more than a timeout.
+    async fn refuse_failed_handshakes(&self) {
+        let Some(mut failures) = self.tls.as_ref().map(|tls| tls.failures()) else { return };
+        loop {
+            // The sender lives as long as the gate, so an error only means that some were dropped.
+            let Ok((address, cause)) = failures.recv().await else { continue };
+            let caller =
+                Caller { proof: Proof::None, role: UserRole::Read, address, call: "TLS handshake" };
+            self.refuse(&caller, Refusal::Handshake(cause));
+        }
+    }
+
     /// While a group is being secured, the log says whom taking `insecure` away would shut out.
     fn count_if_insecure(&self, pass: &Pass) {
         if !pass.is_insecure {
@@ -253,7 +265,7 @@ impl Gate {
             (Some(proof), _) => proof,
             (None, Some(shown)) => {
                 let name = UserName::new(&shown.common_name);
-                Proof::Certificate(name.map_err(|_| unnamed(Refusal::Anonymous))?)
+                Proof::Certificate(name.map_err(|_| unnamed(Refusal::Nameless))?)
             }
             (None, None) => return Err(unnamed(Refusal::Anonymous)),
         };

@@ -14,6 +14,11 @@ pub enum Refusal {
     NoCertificate,
     #[error("this call needs a token or a certificate, as with --token-file or --cert-file")]
     Anonymous,
+    #[error("the certificate names nobody: it needs a user's name as its common name (CN)")]
+    Nameless,
+    /// For the audit only: such a caller gets no answer.
+    #[error("{0}")]
+    Handshake(String),
     #[error("that is not a token, which is a user's name, a dot and 64 hex digits")]
     Malformed,
     /// The same words whether the user exists or not.
@@ -47,6 +52,8 @@ impl Refusal {
             Self::Unencrypted
             | Self::NoCertificate
             | Self::Anonymous
+            | Self::Nameless
+            | Self::Handshake(_)
             | Self::Malformed
             | Self::Wrong { .. }
             | Self::UnknownCertificate(_) => Code::Unauthenticated,

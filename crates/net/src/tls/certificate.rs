@@ -1,16 +1,20 @@
 //! Certificates and keys out of PEM files, and what a certificate says of its owner.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::rustls::{Error, RootCertStore};
 use x509_parser::extensions::GeneralName;
 
+use crate::tls::algorithms;
 use crate::tls::distrust::explain;
 use crate::tls::files::{FileError, read_text};
 
@@ -64,12 +68,16 @@ impl KeyPairFiles {
         let key = PrivateKeyDer::from_pem_slice(pem(&self.key)?.as_bytes()).map_err(|_| {
             FileError::new(&self.key, "holds no private key in PEM, or one with a passphrase")
         })?;
+        let kind = chain.first().and_then(algorithms::key_of).unwrap_or_else(|| "unknown".into());
         CertifiedKey::from_der(chain, key, &provider()).map(Arc::new).map_err(|error| match error {
             Error::InconsistentKeys(_) => {
                 FileError::new(&self.key, format!("is not the key of {}", self.cert.display()))
             }
             Error::InvalidCertificate(_) => FileError::new(&self.cert, explain(&error)),
-            other => FileError::new(&self.key, other),
+            _ => {
+                let problem = format!("is damaged or unsupported: its certificate is for {kind}");
+                FileError::new(&self.key, format!("{problem}; use {}", algorithms::KEYS))
+            }
         })
     }
 }
@@ -77,18 +85,41 @@ impl KeyPairFiles {
 /// The authorities that are trusted.
 pub(crate) struct Authorities {
     pub(crate) roots: Arc<RootCertStore>,
-    /// When the last of them ends.
-    pub(crate) ends_s: u64,
+    /// When each of them expires.
+    pub(crate) ends_s: Vec<u64>,
 }
 
 impl Authorities {
     pub(crate) fn read(path: &Path) -> Result<Self, FileError> {
-        let (mut roots, mut ends_s) = (RootCertStore::empty(), 0);
+        let (mut roots, mut ends_s) = (RootCertStore::empty(), Vec::new());
         for certificate in certificates(path)? {
-            ends_s = ends_s.max(Identity::of(&certificate).map_or(0, |one| one.ends_s));
+            ends_s.push(Identity::of(&certificate).map_or(0, |one| one.ends_s));
             roots.add(certificate).map_err(|error| FileError::new(path, explain(&error)))?;
         }
         Ok(Self { roots: Arc::new(roots), ends_s })
+    }
+
+    /// When the last chain from `leaf` to one of these CAs expires. Both files may hold more than
+    /// one chain needs, so this looks for the last moment at which verification still succeeds.
+    pub(crate) fn chain_ends_s(
+        &self,
+        leaf: &ParsedCertificate<'_>,
+        chain: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> u64 {
+        let algorithms = provider().signature_verification_algorithms.all;
+        let between = chain.get(1..).unwrap_or_default();
+        let holds_at = |moment_s: &u64| {
+            // The library does not look at the dates of CAs, but Go and OpenSSL do.
+            let roots = self.roots.roots.iter().zip(&self.ends_s);
+            let roots = roots.filter(|(_, ends_s)| *ends_s >= moment_s);
+            let roots = roots.map(|(root, _)| root.clone()).collect();
+            let at = UnixTime::since_unix_epoch(Duration::from_secs(now.as_secs().max(*moment_s)));
+            verify_server_cert_signed_by_trust_anchor(leaf, &roots, between, at, algorithms).is_ok()
+        };
+        let own = chain.iter().filter_map(Identity::of).map(|one| one.ends_s);
+        let moments: BTreeSet<u64> = own.chain(self.ends_s.iter().copied()).collect();
+        moments.into_iter().rfind(holds_at).unwrap_or(0)
     }
 }
 

@@ -141,7 +141,7 @@ pub(crate) async fn handshake(
 
 /// Whether a server with TLS runs at this address, whoever it is.
 pub async fn speaks_tls(address: &str) -> bool {
-    let nobody = Authorities { roots: Arc::new(RootCertStore::empty()), ends_s: 0 };
+    let nobody = Authorities { roots: Arc::new(RootCertStore::empty()), ends_s: Vec::new() };
     let Ok(config) = client_config(&nobody, None) else { return false };
     let connected = timeout(Duration::from_secs(1), TcpStream::connect(address)).await;
     let Ok(Ok(socket)) = connected else { return false };

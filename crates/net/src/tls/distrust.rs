@@ -5,7 +5,13 @@ use std::io;
 
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
+use crate::tls::algorithms::{KEYS, identified};
 use crate::tls::certificate::date;
+use crate::tls::files::FileError;
+
+const OWN: &str = "the certificate ";
+const EXPIRED: &str = "expired at";
+const TOO_EARLY: &str = "is not valid before";
 
 /// A handshake that will fail again until somebody changes a file.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +41,7 @@ impl Distrust {
             _ => return None,
         };
         Some(Self::OfOurs(match alert {
-            Alert::CertificateExpired => "has ended, or is not valid yet",
+            Alert::CertificateExpired => "has expired, or is not valid yet",
             Alert::UnknownCA | Alert::DecryptError => "is not from a CA that it trusts",
             Alert::CertificateRequired => "is missing",
             Alert::BadCertificate | Alert::UnsupportedCertificate | Alert::CertificateUnknown => {
@@ -46,10 +52,17 @@ impl Distrust {
     }
 }
 
+/// Whether a certificate is refused for its dates, which a corrected clock or an automatic renewal
+/// may fix without an operator.
+pub fn is_out_of_date(error: &FileError) -> bool {
+    let problem = error.problem.strip_prefix(OWN).unwrap_or_default();
+    problem.starts_with(EXPIRED) || problem.starts_with(TOO_EARLY)
+}
+
 /// For a certificate in a file of our own.
 pub(crate) fn explain(error: &Error) -> String {
     match error {
-        Error::InvalidCertificate(problem) => format!("the certificate {}", describe(problem)),
+        Error::InvalidCertificate(problem) => format!("{OWN}{}", describe(problem)),
         other => other.to_string(),
     }
 }
@@ -60,17 +73,29 @@ fn describe(problem: &CertificateError) -> String {
             String::from("was not issued by a CA in the CA file, or lacks an intermediate")
         }
         CertificateError::ExpiredContext { not_after, .. } => {
-            format!("expired at {}; replace its files with new ones", date(not_after.as_secs()))
+            format!("{EXPIRED} {}; replace its files with new ones", date(not_after.as_secs()))
         }
         CertificateError::NotValidYetContext { not_before, .. } => {
-            format!("is not valid before {}; is the clock right?", date(not_before.as_secs()))
+            format!("{TOO_EARLY} {}; is the clock right?", date(not_before.as_secs()))
         }
         CertificateError::NotValidForNameContext { expected, presented } => {
             // The library has them as `DnsName("a")` and `IpAddress(::1)`.
             let hosts = presented.iter().filter_map(|name| name.split(['(', ')']).nth(1));
             let hosts: Vec<_> = hosts.map(|host| host.trim_matches('"')).collect();
-            let (name, hosts) = (expected.to_str(), hosts.join(", "));
-            format!("is not valid for name {name:?}; its hosts are [{hosts}]")
+            let name = expected.to_str();
+            if name.parse::<std::net::IpAddr>().is_ok() && hosts.contains(&&*name) {
+                return format!("has {name} as a DNS name; it must be an IP entry (IP:{name})");
+            }
+            format!("is not valid for name {name:?}; its hosts are [{}]", hosts.join(", "))
+        }
+        CertificateError::UnsupportedSignatureAlgorithmContext {
+            signature_algorithm_id, ..
+        } => {
+            let used = identified(signature_algorithm_id);
+            format!("is signed with {used}, which is not supported; use SHA-256 or SHA-384")
+        }
+        CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            format!("is signed with an unsupported key; its CA needs {KEYS}")
         }
         CertificateError::Other(why) => {
             format!("is unusable ({why}); is it of version 3, and not a CA?")

@@ -1,11 +1,13 @@
 //! The TLS of a member: one certificate with which it serves all ports and calls the other members.
 
 use std::io::{self, ErrorKind};
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
+use tokio::sync::broadcast;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -30,6 +32,8 @@ use crate::tls::watched::Watched;
 pub const MEMBER_NAME: &str = "quorate-member";
 /// Begins a TLS handshake, and no request of HTTP.
 const HANDSHAKE_BYTE: u8 = 0x16;
+/// Failed handshakes that wait to be recorded; older ones are dropped.
+const FAILURES_MAX: usize = 64;
 const ACCEPT_WAIT: Duration = Duration::from_secs(10);
 
 /// What a port speaks inside TLS.
@@ -64,6 +68,7 @@ pub struct MemberTls {
     options: MemberOptions,
     configs: Watched<Configs>,
     warning: LogThrottle,
+    failures: broadcast::Sender<(IpAddr, String)>,
 }
 
 struct Configs {
@@ -87,6 +92,7 @@ impl MemberTls {
             options,
             configs,
             warning: LogThrottle::default(),
+            failures: broadcast::Sender::new(FAILURES_MAX),
         }))
     }
 
@@ -95,12 +101,17 @@ impl MemberTls {
         self.configs.problem()
     }
 
+    /// Clients whose handshake fails from now on, with the cause.
+    pub fn failures(&self) -> broadcast::Receiver<(IpAddr, String)> {
+        self.failures.subscribe()
+    }
+
     /// Looks at the files now.
     pub fn refresh(&self) {
         self.configs.refresh();
     }
 
-    /// When the certificate in use or its authority ends, in seconds since 1970.
+    /// When the certificate in use or its chain expires, in seconds since 1970.
     pub fn ends_s(&self) -> u64 {
         self.configs.get().ends_s
     }
@@ -117,9 +128,15 @@ impl MemberTls {
 
     /// The connection once it is ready for requests; none if it was refused or given up.
     pub async fn accept(&self, socket: TcpStream, protocol: Protocol) -> Option<Stream> {
-        let from = socket.peer_addr().ok()?.to_string();
+        let from = socket.peer_addr().ok()?;
         let accepted = timeout(ACCEPT_WAIT, self.greet(socket, protocol)).await.ok()?;
-        accepted.inspect_err(|error| self.warn(&from, error)).ok()
+        if let Err(error) = &accepted {
+            self.warn(&from.to_string(), error);
+            if let Some(cause) = cause(error).filter(|_| protocol != Protocol::Raft) {
+                let _unheard = self.failures.send((from.ip().to_canonical(), cause));
+            }
+        }
+        accepted.ok()
     }
 
     /// A channel to another member that connects when it is used.
@@ -172,13 +189,16 @@ impl MemberTls {
     }
 
     fn warn(&self, other: &str, error: &io::Error) {
-        if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::Unsupported)
-            && self.warning.allows()
-        {
-            let error = Distrust::behind(error).map_or(error.to_string(), |why| why.to_string());
+        if let Some(error) = cause(error).filter(|_| self.warning.allows()) {
             warn!(other, %error, "a connection could not be secured");
         }
     }
+}
+
+/// Why the two ends do not agree; none if the connection merely broke.
+fn cause(error: &io::Error) -> Option<String> {
+    matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::Unsupported)
+        .then(|| Distrust::behind(error).map_or(error.to_string(), |why| why.to_string()))
 }
 
 impl Configs {
@@ -206,8 +226,7 @@ impl Configs {
             let name = server_name(address).map_err(|why| refused(format!("{address}: {why}")))?;
             verify_server_name(&parsed, &name).map_err(unfit)?;
         }
-        let ends = own.cert.iter().filter_map(Identity::of).map(|one| one.ends_s);
-        let ends_s = ends.fold(authorities.ends_s, u64::min);
+        let ends_s = authorities.chain_ends_s(&parsed, &own.cert, now);
         let server = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(unfit)?

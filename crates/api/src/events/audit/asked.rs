@@ -9,7 +9,7 @@ use state::overrides::event::{BalanceEvent, Ended};
 use state::serving::event::QueryEvent;
 
 /// How the duties of leaders, workers and cleaners name themselves.
-const PROGRAMS: [&str; 7] =
+pub(crate) const PROGRAMS: [&str; 7] =
     ["worker:", "cleaner:", "leader:", "planner:", "sessions:", "deadlines:", "effects:"];
 
 /// Whether people asked for it. A caller without a name can say that it is anybody, so what no
