@@ -32,6 +32,7 @@ mod outlooks;
 mod own_ca;
 mod ownership;
 mod parity;
+mod pipes;
 mod process;
 mod python;
 mod query_api;

@@ -5,9 +5,11 @@ use std::path::Path;
 use console::{Code, Failure, Output, pairs, render};
 use server::offline::{Error, LogReport, SnapshotReport};
 
+use crate::snapshot::source;
+
 /// Prints every record of a snapshot.
 pub(crate) fn snapshot_inspect(file: &Path, output: &Output) -> Result<(), Failure> {
-    let report = server::offline::snapshot_inspect(file).map_err(refused)?;
+    let report = report(file, server::offline::snapshot_inspect)?;
     output.show(&report, |report| {
         let mut lines = vec![head(report)];
         lines.extend(report.records.iter().cloned());
@@ -18,7 +20,7 @@ pub(crate) fn snapshot_inspect(file: &Path, output: &Output) -> Result<(), Failu
 
 /// Checks a snapshot, and says what it holds.
 pub(crate) fn snapshot_verify(file: &Path, output: &Output) -> Result<(), Failure> {
-    let report = server::offline::snapshot_verify(file).map_err(refused)?;
+    let report = report(file, server::offline::snapshot_verify)?;
     output.show(&report, head)?;
     judge(&report)
 }
@@ -45,6 +47,17 @@ pub(crate) fn refused(error: Error) -> Failure {
         _ => Code::Conflict,
     };
     Failure::new(code, error.to_string())
+}
+
+fn report(
+    file: &Path,
+    reader: fn(&Path) -> Result<SnapshotReport, Error>,
+) -> Result<SnapshotReport, Failure> {
+    let mut report = source::read(file, reader)?;
+    if source::is_stream(file) {
+        report.path = file.to_owned();
+    }
+    Ok(report)
 }
 
 fn judge(report: &SnapshotReport) -> Result<(), Failure> {

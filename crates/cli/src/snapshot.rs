@@ -2,6 +2,7 @@
 
 mod restore;
 mod save;
+pub(crate) mod source;
 
 use std::path::{Path, PathBuf};
 
@@ -23,12 +24,12 @@ pub(crate) enum Snapshot {
     Restore(restore::Restore),
     /// Print every record of a snapshot file in words.
     Inspect {
-        /// Path of the snapshot file.
+        /// Path of the snapshot file; `-` reads standard input.
         file: PathBuf,
     },
     /// Check a snapshot file: every byte, and the invariants of the state in it.
     Verify {
-        /// Path of the snapshot file.
+        /// Path of the snapshot file; `-` reads standard input.
         file: PathBuf,
     },
 }

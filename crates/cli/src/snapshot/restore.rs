@@ -13,9 +13,9 @@ use futures::future::select_ok;
 use serde::Serialize;
 use server::restore::{Backup, Contents, Reach};
 
+use super::source;
 use crate::generation::{Generation, MILVUS_WARNING, contents_text, warn_of_damage};
 use crate::member::{found, member_address};
-use crate::offline::refused;
 
 /// Beside the backups: the last generation that one of them was restored as. A backup itself cannot
 /// know, and the group that did may be gone.
@@ -26,7 +26,7 @@ const DONE_BEFORE: &str = "these members were already restored from this backup:
 
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
-    /// A file of `snapshot save`, or the data directory of a stopped member.
+    /// A file of `snapshot save`, `-` for standard input, or a stopped member's data directory.
     backup: PathBuf,
     /// All members of the new group, each as NUMBER=PEER_ADDRESS,CLIENT_ADDRESS.
     #[arg(required_unless_present = "dry_run", value_parser = member_address)]
@@ -72,10 +72,11 @@ pub(super) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     let progress = Progress::spinner(output, "reading the backup");
-    let backup = Backup::read(&arguments.backup, arguments.at).map_err(refused)?;
+    let backup = source::read(&arguments.backup, |path| Backup::read(path, arguments.at))?;
     drop(progress);
     let record = super::folder_of(&arguments.backup).join(LAST_GENERATION);
-    let used = last_generation(&record);
+    let record = Some(record).filter(|_| !source::is_stream(&arguments.backup));
+    let used = record.as_deref().map_or(Ok(0), last_generation);
     let used = if arguments.generation.is_given() { used.unwrap_or(0) } else { used? };
     let contents = backup.contents();
     if let Some(shown) = done_before(&arguments, &backup, global).await {
@@ -103,18 +104,15 @@ pub(super) async fn run(
     let sections = backup.sections();
     let sections = sections.map_err(|error| Failure::new(Code::Integrity, error.to_string()))?;
     // Noted first: the group may come to be although this command never hears of it.
-    if let Err(error) = note_generation(&record, generation) {
-        output.note(&format!(
-            "warning: {} cannot be written ({error}): give the next restore `--generation {}`",
-            record.display(),
-            generation + 1
-        ));
+    if let Err(why) = note_generation(record.as_deref(), generation) {
+        let next = generation + 1;
+        output.note(&format!("warning: {why}: give the next restore `--generation {next}`"));
     }
     let progress = Progress::spinner(output, "forming the group");
     let answer = operator.restore(members, generation, sections).await;
     if answer.as_ref().is_err_and(had_no_effect) {
         // A generation that is left out does no harm.
-        let _skipped = note_generation(&record, used);
+        let _skipped = note_generation(record.as_deref(), used);
     }
     let answer = answer.map_err(not_restored)?;
     drop(progress);
@@ -147,8 +145,14 @@ async fn done_before(arguments: &Restore, backup: &Backup, global: &Global) -> O
     is_same.then(|| Restored { backup: contents, generation, reach: backup.reach.clone(), group })
 }
 
+fn note_generation(record: Option<&Path>, generation: u16) -> Result<(), String> {
+    let record = record.ok_or("no generation can be noted beside a pipe")?;
+    write_generation(record, generation)
+        .map_err(|error| format!("{} cannot be written ({error})", record.display()))
+}
+
 /// Whole or not at all, and readable by whoever restores next.
-fn note_generation(record: &Path, generation: u16) -> io::Result<()> {
+fn write_generation(record: &Path, generation: u16) -> io::Result<()> {
     let folder = super::folder_of(record);
     let mut file = tempfile::Builder::new().make_in(folder, |path| fs::File::create_new(path))?;
     writeln!(file, "{generation}")?;

@@ -2,7 +2,7 @@
 //! then are older ones deleted.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -10,6 +10,7 @@ use clap::Args;
 use client::proto::BackupRequest;
 use console::{Code, Consistency, Failure, Global, Output, Progress, connect, render, stop};
 use serde::Serialize;
+use tempfile::PersistError;
 
 use crate::offline;
 
@@ -19,7 +20,7 @@ const GROUP_DIGITS: usize = 8;
 
 #[derive(Debug, Args)]
 pub(crate) struct Save {
-    /// Path of the new file.
+    /// Path of the new file or of a pipe; `-` writes to standard output.
     #[arg(required_unless_present = "dir", conflicts_with_all = ["dir", "keep"])]
     file: Option<PathBuf>,
     /// Save into this directory, under a name made of the time and the group.
@@ -45,6 +46,9 @@ struct Saved {
 
 pub(super) async fn run(arguments: Save, global: &Global, output: &Output) -> Result<(), Failure> {
     let Save { file, dir, keep, at } = arguments;
+    if let Some(pipe) = file.as_ref().filter(|it| is_stdout(it) || super::source::is_stream(it)) {
+        return stream(pipe, at, global, output).await;
+    }
     if let Some(file) = file.as_ref().filter(|file| file.exists()) {
         let reason = format!("file {} exists: give a new name", file.display());
         return Err(Failure::new(Code::Conflict, reason));
@@ -53,13 +57,8 @@ pub(super) async fn run(arguments: Save, global: &Global, output: &Output) -> Re
         let reason = "--keep needs a linearizable read: an old state must not push out newer ones";
         return Err(Failure::usage(reason));
     }
-    if file.as_deref() == Some(Path::new("-")) {
-        return Err(Failure::usage("a backup is read back, so it needs a file, not `-`"));
-    }
     let target = file.clone().or_else(|| dir.clone()).unwrap_or_default();
-    let broken = |error: io::Error| {
-        Failure::failed(format!("{}: cannot be written: {error}", target.display()))
-    };
+    let broken = |error| unwritable(&target, &error);
     dir.as_ref().map_or(Ok(()), fs::create_dir_all).map_err(broken)?;
     let dir = dir.unwrap_or_else(|| super::folder_of(&target));
     // Deleted when it is dropped, however this ends.
@@ -80,7 +79,7 @@ pub(super) async fn run(arguments: Save, global: &Global, output: &Output) -> Re
     let ending = format!("-{}.snap", cluster_id.get(..GROUP_DIGITS).unwrap_or_default());
     let time = render::time(server::clock::wall_ms()).replace(['-', ':'], "");
     let file = file.unwrap_or_else(|| dir.join(format!("quorate-{time}{ending}")));
-    partial.persist_noclobber(&file).map_err(|failed| broken(failed.error))?;
+    partial.persist_noclobber(&file).or_else(|failed| rename(failed, &file)).map_err(broken)?;
     File::open(&dir).and_then(|dir| dir.sync_all()).map_err(broken)?;
     let deleted = keep.map(|keep| prune(&file, &ending, keep)).transpose().map_err(|error| {
         Failure::failed(format!("saved {}, but older ones stay: {error}", file.display()))
@@ -91,6 +90,44 @@ pub(super) async fn run(arguments: Save, global: &Global, output: &Output) -> Re
         let deleted: String = deleted.iter().map(|old| format!("\ndeleted {old}")).collect();
         format!("saved {file} up to {reach}, {}{deleted}", render::bytes(bytes))
     })
+}
+
+fn is_stdout(path: &Path) -> bool {
+    path == Path::new("-") || path == Path::new("/dev/stdout")
+}
+
+fn unwritable(target: &Path, error: &io::Error) -> Failure {
+    Failure::failed(format!("{}: cannot be written: {error}", target.display()))
+}
+
+/// Nothing but the backup goes to standard output, and a reader that leaves early is a failure.
+async fn stream(
+    pipe: &Path,
+    at: Option<u64>,
+    global: &Global,
+    output: &Output,
+) -> Result<(), Failure> {
+    let broken = |error| unwritable(pipe, &error);
+    let mut sink: Box<dyn Write> = if !is_stdout(pipe) {
+        Box::new(File::options().write(true).open(pipe).map_err(broken)?)
+    } else if io::stdout().is_terminal() {
+        return Err(Failure::usage("a terminal would garble the backup: use a pipe or a file"));
+    } else {
+        Box::new(io::stdout())
+    };
+    let bytes = download(at, |piece| sink.write_all(piece).map_err(broken), global, output).await?;
+    sink.flush().map_err(broken)?;
+    let size = render::bytes(bytes);
+    output.note(&format!("wrote {size}; check the stored copy with `quorate snapshot verify`"));
+    Ok(())
+}
+
+/// A mounted bucket may have neither hard links nor a rename that refuses to overwrite.
+fn rename(failed: PersistError, file: &Path) -> io::Result<File> {
+    if failed.error.kind() == ErrorKind::AlreadyExists || file.try_exists()? {
+        return Err(ErrorKind::AlreadyExists.into());
+    }
+    Ok(failed.file.persist(file)?)
 }
 
 /// Hands the whole file to `write`; returns its size.
@@ -143,4 +180,21 @@ fn prune(newest: &Path, ending: &str, keep: u16) -> io::Result<Vec<String>> {
     older.sort();
     older.truncate((older.len() + 1).saturating_sub(keep.into()));
     older.iter().map(|old| fs::remove_file(old).map(|()| old.display().to_string())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_hard_links_a_backup_is_renamed_and_overwrites_nothing() {
+        let folder = tempfile::tempdir().unwrap();
+        let target = folder.path().join("backup");
+        let saved = ["first", "second"].map(|content| {
+            let file = tempfile::NamedTempFile::new_in(&folder).unwrap();
+            fs::write(&file, content).unwrap();
+            rename(PersistError { error: ErrorKind::Unsupported.into(), file }, &target).is_ok()
+        });
+        assert_eq!((saved, fs::read_to_string(target).unwrap()), ([true, false], "first".into()));
+    }
 }
