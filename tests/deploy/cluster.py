@@ -18,7 +18,7 @@ from lab.processes import Failed, wait_for
 from samples import Tree, documented, instructions, resources
 
 NAMESPACE = "vectors"
-HOSTS = documented("quorate cert member")[-1].replace("NAMESPACE", NAMESPACE)
+HOSTS = ",".join(documented("quorate cert member")[3::2]).replace("NAMESPACE", NAMESPACE)
 # What every pod is given once somebody adds a Service called quorate-client.
 SERVICE_LINKS = {
     "QUORATE_CLIENT_SERVICE_HOST": "192.0.2.254",
@@ -160,7 +160,7 @@ class Cluster:
     def complete(self, job: Tree) -> str:
         """Runs a job until it succeeds; what it printed then. It starts before missing pods do."""
         pod = Pod(self.site, "job", job["spec"]["template"]["spec"], [], "")
-        for _ in range(job["spec"].get("backoffLimit", 6)):
+        for _ in range(job["spec"].get("backoffLimit", 6) + 1):
             self.until("the job to end", lambda: not pod.process.running())
             said = pod.process.tail()
             if pod.process.popen.returncode == 0:

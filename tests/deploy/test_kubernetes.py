@@ -7,10 +7,11 @@ from signal import SIGKILL, SIGTERM
 import kubernetes_validate
 import pytest
 
-from cluster import HOSTS, Cluster
+from cluster import HOSTS, NAMESPACE, Cluster
 from hosts import PROGRAM, Site
 from lab.groups import ROOT
 from lab.secured import shows
+from programs import run
 from samples import SAMPLES, documented, instructions, resources
 
 
@@ -38,6 +39,10 @@ def test_service_budget_and_policy_fit_the_pods() -> None:
     (container,) = members["template"]["spec"]["containers"]
     for port in service["ports"]:
         assert f"--{port['name']}-listen=0.0.0.0:{port['port']}" in container["args"]
+
+
+def test_no_update_takes_a_pod_while_another_is_down() -> None:
+    assert resources("quorate")["StatefulSet"]["spec"]["updateStrategy"] == {"type": "OnDelete"}
 
 
 def test_the_container_file_fits_the_workspace_and_the_pods() -> None:
@@ -122,3 +127,37 @@ def test_the_restore_job_brings_back_what_the_backup_job_saved(site: Site) -> No
     cluster.until_ready()
     assert "in_backup" in cluster.ask("rg", "list")
     cluster.complete(backup["CronJob"]["spec"]["jobTemplate"])  # its user is back too
+
+
+def test_the_certificate_fits_the_usual_names_of_pods_and_service(site: Site) -> None:
+    site.certify(HOSTS)
+    files = {"ca": "ca.pem", "cert": "member.pem", "key": "member.key"}
+    flags = [f"--tls-{flag}={site.certs / file}" for flag, file in files.items()]
+    for domain in ("", f".{NAMESPACE}", f".{NAMESPACE}.svc", f".{NAMESPACE}.svc.cluster.local"):
+        names = f"--advertise-client=quorate{domain}:1 --advertise-peer=quorate-1.quorate{domain}:2"
+        run(site.binary, "config", "show", "--member=1", "--data-dir=data", *flags, *names.split())
+
+
+def test_the_recover_job_makes_a_group_of_the_last_survivor(site: Site) -> None:
+    cluster = Cluster(site)
+    cluster.found()
+    cluster.ask("rg", "create", "before_loss")
+    assert "before_loss" in cluster.ask("rg", "list")
+    cluster.pending = {1, 2, 3}
+    cluster.wipe(2)
+    cluster.wipe(3)
+    cluster.delete(1, SIGTERM)
+
+    job = resources("recover")["Job"]
+    pod = job["spec"]["template"]["spec"]
+    claim = pod["volumes"][0]["persistentVolumeClaim"]
+    claim["claimName"] = claim["claimName"].replace("SURVIVOR", "1")
+    pod["containers"][0]["args"].append("--yes")
+    cluster.complete(job)
+    cluster.pending.clear()
+    cluster.until_started()
+    for n in (2, 3):
+        host = f"quorate-{n}.quorate.{NAMESPACE}.svc"
+        cluster.ask("member", "add", f"{n}={host}:7421,{host}:7420")
+    cluster.until_ready()
+    assert "before_loss" in cluster.ask("rg", "list")

@@ -35,7 +35,7 @@ def scrape(site: Site, cluster: Cluster) -> None:
     sample = yaml.safe_load((SAMPLES / "prometheus.yaml").read_text())
     (job,) = sample["scrape_configs"]
     job |= {"scrape_interval": "1s", "static_configs": [{"targets": targets}]}
-    job["tls_config"]["server_name"] = HOSTS.replace("*", "quorate-1")
+    job["tls_config"]["server_name"] = HOSTS.split(",")[0].replace("*", "quorate-1")
     for needed in (ALERTS, site.certs / "ca.pem"):
         shutil.copy(needed, site.folder)
     file = site.file("prometheus.yaml", json.dumps(sample))

@@ -27,9 +27,10 @@ spec:
   # The number of a pod is that of its member, and there is no member 0.
   ordinals: {start: 1}
   # By default the second pod waits until the first is ready, which it never is alone.
-  # Updates still go one pod at a time.
   podManagementPolicy: Parallel
-  minReadySeconds: 5
+  # A rolling update would delete a pod even while another is down, and the disruption budget does
+  # not apply to it. docs/deploy.md has the steps.
+  updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: quorate}
   template:
