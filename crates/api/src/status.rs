@@ -287,7 +287,8 @@ pub fn not_admitted(refusal: &Refusal) -> Status {
         Refusal::Limit { name, max } => {
             ("OVERLOADED", vec![("limit", (*name).to_owned()), ("max", max.to_string())])
         }
-        Refusal::Undecided => ("NO_LEADER", Vec::new()),
+        Refusal::NoGroup(_) => ("NOT_BOOTSTRAPPED", Vec::new()),
+        Refusal::Undecided | Refusal::Removed(_) => ("NO_LEADER", Vec::new()),
         _ if refusal.code() == Code::PermissionDenied => ("PERMISSION_DENIED", Vec::new()),
         _ => ("UNAUTHENTICATED", Vec::new()),
     };

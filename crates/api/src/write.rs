@@ -98,6 +98,12 @@ impl Writes {
     ) -> Result<(Outcome, u64), Status> {
         let options = options.unwrap_or_default();
         let leader = self.leader_term().await?;
+        if let Command::CommitMeta { claim, .. } | Command::MarkDropped { claim: Some(claim), .. } =
+            &command
+        {
+            let allowed = self.core.gate.require_session(claim.node.node);
+            allowed.map_err(|refusal| status::not_admitted(&refusal))?;
+        }
         let (actor, retry) = self.head(&options)?;
         let mut request = Request { actor, retry, command };
         if options.issued_ms != 0 {

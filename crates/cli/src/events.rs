@@ -256,8 +256,8 @@ fn audited(record: &EventRecord) -> String {
     if lines.is_empty() {
         lines.push(record.caused_by.clone());
     }
-    let cut = record.events.iter().filter(|event| event.kind == "NotShown");
-    lines.extend(cut.map(|event| event.text.clone()));
+    let counts = record.events.iter().filter(|it| matches!(&*it.kind, "KeysDeleted" | "NotShown"));
+    lines.extend(counts.map(|event| event.text.clone()));
     let lines = lines.iter().map(|line| format!("{revision:>8}  {at}  {actor}  {line}{reason}"));
     lines.collect::<Vec<_>>().join("\n")
 }

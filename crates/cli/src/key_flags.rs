@@ -73,6 +73,12 @@ pub(crate) struct KeyFlags {
     /// What may be read without a token.
     #[arg(long, value_name = "PATH,...")]
     auth_public_paths: Option<String>,
+    /// Only administrators see events about users.
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    auth_hide_users: Option<String>,
+    /// A worker's session belongs to its user.
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    auth_bind_sessions: Option<String>,
     /// Calls of one caller in a second.
     #[arg(long, value_name = "N")]
     limits_requests_per_second: Option<String>,
@@ -163,6 +169,8 @@ impl KeyFlags {
             ("tls.require_client_cert", &self.tls_require_client_cert),
             ("tls.warn_days", &self.tls_warn_days),
             ("auth.public_paths", &self.auth_public_paths),
+            ("auth.hide_users", &self.auth_hide_users),
+            ("auth.bind_sessions", &self.auth_bind_sessions),
             ("limits.requests_per_second", &self.limits_requests_per_second),
             ("limits.streams", &self.limits_streams),
             ("limits.connections", &self.limits_connections),

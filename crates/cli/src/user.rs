@@ -58,7 +58,7 @@ pub(crate) enum User {
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum Role {
-    /// See everything but users and backups.
+    /// See everything but the list of users and backups.
     Read,
     /// Hold sessions, commit positions, write etcd's keys.
     Worker,

@@ -18,7 +18,10 @@ pub fn connect_to(coordinators: &[String], global: &Global) -> Result<Operator, 
         read: global.read().unwrap_or_default(),
         ..Options::default()
     };
-    Ok(Operator::connect(&endpoints, options))
+    let operator = Operator::connect(&endpoints, options);
+    // A group that is bootstrapped meanwhile would not know the token either.
+    let has_token = global.files.credentials()?.authorization().is_some();
+    Ok(if has_token { crate::waiting::not_for("NOT_BOOTSTRAPPED", operator) } else { operator })
 }
 
 /// These addresses, with the credentials that the global flags name.

@@ -167,7 +167,7 @@ pub(crate) fn not_admitted(refusal: &Refusal) -> Status {
         Refusal::Limit { .. } => {
             Status::resource_exhausted(format!("etcdserver: too many requests: {refusal}"))
         }
-        Refusal::Undecided => no_leader(),
+        Refusal::Undecided | Refusal::Removed(_) | Refusal::NoGroup(_) => no_leader(),
         Refusal::Unencrypted => Status::unauthenticated("this port needs TLS"),
         _ => Status::new(refusal.code(), refusal.to_string()),
     }

@@ -8,6 +8,7 @@ pub mod past;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use coordinator::access::caller;
 use coordinator::history::Recorded;
 use coordinator::view::View;
 use prost::Message;
@@ -45,6 +46,18 @@ pub fn speaks_of(record: &EventRecord, channel: Option<&ChannelName>) -> bool {
 
 fn filter(name: &str) -> Result<Option<ChannelName>, Status> {
     if name.is_empty() { Ok(None) } else { convert::channel_name("channel", name).map(Some) }
+}
+
+/// Leaves only the kinds of a record about users or their calls, if the caller may not see more.
+/// The record itself stays, since readers count on revisions without a gap.
+fn redact(api: &ApiContext, record: &mut v1::EventRecord) {
+    const KINDS: [&str; 4] = ["UserPut", "UserRemoved", "CallAllowed", "CallRefused"];
+    let found = record.events.iter().find(|event| KINDS.contains(&event.kind.as_str()));
+    let Some(event) = found.filter(|_| api.core.gate.hides_users()) else { return };
+    record.caused_by = format!("{} (hidden by auth.hide_users)", event.kind);
+    record.events.iter_mut().for_each(|event| event.text.clone_from(&event.kind));
+    record.actor.clear();
+    record.changes.clear();
 }
 
 struct Watcher {
@@ -101,7 +114,9 @@ impl Watcher {
         for recorded in records {
             self.position = recorded.record.revision;
             if speaks_of(&recorded.record, self.channel.as_ref()) {
-                self.send(Body::Record(convert::record(recorded))).await?;
+                let mut record = convert::record(recorded);
+                redact(&self.api, &mut record);
+                self.send(Body::Record(record)).await?;
             }
         }
         Ok(())
@@ -166,7 +181,7 @@ impl EventService for Events {
             out,
         };
         // A watcher that went away ends its task; there is nobody left to tell.
-        net::host::spawn(async move { watcher.run().await.unwrap_or(()) });
+        net::host::spawn(caller::carry(async move { watcher.run().await.unwrap_or(()) }));
         Ok(Response::new(Box::pin(ReceiverStream::new(messages))))
     }
 
@@ -197,6 +212,7 @@ impl EventService for Events {
             let gap = v1::Gap { first: request.from_revision, last: oldest.0.saturating_sub(1) };
             answer.missing.insert(0, gap);
         }
+        answer.records.iter_mut().for_each(|record| redact(&self.0, record));
         answer.header = Some(self.0.reads.header(&view));
         answer.oldest_kept = oldest.0;
         Ok(Response::new(answer))

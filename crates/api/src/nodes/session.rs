@@ -88,7 +88,8 @@ impl<'a> Session<'a> {
         let leader = api.writes.leader_term().await?;
         convert::admit(limits::WORKER_LEVEL_MIN, &register)?;
         let cluster_id = belonging::check(api, &leader, &register)?;
-        let registration = convert::registration(&register)?;
+        let mut registration = convert::registration(&register)?;
+        api.core.gate.bind_session(&mut registration).map_err(|why| status::not_admitted(&why))?;
         let role = registration.role;
         let actor = coordinator::access::caller::program(&format!("worker:{}", registration.name));
         let command = Command::RegisterSession(registration);

@@ -72,6 +72,7 @@ pub(super) async fn run(change: Change, global: &Global, output: &Output) -> Res
         addresses.push(member.client_address.clone());
     }
     let operator = console::waiting::aloud(connect_to(&addresses, global)?);
+    let is_leaving = matches!(change, Change::Remove { .. } | Change::Replace { .. });
     let (number, done, change, catch_up) = match change {
         Change::Add { member, learner, catch_up } => {
             let add = if learner { Wire::AddLearner } else { Wire::Add };
@@ -94,6 +95,9 @@ pub(super) async fn run(change: Change, global: &Global, output: &Output) -> Res
     let answer = operator.change_members(request).await.map_err(unanswered)?;
     drop(progress);
     warn_if_fragile(answer.voters.len(), output);
+    if is_leaving && answer.changed && global.files.credentials()?.connector().is_some() {
+        output.note("its key may still do everything: if others could get it, rotate the CA");
+    }
     let shown =
         Changed { changed: answer.changed, voters: answer.voters, learners: answer.learners };
     output.show(&shown, |Changed { changed, voters, learners }| {

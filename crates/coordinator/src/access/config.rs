@@ -16,6 +16,8 @@ pub struct AccessConfig {
     pub require_client_cert: bool,
     pub warn_days: u64,
     pub public_paths: Vec<String>,
+    pub hides_users: bool,
+    pub binds_sessions: bool,
     pub milvus_networks: Vec<IpNet>,
     pub limits: CallerLimits,
     /// Of one IP address.

@@ -10,6 +10,7 @@ pub mod password;
 mod quota;
 pub mod refusal;
 pub mod rules;
+mod sessions;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -132,6 +133,11 @@ impl Gate {
         if let Needs::Listed(path) = rule.needs {
             let is_public = config.public_paths.iter().any(|public| public == path);
             rule.needs = if is_public { Needs::Nothing } else { Needs::Role(UserRole::Read) };
+            if is_public && self.is_strict && !remote.is_encrypted {
+                // A load balancer's probes never stop, and would fill the audit.
+                self.count(&Refusal::Unencrypted);
+                return Err(Refusal::Unencrypted);
+            }
         }
         // Where callers without a name are let in at all, they may do everything.
         let mut caller =
@@ -149,8 +155,10 @@ impl Gate {
             Needs::Nothing | Needs::Listed(_) => Ok(()),
             Needs::Role(needs) => match self.identify(&mut caller, remote, token).await {
                 Err(refusal @ (Refusal::Wrong { .. } | Refusal::Limit { .. })) => Err(refusal),
-                Err(Refusal::Undecided) if token.and_then(net::tls::token_user).is_some() => {
-                    Err(Refusal::Undecided)
+                Err(refusal @ (Refusal::Undecided | Refusal::NoGroup(_)))
+                    if token.and_then(net::tls::token_user).is_some() =>
+                {
+                    Err(refusal)
                 }
                 identified => {
                     let is_bare = config.require_client_cert && remote.identity.is_none();
@@ -220,6 +228,15 @@ impl Gate {
         check_role(&caller, needs).map_err(|refusal| self.refuse(&caller, refusal))
     }
 
+    /// Whether events about users are hidden from the current caller, by the role it has now.
+    pub fn hides_users(&self) -> bool {
+        self.config().hides_users
+            && Caller::current().is_some_and(|caller| {
+                caller.proof.role(&self.views.now().state).unwrap_or(caller.role)
+                    < UserRole::Administer
+            })
+    }
+
     /// Puts the call that is being served in the audit, if its caller has a name.
     pub fn audit_current(&self) {
         if let Some(caller) = Caller::current().filter(|caller| caller.name().is_some()) {
@@ -269,8 +286,17 @@ impl Gate {
             }
             (None, None) => return Err(unnamed(Refusal::Anonymous)),
         };
+        if self.is_strict
+            && proof.user().is_some()
+            && let Some(removed @ raft::Trouble::Removed { .. }) = self.raft.trouble()
+        {
+            return Err(Refusal::Removed(removed.to_string()));
+        }
         let mut role = proof.role(&self.views.now().state);
         if role.is_none() {
+            if self.raft.place().cluster_id.is_none() {
+                return Err(Refusal::NoGroup(self.raft.trouble().map(|it| it.to_string())));
+            }
             // The user may have been added a moment ago. Asking costs, so it counts for the limits.
             let _ticket = self.ticket(caller, false)?;
             if !Box::pin(self.catch_up()).await {
@@ -300,9 +326,14 @@ impl Gate {
         })
     }
 
+    /// False: it is not the caller's fault, and does not count.
+    fn count(&self, refusal: &Refusal) -> bool {
+        let count = refusal.reason().and_then(|reason| self.refused.get(reason));
+        count.map(|count| count.fetch_add(1, Ordering::Relaxed)).is_some()
+    }
+
     fn refuse(&self, caller: &Caller, refusal: Refusal) -> Refusal {
-        if let Some(count) = refusal.reason().and_then(|reason| self.refused.get(reason)) {
-            count.fetch_add(1, Ordering::Relaxed);
+        if self.count(&refusal) {
             self.attempts.note(caller, Some(&refusal));
         }
         if matches!(refusal, Refusal::Limit { .. } | Refusal::Network(_)) {

@@ -30,6 +30,8 @@ pub enum Refusal {
     Role { call: &'static str, needs: UserRole, user: String, has: UserRole },
     #[error("the actor {claimed} is another user than {user}")]
     Actor { claimed: String, user: String },
+    #[error("the session of worker {0} belongs to another user, and auth.bind_sessions is set")]
+    Session(String),
     #[error("{0} is in none of the networks of milvus.allow")]
     Network(IpAddr),
     #[error("this caller is over {name} = {max}")]
@@ -40,6 +42,15 @@ pub enum Refusal {
          works without one, as with --cert-file"
     )]
     Undecided,
+    /// Its users are those of the past.
+    #[error("{0}. It serves a member's certificate only, as with --cert-file")]
+    Removed(String),
+    /// With the reason, if a group looks for this member.
+    #[error(
+        "{}. Without a group there are no users: use a member's certificate, as with --cert-file",
+        .0.as_deref().unwrap_or("this member is not part of a group yet")
+    )]
+    NoGroup(Option<String>),
 }
 
 /// The label of refusals in the metrics.
@@ -57,9 +68,11 @@ impl Refusal {
             | Self::Malformed
             | Self::Wrong { .. }
             | Self::UnknownCertificate(_) => Code::Unauthenticated,
-            Self::Role { .. } | Self::Actor { .. } | Self::Network(_) => Code::PermissionDenied,
+            Self::Role { .. } | Self::Actor { .. } | Self::Session(_) | Self::Network(_) => {
+                Code::PermissionDenied
+            }
             Self::Limit { .. } => Code::ResourceExhausted,
-            Self::Undecided => Code::Unavailable,
+            Self::Undecided | Self::Removed(_) | Self::NoGroup(_) => Code::Unavailable,
         }
     }
 

@@ -71,6 +71,8 @@ impl Layers {
             require_client_cert: self.switch("tls.require_client_cert")?,
             warn_days: self.number("tls.warn_days")?,
             public_paths: items(&self.text("auth.public_paths")?).map(str::to_lowercase).collect(),
+            hides_users: self.switch("auth.hide_users")?,
+            binds_sessions: self.switch("auth.bind_sessions")?,
             milvus_networks: items(&self.text("milvus.allow")?).filter_map(network).collect(),
             connections: self.number("limits.connections")?,
             limits: CallerLimits {

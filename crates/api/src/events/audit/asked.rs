@@ -4,6 +4,7 @@
 use state::channel::ReleaseCause;
 use state::decision::Cause;
 use state::event::{Event, EventRecord};
+use state::keys::KeysEvent;
 use state::node::DownCause;
 use state::overrides::event::{BalanceEvent, Ended};
 use state::serving::event::QueryEvent;
@@ -34,7 +35,11 @@ pub(super) fn is_asked(record: &EventRecord) -> bool {
         | Event::CleanerDeregistered { .. } => person,
         Event::Query(event) => query(event, person),
         Event::Balance(event) => balance(event),
-        // Clients of etcd delete keys as part of their daily work.
+        // Single keys and leases come and go in the daily work of etcd clients.
+        Event::Keys(KeysEvent::KeysDeleted { count: 2.., .. }) => {
+            let ends_lease = |it: &Event| matches!(it, Event::Keys(KeysEvent::LeaseEnded { .. }));
+            person && !record.events.iter().any(ends_lease)
+        }
         Event::Keys(_) => false,
         Event::LeaderStarted { .. }
         | Event::NodeCameUp { .. }
