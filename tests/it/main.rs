@@ -53,6 +53,7 @@ mod shard_views;
 mod sim;
 mod stack;
 mod surface;
+mod terminals;
 mod users;
 mod verdicts;
 mod waiting;

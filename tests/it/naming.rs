@@ -187,3 +187,18 @@ async fn a_worker_has_its_host_in_its_name_and_says_who_took_its_session() {
     assert!(told.contains("its address was taken") && told.contains("worker third"), "{told}");
     end(group).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_is_taken_as_it_is_printed_and_a_typo_gets_a_suggestion() {
+    let (group, _query, _node) = loaded().await;
+    let _second = QueryNode::start(&group, "second").await;
+    says(&group, "node freeze n2", 0, "NodeFroze second");
+    says(&group, "node describe secund", 3, "did you mean `second`?");
+    says(&group, "explain node secund", 3, "did you mean `second`?");
+    says(&group, "collection describe c2", 3, "did you mean `c1`?");
+    let _called_so = QueryNode::start(&group, "n2").await;
+    says(&group, "node revoke n2", 0, "n3");
+    says(&group, "node revoke n2", 3, "no worker n2 is up");
+    says(&group, "node describe id:n2", 0, "second");
+    end(group).await;
+}

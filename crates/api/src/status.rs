@@ -273,9 +273,11 @@ pub fn precondition(reason: &str, message: impl Into<String>) -> Status {
     with_reason(Code::FailedPrecondition, reason, message, Vec::new())
 }
 
-/// A status with `more` at the end of its message.
+const DID_YOU_MEAN: &str = "; did you mean";
+
+/// A status with `more` at the end of its message, in place of any guess at what was meant.
 pub fn with_more(status: &Status, more: &str) -> Status {
-    let message = format!("{}{more}", status.message());
+    let message = status.message().split(DID_YOU_MEAN).next().unwrap_or_default().to_owned() + more;
     let details = status.details().to_vec().into();
     Status::with_details_and_metadata(status.code(), message, details, status.metadata().clone())
 }
@@ -293,6 +295,15 @@ pub fn not_admitted(refusal: &Refusal) -> Status {
         _ => ("UNAUTHENTICATED", Vec::new()),
     };
     with_reason(refusal.code(), reason, refusal.to_string(), metadata)
+}
+
+/// The end of a message about an unknown name; empty if none is similar.
+pub(crate) fn did_you_mean<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
+    // Comparing costs the product of two lengths for each name, and anybody may ask.
+    const STEPS_MAX: usize = 1 << 20;
+    let affordable = STEPS_MAX / name.len().saturating_pow(2).max(64);
+    let similar = state::settings::similar(name, known.take(affordable)).filter(|it| *it != name);
+    similar.map_or_else(String::new, |similar| format!("{DID_YOU_MEAN} `{similar}`?"))
 }
 
 /// Something failed inside this coordinator.

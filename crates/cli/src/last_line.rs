@@ -38,7 +38,7 @@ pub(crate) fn write(reason: &str) {
         format!("quorate: {reason}")
     };
     // A closed standard error leaves nobody to tell; the exit code still does.
-    let _unheard = writeln!(std::io::stderr(), "{line}");
+    let _unheard = writeln!(std::io::stderr(), "{}", input::visible(&line));
 }
 
 /// The format that `serve` was given, where the rest of what it was given cannot be read.

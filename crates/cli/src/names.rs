@@ -2,8 +2,8 @@
 //! node goes through here, so that the same word is the same node in all commands.
 
 use client::proto::{
-    CollectionSpec, DescribeCollectionRequest, DescribeNodeRequest, Node, NodeRef, ReadOptions,
-    ThawNodeRequest, WriteOptions,
+    CollectionSpec, DescribeCollectionRequest, DescribeNodeRequest, ListNodesRequest, Node,
+    NodeRef, ReadOptions, ThawNodeRequest, WriteOptions,
 };
 use client::{ErrorKind, Operator, node_named, node_numbered};
 use console::{Code, Consistency, Failure, Global};
@@ -30,7 +30,7 @@ impl<'a> Names<'a> {
     /// `name:2` say which.
     pub(crate) async fn node(&self, given: &str) -> Result<NodeRef, Failure> {
         let literal = node_named(given);
-        let Some(other) = other_reading(given) else { return Ok(literal) };
+        let Some(other) = self.other_reading(given).await? else { return Ok(literal) };
         if found(self.describe(literal.clone()).await)?.is_none() {
             return Ok(other);
         }
@@ -58,7 +58,7 @@ impl<'a> Names<'a> {
 
     /// The name of a worker, by the rule of [`Self::node`]. A frozen worker need not be up.
     pub(crate) async fn worker(&self, given: &str) -> Result<String, Failure> {
-        let Some(other) = other_reading(given) else { return Ok(given.to_owned()) };
+        let Some(other) = self.other_reading(given).await? else { return Ok(given.to_owned()) };
         // No read lists frozen names, but a thaw that changes nothing knows them.
         let write = Some(WriteOptions { validate_only: true, ..WriteOptions::default() });
         let known = self.operator.thaw_node(ThawNodeRequest { write, name: given.to_owned() });
@@ -110,6 +110,23 @@ impl<'a> Names<'a> {
         Ok(self.operator.describe_collection(request).await?.spec.unwrap_or_default())
     }
 
+    /// What the text means if no worker has it as its name.
+    async fn other_reading(&self, given: &str) -> Result<Option<NodeRef>, Failure> {
+        if let Some(node_id) = printed_id(given) {
+            // Where workers are called so, n2 may be one that is down, and must not hit another.
+            let first = ListNodesRequest { read: self.read, page_size: 1, ..Default::default() };
+            let gone = self.operator.list_nodes(first).await?.ended;
+            let nodes = self.operator.all_nodes(self.read).await?;
+            let mut names = nodes.iter().map(|it| &it.name).chain(gone.iter().map(|it| &it.name));
+            return Ok(names
+                .all(|name| printed_id(name).is_none())
+                .then(|| node_numbered(node_id)));
+        }
+        let number = given.strip_prefix("id:").unwrap_or(given);
+        let numbered = id(number).or_else(|| printed_id(number)).map(node_numbered);
+        Ok(numbered.or_else(|| given.strip_prefix("name:").map(node_named)))
+    }
+
     async fn describe(&self, node: NodeRef) -> Result<Node, client::Error> {
         let request = DescribeNodeRequest { read: self.read, node: Some(node) };
         Ok(self.operator.describe_node(request).await?.node.unwrap_or_default())
@@ -137,10 +154,9 @@ fn id(given: &str) -> Option<u64> {
     given.parse().ok().filter(|id| *id != 0)
 }
 
-/// What the text means if no worker has it as its name.
-fn other_reading(given: &str) -> Option<NodeRef> {
-    let numbered = id(given.strip_prefix("id:").unwrap_or(given)).map(node_numbered);
-    numbered.or_else(|| given.strip_prefix("name:").map(node_named))
+/// The id in `n2`, as events and findings print it.
+fn printed_id(given: &str) -> Option<u64> {
+    id(given.strip_prefix('n')?)
 }
 
 fn found<T>(answer: Result<T, client::Error>) -> Result<Option<T>, Failure> {

@@ -1,5 +1,7 @@
 //! `serve`: one coordinator, until it is told to stop or must.
 
+use std::io::{self, Write};
+
 use clap::Args;
 use console::{Code, Failure, stop};
 use futures::StreamExt;
@@ -61,12 +63,26 @@ fn log_to_stderr(config: &LogConfig) -> Result<FilterHandle, Failure> {
         .map_err(|error| Failure::usage(format!("log.filter = {}: {error}", config.filter)))?;
     let (filter, handle) = reload::Layer::new(filter);
     let filtered = tracing_subscriber::registry().with(filter);
-    let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+    let lines = tracing_subscriber::fmt::layer().with_writer(|| VisibleLines);
     let begun = match config.format {
         LogFormat::Text => filtered.with(lines.with_ansi(false)).try_init(),
         LogFormat::Json => filtered.with(lines.json()).try_init(),
     };
     begun.map(|()| handle).map_err(|error| Failure::failed(format!("cannot begin to log: {error}")))
+}
+
+/// Standard error, for lines that have names chosen by callers.
+struct VisibleLines;
+
+impl Write for VisibleLines {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        io::stderr().write_all(input::visible(&String::from_utf8_lossy(line)).as_bytes())?;
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
 }
 
 fn ended(error: server::Error) -> Failure {

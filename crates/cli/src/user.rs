@@ -1,7 +1,7 @@
 //! `user`: who may call the group, and in which role.
 
 use std::fs::File;
-use std::io::Write;
+use std::io::{IsTerminal, Write, stderr, stdin};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -43,12 +43,18 @@ pub(crate) enum User {
         role: Option<Role>,
         #[command(flatten)]
         proof: Proof,
+        /// Do not ask before the last administrator loses that role.
+        #[arg(long)]
+        yes: bool,
     },
     /// Remove a user, which revokes its credential and ends its streams.
     #[command(visible_alias = "revoke")]
     Remove {
         /// Name of the user.
         name: String,
+        /// Do not ask before the last administrator loses that role.
+        #[arg(long)]
+        yes: bool,
     },
     /// List all users.
     List,
@@ -99,10 +105,16 @@ pub(crate) async fn run(command: User, global: &Global, output: &Output) -> Resu
             let request = PutUserRequest { is_new: true, ..request(&name, Some(role)) };
             put(request, proof, &operator, output).await
         }
-        User::Update { name, role, proof } => {
+        User::Update { name, role, proof, yes } => {
+            if !yes && !matches!(role, None | Some(Role::Administer)) {
+                confirm_if_last(&name, &operator, output).await?;
+            }
             put(request(&name, role), proof, &operator, output).await
         }
-        User::Remove { name } => {
+        User::Remove { name, yes } => {
+            if !yes {
+                confirm_if_last(&name, &operator, output).await?;
+            }
             let request = RemoveUserRequest { write: None, name: name.trim().to_owned() };
             show_receipt(output, operator.remove_user(request).await?.receipt)
         }
@@ -127,6 +139,32 @@ pub(crate) async fn run(command: User, global: &Global, output: &Output) -> Resu
                 None => String::from("anonymous: this member lets everybody do everything"),
             })
         }
+    }
+}
+
+/// Asks on a terminal before the last administrator goes; scripts only get the warning.
+async fn confirm_if_last(name: &str, operator: &Operator, output: &Output) -> Result<(), Failure> {
+    let users = match operator.list_users(ListUsersRequest::default()).await {
+        Ok(answer) => answer.users,
+        Err(error) if error.is_passing() => return Err(error.into()),
+        // The change itself is refused too, and that belongs in the audit.
+        Err(_) => return Ok(()),
+    };
+    let administrators = users.iter().filter(|user| user.role() == UserRole::Administer);
+    if !administrators.map(|user| user.name.as_str()).eq([name.trim()]) {
+        return Ok(());
+    }
+    output.note(&format!(
+        "warning: {name} is the last administrator; only a member's certificate can add another"
+    ));
+    if !(stdin().is_terminal() && stderr().is_terminal()) {
+        return Ok(());
+    }
+    output.note("continue? [y/N]");
+    let answer = stdin().lines().next().and_then(Result::ok).unwrap_or_default();
+    match answer.trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Failure::new(Code::Conflict, "nothing was changed")),
     }
 }
 

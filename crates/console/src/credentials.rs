@@ -12,7 +12,7 @@ use crate::Failure;
 /// Files for a group with TLS and users.
 #[derive(Debug, Clone, Default, Args)]
 pub struct CredentialFiles {
-    /// Use TLS, and trust the authorities in this file (PEM).
+    /// Use TLS, and trust the CAs in this file (PEM).
     #[arg(long, global = true, env = "QUORATE_CA_FILE", value_name = "FILE")]
     pub(crate) ca_file: Option<PathBuf>,
     /// File with the token of a user.
@@ -26,6 +26,9 @@ pub struct CredentialFiles {
     #[arg(long, global = true, env = "QUORATE_KEY_FILE", value_name = "FILE")]
     #[arg(hide_env_values = true)]
     key_file: Option<PathBuf>,
+    /// Name to expect in the members' certificates, as behind a forwarded port.
+    #[arg(long, global = true, value_name = "HOST")]
+    tls_server_name: Option<String>,
     /// Read once: a file may be a pipe.
     #[arg(skip)]
     read: Arc<OnceLock<Result<Credentials, String>>>,
@@ -46,6 +49,12 @@ impl CredentialFiles {
             (Some(ca), own) => Credentials::tls(ca, own).map_err(|why| format!("TLS: {why}"))?,
             (None, None) => Credentials::default(),
             (None, Some(_)) => return Err(String::from("--cert-file needs --ca-file")),
+        };
+        let credentials = match &self.tls_server_name {
+            Some(name) => credentials
+                .with_server_name(name)
+                .ok_or("--tls-server-name needs --ca-file, and a host without a port")?,
+            None => credentials,
         };
         let Some(path) = &self.token_file else { return Ok(credentials) };
         let hint = match self.cert_file {

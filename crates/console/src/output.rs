@@ -9,6 +9,8 @@ use serde_json::Value;
 
 use crate::{Failure, Format, Global, text_ids};
 
+const USUAL_COLUMNS: u16 = 120;
+
 /// Where results go.
 #[derive(Debug, Clone)]
 pub struct Output {
@@ -63,7 +65,7 @@ impl Output {
     /// Writes `text` and ends the line.
     pub fn text(&self, text: &str) -> Result<(), Failure> {
         let mut bytes = Vec::with_capacity(text.len() + 1);
-        bytes.extend_from_slice(text.as_bytes());
+        bytes.extend_from_slice(input::visible(text).as_bytes());
         if !text.ends_with('\n') {
             bytes.push(b'\n');
         }
@@ -74,7 +76,7 @@ impl Output {
     /// the answer find in it what they expect.
     pub fn note(&self, text: &str) {
         // Without anybody to read it, the answer counts.
-        let _unheard = writeln!(std::io::stderr(), "quorate: {text}");
+        let _unheard = writeln!(std::io::stderr(), "quorate: {}", input::visible(text));
     }
 
     /// Writes `bytes` as they are.
@@ -92,6 +94,10 @@ impl Output {
 pub fn table<const N: usize>(header: [&str; N]) -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Dynamic);
+    // A terminal that was given no size, as in some containers.
+    if table.width() == Some(0) {
+        table.set_width(USUAL_COLUMNS);
+    }
     table.set_header(header.map(str::to_uppercase));
     table
 }

@@ -27,8 +27,11 @@ pub fn say(what: &str) {
     let mut errors = std::io::stderr();
     // A spinner may be on this line.
     let clear = if errors.is_terminal() { "\r\x1b[K" } else { "" };
-    let _unheard =
-        writeln!(errors, "{clear}quorate: still waiting: {}", crate::render::moments(what));
+    let _unheard = writeln!(
+        errors,
+        "{clear}quorate: still waiting: {}",
+        crate::render::moments(&input::visible(what))
+    );
 }
 
 fn advised(delay: &Delay) -> String {

@@ -3,12 +3,29 @@
 
 pub mod file;
 
+use std::borrow::Cow;
+
 use bytesize::ByteSize;
 use unicode_normalization::UnicodeNormalization;
 
 /// Takes off blanks, also the invisible ones that come with text copied from a page.
 pub fn trim(text: &str) -> &str {
     text.trim_matches(|char: char| char.is_whitespace() || matches!(char, '\u{200b}' | '\u{feff}'))
+}
+
+/// Escapes what is invisible, or would reorder or break the line in which a name is printed. The
+/// escapes are those of JSON, so a line of JSON keeps its meaning.
+pub fn visible(text: &str) -> Cow<'_, str> {
+    let misleads = |char| {
+        matches!(char, '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{feff}')
+            || matches!(char, '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}')
+    };
+    if text.is_ascii() || !text.contains(misleads) {
+        return text.into();
+    }
+    let shown =
+        |char| if misleads(char) { format!("\\u{:04x}", u32::from(char)) } else { char.into() };
+    text.chars().map(shown).collect()
 }
 
 /// The name that is meant, if it is not the given one: trimmed, and with composed accents (NFC).

@@ -37,6 +37,12 @@ impl Credentials {
         Ok(Self { token: Some(Arc::new(token)), ..self })
     }
 
+    /// The same, expecting this name in the certificates of all coordinators, as behind a forwarded
+    /// port. None without TLS, or if it is neither a DNS name nor an IP address.
+    pub fn with_server_name(self, name: &str) -> Option<Self> {
+        Some(Self { connector: Some(self.connector?.with_server_name(name)?), ..self })
+    }
+
     /// A channel that connects when it is used. The scheme of the endpoint is `http`, with TLS too.
     pub fn channel(&self, endpoint: &Endpoint) -> Result<AuthorizedChannel, EndpointError> {
         self.check(endpoint.uri().authority().map_or("", |authority| authority.as_str()))?;

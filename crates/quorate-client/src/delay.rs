@@ -12,7 +12,7 @@ pub(crate) const NOTICED_AFTER: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum Delay {
-    /// A coordinator said why it cannot answer now.
+    /// A coordinator said why it cannot answer now, or named a leader that is out of reach.
     Refused(Error),
     /// No coordinator could be reached; this is what the last attempt met.
     Unreachable(Error),

@@ -38,6 +38,10 @@ pub(crate) struct Search<'a> {
     last: Option<Error>,
     /// What a coordinator said last: it tells more than that another one is down.
     refusal: Option<Error>,
+    /// The leader that a coordinator named last.
+    leader: Option<String>,
+    /// Why that one could not be reached: it tells more than being sent there again.
+    out_of_reach: Option<Error>,
     /// Nothing was said but refusals that the caller takes for final.
     is_final: bool,
     /// Who was asked and has not answered.
@@ -63,6 +67,8 @@ impl<'a> Search<'a> {
             until: now + options.deadline,
             last: None,
             refusal: None,
+            leader: None,
+            out_of_reach: None,
             is_final: true,
             silent: Vec::new(),
             failed: BTreeSet::new(),
@@ -104,7 +110,7 @@ impl<'a> Search<'a> {
         }
         if self.left().is_none() {
             if self.silent.is_empty() {
-                let last = self.last.take().map(Box::new);
+                let last = self.out_of_reach.take().or(self.last.take()).map(Box::new);
                 return Err(Error::Deadline { after: self.operator.options.deadline, last });
             }
             // Those who were asked are given up at this moment.
@@ -162,7 +168,7 @@ impl<'a> Search<'a> {
 
     /// What the call is waiting for.
     pub(crate) fn delay(&self) -> Delay {
-        match (&self.refusal, &self.last) {
+        match (self.out_of_reach.as_ref().or(self.refusal.as_ref()), &self.last) {
             (Some(refusal), _) => Delay::Refused(refusal.clone()),
             (None, Some(last)) if last.reason().is_none() && !self.is_being_served() => {
                 Delay::Unreachable(last.clone())
@@ -207,6 +213,7 @@ impl<'a> Search<'a> {
                 self.pause();
             }
         }
+        self.note_leader(address, &error);
         tracing::debug!(address, %error, "asking again");
         if let Some(reason) = error.reason() {
             self.is_final &= self.operator.extras.final_refusals.contains(&reason);
@@ -222,6 +229,26 @@ impl<'a> Search<'a> {
             self.last = Some(error);
         }
         Ok(())
+    }
+
+    fn note_leader(&mut self, asked: &str, error: &Error) {
+        let is_leader = self.leader.as_deref() == Some(asked);
+        match (error, error.next_step()) {
+            (_, NextStep::Leader(named)) if self.leader.as_ref() != Some(&named) => {
+                (self.leader, self.out_of_reach) = (Some(named), None);
+            }
+            (_, NextStep::Leader(_)) => {}
+            (Error::Unreachable { detail, sent: false, .. }, _) if is_leader => {
+                let detail =
+                    format!("the leader is out of reach, and this call needs it: {detail}");
+                self.out_of_reach =
+                    Some(Error::Unreachable { address: asked.to_owned(), detail, sent: false });
+            }
+            _ if error.reason().is_some() => (self.leader, self.out_of_reach) = (None, None),
+            // It was reached after all, and may have taken the request.
+            _ if is_leader && self.left().is_some() => self.out_of_reach = None,
+            _ => {}
+        }
     }
 }
 
@@ -257,6 +284,28 @@ mod tests {
             search.failed(cut_at, cut).expect("not final");
             let ended = search.next().expect_err("the time is over").to_string();
             assert!(ended.contains(told), "{ended}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_leader_that_only_the_follower_reaches_is_named() {
+        let operator = Operator::connect(&"a:1".parse().unwrap(), crate::Options::default());
+        let mut search = Search::new(&operator, Repeat::Always, false);
+        let sent_on = Error::Refused(Box::new(crate::Refused {
+            code: tonic::Code::Unavailable,
+            message: String::new(),
+            reason: "NOT_LEADER".into(),
+            metadata: [("leader_address".into(), "b:1".into())].into(),
+            violations: Vec::new(),
+            address: "a:1".into(),
+        }));
+        let lost = Error::Unreachable { address: "b:1".into(), detail: "dns".into(), sent: false };
+        for (address, error) in [("a:1", sent_on.clone()), ("b:1", lost), ("a:1", sent_on)] {
+            search.failed(address, error).unwrap();
+        }
+        tokio::time::advance(operator.options.deadline).await;
+        for told in [search.delay().to_string(), search.next().unwrap_err().to_string()] {
+            assert!(told.contains("b:1: the leader is out of reach"), "{told}");
         }
     }
 

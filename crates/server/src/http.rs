@@ -148,7 +148,7 @@ async fn ready(State(api): State<Arc<ApiContext>>, RawQuery(query): RawQuery) ->
     } else {
         StatusCode::SERVICE_UNAVAILABLE
     };
-    (code, body).into_response()
+    (code, input::visible(&body).into_owned()).into_response()
 }
 
 fn verdict_text(verdict: Verdict) -> String {

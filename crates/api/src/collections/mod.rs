@@ -64,7 +64,10 @@ pub fn find(state: &State, meant: Option<&v1::CollectionRef>) -> Result<Collecti
     };
     state.collection_named(&database, &name).or_else(unnamed).ok_or_else(|| {
         let (database, name) = (database.as_str(), name.as_str());
-        let message = format!("database {database:?} has no collection {name:?}");
+        let known = state.collections_after(None).map(|(_, collection)| collection);
+        let known = known.filter(|collection| collection.database.as_str() == database);
+        let hint = status::did_you_mean(name, known.map(|collection| collection.name.as_str()));
+        let message = format!("database {database:?} has no collection {name:?}{hint}");
         query::refuse(COLLECTION_NOT_FOUND, message)
     })
 }

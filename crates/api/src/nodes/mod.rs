@@ -15,7 +15,7 @@ use proto::v1::node_service_server::NodeService;
 use state::State;
 use state::command::Command;
 use state::directives_for;
-use state::ids::NodeId;
+use state::ids::{NodeId, NodeName};
 use state::node::{Node, Role};
 use state::overrides::reason::Deed;
 use tokio::sync::mpsc;
@@ -43,9 +43,14 @@ fn find<'a>(state: &'a State, node: Option<&v1::NodeRef>) -> Result<&'a Arc<Node
         });
     }
     let name = convert::node_name("node.name", &node.name)?;
-    state
-        .node_by_name(&name)
-        .ok_or_else(|| status::not_found("UNKNOWN_NODE", format!("no worker {name} is up")))
+    state.node_by_name(&name).ok_or_else(|| {
+        let hint = did_you_mean(state, &name);
+        status::not_found("UNKNOWN_NODE", format!("no worker {name} is up{hint}"))
+    })
+}
+
+pub(crate) fn did_you_mean(state: &State, name: &NodeName) -> String {
+    status::did_you_mean(name.as_str(), state.nodes().map(|node| node.registration.name.as_str()))
 }
 
 /// A refusal for a node that is not there, with how its last session ended, as far as memory goes

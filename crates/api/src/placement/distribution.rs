@@ -45,7 +45,7 @@ pub fn find(state: &State, meant: Option<&v1::NodeRef>) -> Result<NodeId, Status
     let why = match found {
         Some(node) if node.registration.role == Role::Query => return Ok(node.node),
         Some(_) => format!("{name} is not a query node; `quorate node describe` shows what it has"),
-        None => format!("no query node {name} is up"),
+        None => format!("no query node {name} is up{}", crate::nodes::did_you_mean(state, &name)),
     };
     Err(query::refuse(NODE_NOT_FOUND, why))
 }

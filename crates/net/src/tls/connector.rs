@@ -33,7 +33,10 @@ const HUNG_UP: &str = "it hung up after the handshake; is it the port for client
 
 /// Opens TLS connections for a client. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Connector(Arc<Watched<ClientConfig>>);
+pub struct Connector {
+    config: Arc<Watched<ClientConfig>>,
+    server_name: Option<ServerName<'static>>,
+}
 
 impl Connector {
     /// Trusts the authorities in `ca`, and shows this certificate if there is one.
@@ -47,7 +50,12 @@ impl Connector {
             let own = own.as_ref().map(KeyPairFiles::read).transpose()?;
             client_config(&Authorities::read(&ca)?, own).map_err(|error| FileError::new(&ca, error))
         });
-        watched.map(Arc::new).map(Self)
+        Ok(Self { config: Arc::new(watched?), server_name: None })
+    }
+
+    /// Expects this name in certificates, whichever host is called. None: it is not a host's name.
+    pub fn with_server_name(self, name: &str) -> Option<Self> {
+        Some(Self { server_name: Some(name.to_owned().try_into().ok()?), ..self })
     }
 
     /// Secures a socket that is connected to `address`.
@@ -55,7 +63,8 @@ impl Connector {
     /// # Errors
     /// When the other end has no certificate that is good for that host.
     pub async fn handshake(&self, address: &str, socket: TcpStream) -> io::Result<Stream> {
-        handshake(self.0.get(), address, socket).await
+        let named = self.server_name.as_ref().map(|name| format!("{}:0", name.to_str()));
+        handshake(self.config.get(), named.as_deref().unwrap_or(address), socket).await
     }
 }
 
