@@ -222,3 +222,19 @@ async fn replicas_count_what_progress_counts() {
     agree(1, 3, 3, 100);
     end(group).await;
 }
+
+#[test]
+fn of_two_workers_with_one_address_one_stays_and_both_are_named() {
+    let group = crate::pipes::alone();
+    group.must("settings set ttl_ms=300000");
+    let register = |name| group.register(&Default::default(), name, "host:1");
+    let [_displaced, holder] = ["a", "b"].map(|name| register(name).unwrap());
+    for _ in 0..2 {
+        assert_eq!(register("a").unwrap_err().code(), tonic::Code::Unavailable);
+    }
+    group.says("health", 6, "worker a is refused: worker b has its address host:1");
+    let audit = String::from_utf8(group.run("events --audit --actor worker:a").stdout).unwrap();
+    assert_eq!(audit.lines().count(), 1, "{audit}");
+    drop(holder);
+    tests::processes::wait_for("the address to be free", || register("a").is_ok());
+}

@@ -93,7 +93,7 @@ pub fn no_leader(raft: &raft::Handle) -> Status {
     trouble.map_or_else(|| not_leader(None), |trouble| unavailable("NO_LEADER", trouble))
 }
 
-/// A worker that belongs to another group. It is to ask elsewhere, and keeps what it serves.
+/// A worker that this group does not take now. It is to ask elsewhere, and keeps what it serves.
 pub fn foreign_worker(reason: &str, message: String) -> Status {
     with_reason(Code::Unavailable, reason, message, Vec::new())
 }

@@ -47,6 +47,7 @@ impl StateMachine {
                 if let Some(before) = before {
                     self.history.ended.note(&before, &receipt.record);
                 }
+                self.history.ended.note_rival(&receipt.record);
                 let record = EventRecord::for_readers(Arc::clone(&receipt.record));
                 self.history.push(index, record);
             }

@@ -35,6 +35,7 @@ use crate::{ApiContext, convert, status};
 mod belonging;
 mod hearing;
 pub mod items;
+mod rivals;
 
 /// The first message must come, and every message of ours must be taken, within this time.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -92,6 +93,7 @@ impl<'a> Session<'a> {
         api.core.gate.bind_session(&mut registration).map_err(|why| status::not_admitted(&why))?;
         let role = registration.role;
         let actor = coordinator::access::caller::program(&format!("worker:{}", registration.name));
+        rivals::check(api, &leader, &registration, &actor).await?;
         let command = Command::RegisterSession(registration);
         let request = Request { actor: actor.clone(), retry: None, command };
         let done = api.core.proposer.record(vec![request]).await;

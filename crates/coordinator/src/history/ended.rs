@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, VecDeque};
 use parking_lot::Mutex;
 use proto::TAKEN_OVER;
 use state::State;
+use state::access::{AccessEvent, Attempts};
 use state::epoch::{Revision, Timestamp};
 use state::event::{Event, EventRecord};
-use state::ids::NodeId;
+use state::ids::{NodeId, Text};
 use state::node::{DownCause, NodeRef, NodeStatus, Registration};
 
 /// Sessions remembered.
@@ -20,7 +21,11 @@ const CONTEST_LOSSES: usize = 3;
 /// Two agents that back off as far as they do each lose the session once a minute.
 const CONTEST_MS: u64 = 200_000;
 /// Without another loss for so long, the contest is over.
-const CONTEST_OVER_MS: u64 = 70_000;
+pub(crate) const CONTEST_OVER_MS: u64 = 70_000;
+/// The call in the record of a worker that is refused because another has its address.
+pub const RIVAL_CALL: &str = "Register";
+/// That record is repeated while the worker keeps asking: it is how all members know.
+pub const RIVAL_RECORDED_EVERY_MS: u64 = CONTEST_OVER_MS - 10_000;
 
 /// The reason given for a worker that died. Clients know the dead by these words: they must stay.
 pub const DIED: &str = "it was silent for longer than its session lives";
@@ -59,6 +64,8 @@ impl Ended {
 #[derive(Debug, Default)]
 pub struct EndedSessions {
     last: Mutex<VecDeque<Ended>>,
+    /// Refusals of such workers, and when each was last recorded.
+    rivals: Mutex<BTreeMap<Text, Timestamp>>,
 }
 
 impl EndedSessions {
@@ -131,6 +138,25 @@ impl EndedSessions {
         }
         let often = losses.into_values().filter(|(count, _)| *count >= CONTEST_LOSSES);
         often.map(|(_, registration)| registration.clone()).collect()
+    }
+
+    /// Takes in the refusal of a worker whose address another has, if the record is one.
+    pub(crate) fn note_rival(&self, record: &EventRecord) {
+        if let Some(Event::Access(AccessEvent::Attempted(attempts))) = record.events.first()
+            && let Attempts { call, refusal: Some(text), .. } = attempts
+            && call.as_str() == RIVAL_CALL
+        {
+            let mut rivals = self.rivals.lock();
+            rivals.retain(|_, at| record.at.since(*at) < CONTEST_OVER_MS);
+            rivals.insert(text.clone(), record.at);
+        }
+    }
+
+    /// The refusals of workers whose address another has, as recorded within this time.
+    pub fn rivals(&self, now: Timestamp, within_ms: u64) -> Vec<Text> {
+        let rivals = self.rivals.lock();
+        let recent = rivals.iter().filter(|(_, at)| now.since(**at) < within_ms);
+        recent.map(|(text, _)| text.clone()).collect()
     }
 
     /// What a worker is told when its session is over: why, and who has its place now.

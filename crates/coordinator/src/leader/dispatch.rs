@@ -42,6 +42,12 @@ impl Dispatch {
         }
     }
 
+    /// Whether this node has a stream.
+    #[must_use]
+    pub fn is_open(&self, node: NodeId) -> bool {
+        self.waiting.lock().contains_key(&node)
+    }
+
     /// Streams that are open.
     #[must_use]
     pub fn streams(&self) -> usize {

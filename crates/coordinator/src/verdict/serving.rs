@@ -9,7 +9,7 @@ use state::loads::replica::{Replica, ReplicaPhase};
 use state::node::{NodeStatus, Registration, Role};
 
 use super::findings::{Reason, Verdict};
-use crate::history::ended::EndedSessions;
+use crate::history::ended::{CONTEST_OVER_MS, EndedSessions};
 
 /// How long a dead worker is a finding. Nobody says that a worker is not meant to come back, so the
 /// warning has to end by itself.
@@ -30,6 +30,10 @@ pub(crate) fn judge(state: &State, ended: &EndedSessions, now: Timestamp, verdic
         let remedy = "give each worker a name and an address of its own; if there is only one \
             such process, find out why it keeps restarting";
         verdict.add(Reason::WorkerContested, || (text, remedy));
+    }
+    for refusal in ended.rivals(now, CONTEST_OVER_MS) {
+        let remedy = "give each worker an address of its own";
+        verdict.add(Reason::WorkerContested, || (refusal.as_str(), remedy));
     }
     for dead in ended.dead(state).filter(|dead| now.since(dead.at) < DEAD_TOLD_MS) {
         let text = format!("{} died and is not back", worker(dead.node, &dead.registration));
