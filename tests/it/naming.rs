@@ -196,6 +196,7 @@ async fn a_node_is_taken_as_it_is_printed_and_a_typo_gets_a_suggestion() {
     says(&group, "node describe secund", 3, "did you mean `second`?");
     says(&group, "explain node secund", 3, "did you mean `second`?");
     says(&group, "collection describe c2", 3, "did you mean `c1`?");
+    says(&group, "events", 0, "collection 1 (c1)");
     let _called_so = QueryNode::start(&group, "n2").await;
     says(&group, "node revoke n2", 0, "n3");
     says(&group, "node revoke n2", 3, "no worker n2 is up");

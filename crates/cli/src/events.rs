@@ -1,5 +1,7 @@
 //! `events`: the history of the group, and with `--follow` its continuation.
 
+mod collections;
+
 use std::collections::VecDeque;
 use std::io::{IsTerminal as _, stdout};
 
@@ -9,6 +11,8 @@ use client::{Operator, WatchItem, WatchOptions};
 use console::{EventRecord, Failure, Global, Moment, Output, connect, render, stop};
 use serde::Serialize;
 
+use self::collections::CollectionNames;
+use crate::names::Names;
 use crate::shape::{Channel, Node};
 use crate::timeline::Timeline;
 
@@ -84,7 +88,8 @@ pub(crate) async fn run(
         arguments.no_keys = true;
     }
     let operator = connect(global)?;
-    let reader = Reader { arguments: &arguments, operator: &operator, global, output };
+    let names = CollectionNames::new((!output.json()).then(|| Names::stale(&operator, global)));
+    let reader = Reader { arguments: &arguments, operator: &operator, global, output, names };
     if !arguments.follow {
         return reader.past().await.map(drop);
     }
@@ -95,7 +100,7 @@ pub(crate) async fn run(
             // The watch takes the last revision the caller has, the flag the first one wanted.
             arguments.from.map(|first| first.saturating_sub(1))
         };
-        follow(&arguments, &operator, from_revision, output).await
+        follow(&reader, from_revision).await
     };
     tokio::select! {
         ended = following => ended,
@@ -108,6 +113,7 @@ struct Reader<'a> {
     operator: &'a Operator,
     global: &'a Global,
     output: &'a Output,
+    names: CollectionNames<'a>,
 }
 
 impl Reader<'_> {
@@ -175,7 +181,7 @@ impl Reader<'_> {
         mut left: usize,
         mut take: impl FnMut(proto::EventRecord) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let Self { arguments, operator, global, output } = self;
+        let Self { arguments, operator, global, output, names } = self;
         loop {
             let is_filtered = arguments.by.is_some() || arguments.no_keys;
             let rows = if is_filtered { 1000 } else { left.min(1000) };
@@ -195,7 +201,7 @@ impl Reader<'_> {
             let within = answer.records.into_iter().take_while(|record| record.revision <= end);
             for record in within.filter(|record| arguments.wants(record)).take(left) {
                 left = left.saturating_sub(1);
-                take(record)?;
+                take(names.add_to(record).await)?;
             }
             from_revision = answer.next_revision;
             if from_revision == 0 || from_revision > end || left == 0 {
@@ -205,21 +211,16 @@ impl Reader<'_> {
     }
 }
 
-async fn follow(
-    arguments: &Events,
-    operator: &Operator,
-    from_revision: Option<u64>,
-    output: &Output,
-) -> Result<(), Failure> {
+async fn follow(reader: &Reader<'_>, from_revision: Option<u64>) -> Result<(), Failure> {
+    let Reader { arguments, operator, output, names, .. } = reader;
     let options =
         WatchOptions { from_revision, channel: arguments.channel.clone(), ..Default::default() };
     let mut watch = operator.watch_events(options);
     while let Some(item) = watch.next().await? {
         match item {
             WatchItem::Record(record) if !arguments.wants(&record) => {}
-            WatchItem::Record(record) => {
-                output.element(&EventRecord::from(*record), EventRecord::text)?
-            }
+            WatchItem::Record(record) => output
+                .element(&EventRecord::from(names.add_to(*record).await), EventRecord::text)?,
             WatchItem::State(state) => {
                 let present = Present {
                     state_at_revision: state.at_revision,

@@ -104,7 +104,7 @@ impl<'a> Names<'a> {
         given.iter().map(one).collect()
     }
 
-    async fn collection(&self, given: &str) -> Result<CollectionSpec, Failure> {
+    pub(crate) async fn collection(&self, given: &str) -> Result<CollectionSpec, Failure> {
         let collection = Some(collection_ref(given));
         let request = DescribeCollectionRequest { read: self.read, collection };
         Ok(self.operator.describe_collection(request).await?.spec.unwrap_or_default())
