@@ -49,14 +49,14 @@ fn metric(group: &Group, member: u8, name: &str) -> u64 {
     value.unwrap().parse().unwrap()
 }
 
-fn on_low_disks(disks: &[Disk]) -> Group {
-    disks.iter().for_each(|disk| disk.fill(200 << 20));
+fn on_low_disks(disks: &[Disk], free_mib: u64) -> Group {
+    disks.iter().for_each(|disk| disk.fill(free_mib << 20));
     Group::found(None, |it| it.data = disks[usize::from(it.number) - 1].path().join("data"))
 }
 
 fn low(long: Duration) {
     let disks = MEMBERS.map(|_| Disk::mount());
-    let mut group = on_low_disks(&disks);
+    let mut group = on_low_disks(&disks, 200);
     let (writer, begun, mut least) = (write_one_key(&mut group, 1), Instant::now(), u64::MAX);
     while begun.elapsed() < long {
         assert!(!writer.is_finished(), "a put failed after {:?}", begun.elapsed());
@@ -68,9 +68,9 @@ fn low(long: Duration) {
     println!("{written} MiB in {long:?}, no put failed; at least {} MiB were free", least >> 20);
 }
 
-fn full() {
+fn full(free_mib: u64) {
     let disks = MEMBERS.map(|_| Disk::mount());
-    let mut group = on_low_disks(&disks);
+    let mut group = on_low_disks(&disks, free_mib);
     let mut keys = group.keys(1);
     let mut write = |group: &Group, number| {
         group.runtime.block_on(keys.put(put(&format!("k{number}"), number, VALUE_BYTES))).err()
@@ -93,10 +93,7 @@ fn full() {
         keys.delete_range(DeleteRangeRequest { key, range_end, prev_kv: false }).await.unwrap();
     });
     let revision = metric(&group, 1, "key_revision").try_into().unwrap();
-    let compact = keys.compact(CompactionRequest { revision, physical: false });
-    // A delete that is larger than the history compacts it by itself.
-    let refusal = group.runtime.block_on(compact).err();
-    assert!(refusal.as_ref().is_none_or(|it| it.message().contains("compacted")), "{refusal:?}");
+    group.runtime.block_on(keys.compact(CompactionRequest { revision, physical: false })).unwrap();
     wait_for("puts to succeed again", || alarms(&group) == 0 && write(&group, 0).is_none());
     println!(
         "full after {} MiB of keys; puts go on {:.1?} after a delete",
@@ -180,7 +177,8 @@ fn main() {
     let long = Duration::from_secs(std::env::args().nth(2).map_or(600, |it| it.parse().unwrap()));
     match std::env::args().nth(1).as_deref() {
         Some("low") => low(long),
-        Some("full") => full(),
+        // The delete is smaller than the bound of the history, then larger.
+        Some("full") => [130, 250].into_iter().for_each(full),
         Some("slow") => slow(),
         Some("crowd") => crowd(long),
         _ => panic!("name one of low, full, slow, crowd"),

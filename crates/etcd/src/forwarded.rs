@@ -11,15 +11,21 @@ use coordinator::forward::{self, Failed, Forwarded, Reply};
 use proto::etcdserverpb as pb;
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
-use state::command::Command;
+use state::command::{Command, Request};
 use state::ids::Text;
 use state::keys::KeysAnswer;
 use state::keys::command::KeysCommand;
 use state::keys::record::{KeyRevision, LeaseId};
+use state::octets::Octets;
 use state::outcome::{Facts, Outcome};
 use tonic::Status;
 
 use crate::{errors, request, response};
+
+/// Is put and deleted in one entry, only to make a revision.
+const MARKER: &[u8] = b"quorate/compaction";
+/// Old values of less than this are not what fills a disk.
+const WORTH_BYTES: usize = 1 << 20;
 
 /// Has the leader answer a call of the current caller, who waits about as long as with etcd.
 pub(crate) async fn ask(core: &Core, call: Call) -> Result<Answer, Status> {
@@ -56,7 +62,26 @@ async fn transact(forwarded: &Forwarded<'_>, asked: &pb::TxnRequest) -> Reply {
 }
 
 async fn compact(forwarded: &Forwarded<'_>, asked: &pb::CompactionRequest) -> Reply {
-    let revision = KeyRevision(asked.revision);
+    let (core, mut revision) = (forwarded.core, KeyRevision(asked.revision));
+    if needs_a_later_revision(core, revision) {
+        let (key, [value, unless_prefix]) = (Octets::from(MARKER), Default::default());
+        let both = [
+            KeysCommand::Hold { key: key.clone(), value, unless_prefix },
+            KeysCommand::GiveUp { key },
+        ];
+        let request =
+            |it| Request { actor: Text::cut("etcd"), retry: None, command: Command::Keys(it) };
+        // Otherwise the compaction itself meets the same trouble, and reports it.
+        if let Ok(done) = core.proposer.record(both.map(request).into()).await {
+            let state = core.views.now().state;
+            revision = state.keys().revision().min(revision.next());
+            // The history was over its bound, and has been trimmed by that write.
+            if state.keys().kept_from() >= revision {
+                let header = response::header(state.keys().revision());
+                return Ok((done.index, Answer::Compaction(pb::CompactionResponse { header })));
+            }
+        }
+    }
     let (index, answer) = write(forwarded, KeysCommand::Compact { revision }).await?;
     let header = response::header(revision_of(&answer));
     Ok((index, Answer::Compaction(pb::CompactionResponse { header })))
@@ -92,6 +117,17 @@ async fn write(
         Outcome::Rejected(rejection) => Err(errors::rejected(&rejection).into()),
         Outcome::NoChange(_) => Err(Failed::no_outcome()),
     }
+}
+
+/// The history always has the last write, with the values that it deleted. On a full disk no client
+/// can make the later write that would let them go.
+fn needs_a_later_revision(core: &Core, revision: KeyRevision) -> bool {
+    let state = core.views.now().state;
+    let last = state.keys().changes_after(KeyRevision(revision.0.saturating_sub(1)));
+    let old = last.filter_map(|(_, it)| Some(it.key.len() + it.before.as_ref()?.value.len()));
+    revision == state.keys().revision()
+        && core.raft.probed().disk_full.contains(&core.raft.place().member)
+        && old.sum::<usize>() > WORTH_BYTES
 }
 
 fn time_to_live(

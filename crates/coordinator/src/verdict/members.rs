@@ -40,7 +40,7 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
     for member in &answers.low_disks {
         let remedy = "free space on it, or enlarge it; the member goes on by itself";
         let is_full = answers.probed.disk_full.contains(member);
-        let so = if is_full { ": it has room for deletes, but not for new data" } else { "" };
+        let so = if is_full { ": there is no room for new data" } else { "" };
         let text = format!("the disk of member {member} is nearly full{so}");
         verdict.add(Reason::DiskLow, || (text, remedy));
     }
