@@ -69,6 +69,7 @@ fn old_members_are_fenced_after_a_recover_until_it_is_undone() {
     group.says("member recover --data-dir 3 --yes", 4, "has already replaced this one");
 
     group.member(1).wipe();
+    group.says("snapshot restore 3 --dry-run", 4, "`--generation 2`");
     group.start(&[1, 3]);
     is_fenced(&mut group, 3);
     let unfence = at(&mut group, 2, "member unfence");
@@ -88,7 +89,7 @@ fn a_restore_is_refused_while_the_group_lives_and_fences_it_afterwards() {
     let restore = |group: &Group, file: &str, members: &[u8]| {
         format!("snapshot restore {file} {} {AS_MEMBER}", group.listed(members))
     };
-    group.says(&restore(&group, "backup", &[1]), 4, "`quorate member replace 1`");
+    group.says(&restore(&group, "backup", &[1]), 4, "`quorate member replace`");
 
     // What is left has no quorum, and need not be stopped.
     group.member(2).wipe();
@@ -127,6 +128,7 @@ fn a_copy_elsewhere_and_a_strangers_group_fence_nobody() {
     group.must("snapshot save ours");
     group.start(&[4]);
     group.must(&format!("snapshot restore ours {}", group.listed(&[4])));
+    group.says("health", 6, "different groups");
     MEMBERS.into_iter().for_each(|member| group.member(member).kill());
     // It is of a later generation too, and has the address of member 1.
     let stranger = Group::found(None, |_| {});
@@ -148,4 +150,36 @@ fn a_copy_elsewhere_and_a_strangers_group_fence_nobody() {
         put(&mut group, member, "k");
         assert!(!group.member(member).log().contains("is fenced"));
     }
+}
+
+#[test]
+fn no_copy_takes_an_address_of_a_living_group_under_any_number() {
+    let mut group = Group::found(None, |_| {});
+    group.must("snapshot save backup");
+    group.member(3).wipe();
+    group.add(None).addresses = group.members[2].addresses.clone();
+    group.start(&[4, 5]);
+    put(&mut group, 1, "k");
+    group.says(&format!("snapshot restore backup {}", group.listed(&[4])), 4, "still running");
+    let copy = at(&mut group, 5, "");
+    group.must(&format!("snapshot restore backup {} {copy}", group.listed(&[5])));
+    group.says(&format!("member add {} {copy}", group.listed(&[4])), 4, "still running");
+    put(&mut group, 1, "k");
+}
+
+#[test]
+fn a_later_group_fences_an_earlier_one_of_the_same_generation() {
+    let mut group = Group::alone();
+    group.must("snapshot save backup");
+    for members in [&[1, 2][..], &[1]] {
+        kill_all(&mut group);
+        group.member(1).wipe();
+        group.start(members);
+        group.must(&format!("snapshot restore backup --generation 1 {}", group.listed(members)));
+        std::fs::remove_file(group.file("quorate-generation")).unwrap();
+        wait_for("the second member to know its lineage", || group.file("2/lineage").exists());
+    }
+    group.start(&[2]);
+    is_fenced(&mut group, 2);
+    is_unhealthy(&mut group, 1, &["member 2 of the replaced group"]);
 }

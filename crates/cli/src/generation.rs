@@ -2,8 +2,8 @@
 //! state.
 
 use clap::Args;
-use console::{Failure, Output, pairs, render};
-use server::restore::{Contents, GENERATION_MAX, Reach};
+use console::{Code, Failure, Output, pairs, render};
+use server::restore::{Backup, Contents, GENERATION_MAX, Reach};
 
 pub(crate) const MILVUS_WARNING: &str = "if a Milvus uses this group: stop it, and turn its \
     garbage collection off (dataCoord.enableGarbageCollection: false) before it starts again, or \
@@ -28,8 +28,20 @@ impl Generation {
     }
 
     /// The one that was asked for, or the first above the state's and the last one `used`.
-    pub(crate) fn choose(&self, contents: &Contents, used: u16) -> Result<u16, Failure> {
-        let old = contents.generation;
+    pub(crate) fn choose(&self, backup: &Backup, mut used: u16) -> Result<u16, Failure> {
+        if let Some(successor) = &backup.successor {
+            used = used.max(successor.generation);
+            if !self.is_given() {
+                let reason = format!(
+                    "this member is fenced, and lacks what group {} has acknowledged since. Only \
+                     if that group is lost for good, repeat with `--generation {}`",
+                    successor.cluster_id,
+                    used.saturating_add(1)
+                );
+                return Err(Failure::new(Code::Conflict, reason));
+            }
+        }
+        let old = backup.contents().generation;
         let new = self.generation.unwrap_or(old.max(used).saturating_add(1));
         if new <= old || new > GENERATION_MAX {
             let allowed = format!("must be above {old}, and at most {GENERATION_MAX}");

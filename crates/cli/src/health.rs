@@ -19,6 +19,9 @@ pub(crate) struct Strictness {
     /// End with 6 on any warning too, such as a member that is away.
     #[arg(long)]
     pub(crate) strict: bool,
+    /// Set if the addresses also lead to an older group, which the asked one may never meet.
+    #[arg(skip)]
+    pub(crate) mixed: Option<String>,
 }
 
 /// The findings, gravest first, and the word for all of them.
@@ -60,7 +63,7 @@ pub(crate) async fn run(
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
-    let verdict = Verdict::ask(&connect(global)?, global).await?;
+    let verdict = Verdict::ask(&connect(global)?, global).await?.with(&arguments);
     let reasons = verdict.reasons();
     let shown = Shown { healthy: reasons.is_empty(), reasons, verdict: &verdict };
     output.show(&shown, |_| verdict.text())?;
@@ -77,6 +80,17 @@ impl Verdict {
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Adds what the command has found by itself.
+    pub(crate) fn with(mut self, arguments: &Strictness) -> Self {
+        self.findings.extend(arguments.mixed.clone().map(|text| Finding {
+            reason: String::from("old_member_running"),
+            severity: Grade::Unwell,
+            text,
+            remedy: String::from("leave one group behind these addresses: etcd clients use both"),
+        }));
+        Self::of(self.findings)
     }
 
     fn of(mut findings: Vec<Finding>) -> Self {

@@ -78,11 +78,11 @@ fn main() -> ExitCode {
     finish(result)
 }
 
-async fn run(arguments: Arguments) -> Result<(), Failure> {
+async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     let mut global = arguments.global;
     global.coordinators = global.bare(&global.coordinators)?;
     let output = Output::new(&global);
-    one_group::check(&arguments.command, &mut global, &output).await?;
+    one_group::check(&mut arguments.command, &mut global, &output).await?;
     match arguments.command {
         Command::Serve(serve) => serve::run(*serve).await,
         Command::Dev(dev) => dev::run(dev, &global, &output).await,

@@ -9,7 +9,7 @@ use crate::snapshot::Snapshot;
 /// Fails if `--coordinators` leads to several groups, unless one of them has replaced the others:
 /// then only its addresses stay.
 pub(crate) async fn check(
-    command: &Command,
+    command: &mut Command,
     global: &mut Global,
     output: &Output,
 ) -> Result<(), Failure> {
@@ -41,5 +41,8 @@ pub(crate) async fn check(
     };
     output.note(&format!("{mixed}. Only the highest generation is asked"));
     global.coordinators.clone_from(&successor.addresses);
+    if let Command::Health(arguments) | Command::Status(arguments) = command {
+        arguments.mixed = Some(mixed.to_string());
+    }
     Ok(())
 }

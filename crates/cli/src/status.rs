@@ -94,7 +94,7 @@ pub(crate) async fn run(
     };
     let (verdict, (rows, equal)) = tokio::try_join!(Verdict::ask(&operator, global), members)?;
     drop(progress);
-    let shown = shown(status, rows, equal, verdict);
+    let shown = shown(status, rows, equal, verdict.with(&arguments));
     output.show(&shown, text)?;
     // Scripts wait for `status` before they restart the next member.
     shown.verdict.end(|reason| arguments.strict || reason == MEMBER_AWAY)

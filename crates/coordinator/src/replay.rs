@@ -57,7 +57,7 @@ impl Replay for Past {
 /// `replaced`: the groups that have had this state, the last one first.
 #[must_use]
 pub fn seed(state: State, generation: u16, replaced: Vec<String>) -> Option<Seed> {
-    let lineage = Lineage::new(replaced, generation, state.witness().0);
+    let lineage = Lineage::new(replaced, generation, wall_ms(), state.witness().0);
     let state = state.in_generation(generation, Timestamp(wall_ms()))?;
     Some(Seed { term: state.leader().term.0, job: job(state), lineage })
 }

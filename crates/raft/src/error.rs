@@ -297,9 +297,9 @@ pub enum BootstrapError {
     Wiped(Trouble),
     /// A restore would make a second group beside one that works.
     #[error(
-        "member {member} belongs to group {cluster_id}, which is still running: `quorate member \
-         replace {member}` gives it its data back. To restore all the same, stop all members of \
-         that group first"
+        "the address of member {member} belongs to group {cluster_id}, which is still running: \
+         `quorate member replace` gives a member its data back. To restore all the same, stop \
+         all members of that group first"
     )]
     GroupLives {
         /// The member without data.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use coordinator::ancestry;
 use coordinator::replay::{Past, seed};
 use raft::offline::{Beginning, inspect_log, is_data_dir, open_snapshot, replay};
-use raft::{Lineage, OfflineError, Survivor};
+use raft::{Lineage, OfflineError, Successor, Survivor};
 use serde::Serialize;
 use state::State;
 use state::epoch::Revision;
@@ -70,6 +70,8 @@ impl From<&Beginning> for Reach {
 pub struct Backup {
     /// If it is the last state that can be made of a directory.
     pub reach: Option<Reach>,
+    /// If it is the directory of a fenced member.
+    pub successor: Option<Successor>,
     cluster_id: String,
     /// Other groups that a new one with this state replaces.
     relatives: Vec<String>,
@@ -81,10 +83,6 @@ const UNKNOWN_GROUP: &str = "unknown";
 
 fn refused(why: String) -> Error {
     OfflineError::Refused(why).into()
-}
-
-fn predecessors(dir: &Path) -> Vec<String> {
-    Lineage::of_directory(dir).map(|lineage| lineage.predecessors).unwrap_or_default()
 }
 
 /// An empty state that goes as far as this revision, or to the end.
@@ -109,7 +107,13 @@ impl Backup {
             let read = ancestry::read_backup(&mut open);
             let (state, relatives) =
                 read.map_err(|source| Error::State { path: path.to_owned(), source })?;
-            Self { reach: None, cluster_id: open.header.cluster_id, relatives, state }
+            Self {
+                reach: None,
+                successor: None,
+                cluster_id: open.header.cluster_id,
+                relatives,
+                state,
+            }
         };
         let revision = backup.state.revision().0;
         match at {
@@ -132,12 +136,16 @@ impl Backup {
             let detail = format!("it can be read up to revision {revision}, not {at}: {found}");
             return Err(OfflineError::Damaged { file: dir.to_owned(), detail }.into());
         }
-        Ok(Self {
-            reach: at.is_none().then(|| Reach::from(&beginning)),
-            cluster_id: log.cluster_id.unwrap_or_else(|| UNKNOWN_GROUP.to_owned()),
-            relatives: predecessors(dir),
-            state: past.state,
-        })
+        let reach = at.is_none().then(|| Reach::from(&beginning));
+        let cluster_id = log.cluster_id.unwrap_or_else(|| UNKNOWN_GROUP.to_owned());
+        Ok(Self::in_directory(dir, reach, cluster_id, past.state))
+    }
+
+    fn in_directory(dir: &Path, reach: Option<Reach>, cluster_id: String, state: State) -> Self {
+        let successor = Successor::of_directory(dir).unwrap_or_default();
+        let earlier = Lineage::of_directory(dir).map(|it| it.predecessors).unwrap_or_default();
+        let relatives = successor.iter().map(|it| it.cluster_id.clone()).chain(earlier).collect();
+        Self { reach, successor, cluster_id, relatives, state }
     }
 
     #[must_use]
@@ -234,10 +242,7 @@ impl Recovery {
             members_running,
         };
         let cluster_id = survivor.cluster().map_or(UNKNOWN_GROUP.to_owned(), |id| id.to_string());
-        let successor = survivor.successor.iter().map(|it| it.cluster_id.clone());
-        let (reach, relatives) =
-            (Some(loss.reach.clone()), successor.chain(predecessors(dir)).collect());
-        let backup = Backup { reach, cluster_id, relatives, state: past.state };
+        let backup = Backup::in_directory(dir, Some(loss.reach.clone()), cluster_id, past.state);
         Ok(Self { backup, loss, survivor })
     }
 
@@ -245,12 +250,6 @@ impl Recovery {
     #[must_use]
     pub fn done_before(&self) -> Option<&Path> {
         self.survivor.recovered.as_deref()
-    }
-
-    /// The generation of the group that it was fenced for; 0: none.
-    #[must_use]
-    pub fn generation_used(&self) -> u16 {
-        self.survivor.successor.as_ref().map_or(0, |successor| successor.generation)
     }
 
     /// Makes it the only member of a new group. Returns its id, and where the old files are.

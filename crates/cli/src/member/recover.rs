@@ -57,7 +57,7 @@ pub(super) async fn run(
         let shown = Recovered { state, loss, may_be_missing, generation, cluster_id, old_files };
         return output.show(&shown, |_| done);
     }
-    let generation = arguments.generation.choose(&state, recovery.generation_used())?;
+    let generation = arguments.generation.choose(&recovery.backup, 0)?;
     let may_be_missing = format!(
         "every write that the lost members acknowledged without member {} after its entry {}, \
          that is after {}",

@@ -83,7 +83,7 @@ pub(super) async fn run(
         output.note(DONE_BEFORE);
         return output.show(&shown, text);
     }
-    let generation = arguments.generation.choose(&contents, used)?;
+    let generation = arguments.generation.choose(&backup, used)?;
     let reach = backup.reach.clone();
     reach.iter().for_each(|reach| warn_of_damage(reach, &contents, output));
     let is_refused = reach.as_ref().is_some_and(|it| it.entries_lost > 0) && !arguments.accept_loss;

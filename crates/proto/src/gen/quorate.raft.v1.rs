@@ -215,9 +215,9 @@ pub struct ProbeResponse {
     /// Which groups its own has replaced; empty: none.
     #[prost(bytes = "bytes", tag = "14")]
     pub lineage: ::prost::bytes::Bytes,
-    /// The members of `wanted_by` that call it say that they have no leader.
-    #[prost(bool, tag = "15")]
-    pub wanted_without_leader: bool,
+    /// Another group, with a leader, that looks for one of its members at this address.
+    #[prost(string, tag = "15")]
+    pub claimed_by: ::prost::alloc::string::String,
     /// It has met the successor of its group, and serves nobody.
     #[prost(bool, tag = "16")]
     pub fenced: bool,

@@ -137,7 +137,7 @@ pub(crate) async fn check_founders(
     Ok(answers)
 }
 
-/// Fails while a group with a leader looks for one of these members: the new group would fence it.
+/// Fails while a group with a leader has one of these addresses: the new group would fence it.
 async fn check_abandoned(replica: &Replica, members: &[Member]) -> Result<(), BootstrapError> {
     // One that has only just started has not been called yet. Of the others it is only known that
     // they run now.
@@ -153,14 +153,14 @@ async fn check_abandoned(replica: &Replica, members: &[Member]) -> Result<(), Bo
         answers.push(ProbeResponse {
             member: replica.me.member,
             wanted_by: replica.wanted_by().map(|id| id.to_string()).unwrap_or_default(),
-            wanted_without_leader: replica.is_wanted_without_leader(),
+            claimed_by: replica.claimed_by(),
             ..ProbeResponse::default()
         });
-        answers.retain(|told| !told.wanted_by.is_empty());
+        answers.retain(|told| !(told.wanted_by.is_empty() && told.claimed_by.is_empty()));
         if is_decided || answers.is_empty() {
-            let wanted = answers.into_iter().find(|told| !told.wanted_without_leader);
+            let wanted = answers.into_iter().find(|told| !told.claimed_by.is_empty());
             return wanted.map_or(Ok(()), |told| {
-                Err(BootstrapError::GroupLives { member: told.member, cluster_id: told.wanted_by })
+                Err(BootstrapError::GroupLives { member: told.member, cluster_id: told.claimed_by })
             });
         }
         sleep(heartbeats).await;

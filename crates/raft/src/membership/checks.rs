@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use proto::raft::v1::ProbeResponse;
+use tokio::time::{Instant, sleep};
 use tonic::Status;
 
-use super::{Leader, PROBE_DEADLINE, Requirements};
+use super::{Leader, PROBE_DEADLINE, Requirements, probing};
 use crate::error::MembershipError;
 use crate::member::Member;
 use crate::member_status::Seat;
@@ -122,10 +123,34 @@ impl Leader<'_> {
         if told.known_level < requirements.level {
             return refused(format!("member {new} runs a version that is too old for this group"));
         }
+        self.check_unclaimed(new).await?;
         if told.disk_low && !told.has_room {
             return refused(format!("the disk of member {new} is nearly full"));
         }
         Ok(())
+    }
+
+    /// A restored copy would fence the living group from which it took an address.
+    async fn check_unclaimed(&self, new: &Member) -> Result<(), MembershipError> {
+        if self.replica.lineage().is_none() {
+            return Ok(());
+        }
+        let ours = self.replica.dir.cluster().map(|id| id.to_string());
+        let forgotten = Instant::now() + self.replica.visit_lasts();
+        loop {
+            // A process that has only just started has not been called yet.
+            sleep(probing::EVERY).await;
+            let group = self.identify(new).await?.claimed_by;
+            if group.is_empty() || Some(&group) == ours.as_ref() {
+                return Ok(());
+            }
+            if Instant::now() > forgotten {
+                return refused(format!(
+                    "the address of member {new} belongs to group {group}, which is still \
+                     running: stop that group first, or take another address"
+                ));
+            }
+        }
     }
 
     /// Those of these voters that answer and keep up, if they are a majority.

@@ -45,8 +45,6 @@ pub struct Survivor {
     pub me: Member,
     /// The other members.
     pub others: Vec<Member>,
-    /// The group that it was fenced for.
-    pub successor: Option<Successor>,
     /// Where its old files are, if it was recovered already and has not run since.
     pub recovered: Option<PathBuf>,
     membership: MembershipRecord,
@@ -89,10 +87,9 @@ impl Survivor {
         let me = me.pop().ok_or_else(|| {
             refused("it is not among the members that it knows: use `quorate snapshot restore`")
         })?;
-        let successor = Successor::of_directory(path).unwrap_or_default();
         let is_new = others.is_empty() && beginning.index == Some(1) && beginning.can_start;
         let recovered = kept_names(path).take_while(|kept| is_new && kept.exists()).last();
-        Ok((Self { beginning, me, others, successor, recovered, membership, dir }, past))
+        Ok((Self { beginning, me, others, recovered, membership, dir }, past))
     }
 
     /// Its group, if the directory still says that.

@@ -122,10 +122,10 @@ impl Replica {
     /// Takes in a call that came while this member has no group.
     pub(crate) fn note_wanted(&self, header: &PeerHeader) {
         let member = self.me.member;
+        self.note_visitor(&header.cluster_id, header.from_member, None);
         if let Some(cluster) = ClusterId::parse(&header.cluster_id)
             && header.to_member == member
         {
-            self.note_visitor(&header.cluster_id, header.from_member, None);
             self.note_trouble(Some(Trouble::Wiped { member, cluster }));
         }
     }

@@ -48,7 +48,10 @@ pub enum UnfenceError {
 
 impl Successor {
     /// The one that a directory is fenced for.
-    pub(crate) fn of_directory(dir: &Path) -> Result<Option<Self>, StartError> {
+    ///
+    /// # Errors
+    /// When the file cannot be read, or is damaged.
+    pub fn of_directory(dir: &Path) -> Result<Option<Self>, StartError> {
         let file = dir.join(FILE);
         match std::fs::read(&file) {
             Ok(record) => decode_small(Kind::FENCE, &record)
@@ -79,7 +82,8 @@ impl Successor {
         let mut found: Option<Self> = None;
         for (asked, told) in strangers {
             let Some(theirs) = Lineage::decode(&told.lineage) else { continue };
-            if theirs.replaces(cluster.as_str(), lineage) && !has_left(asked) {
+            let is_ancestor = lineage.is_some_and(|it| it.predecessors.contains(&told.cluster_id));
+            if theirs.replaces(cluster.as_str(), lineage) && !is_ancestor && !has_left(asked) {
                 let (cluster_id, generation) = (told.cluster_id.clone(), theirs.generation);
                 let found =
                     found.get_or_insert(Self { cluster_id, generation, met_at: Vec::new() });

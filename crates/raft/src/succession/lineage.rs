@@ -25,6 +25,8 @@ pub struct Lineage {
     pub predecessors: Vec<String>,
     /// Above theirs.
     pub generation: u16,
+    /// Wall clock of the restore or recovery, in milliseconds since 1970.
+    pub made_ms: u64,
     /// The witness of that state.
     pub witness: [u8; 16],
 }
@@ -32,10 +34,15 @@ pub struct Lineage {
 impl Lineage {
     /// Leaves out what is not the id of a group, and the oldest of very many.
     #[must_use]
-    pub fn new(mut predecessors: Vec<String>, generation: u16, witness: [u8; 16]) -> Self {
+    pub fn new(
+        mut predecessors: Vec<String>,
+        generation: u16,
+        made_ms: u64,
+        witness: [u8; 16],
+    ) -> Self {
         predecessors.retain(|id| ClusterId::parse(id).is_some());
         predecessors.truncate(PREDECESSORS_MAX);
-        Self { predecessors, generation, witness }
+        Self { predecessors, generation, made_ms, witness }
     }
 
     /// That of a data directory. A member that has lost it learns it from the others again.
@@ -52,13 +59,14 @@ impl Lineage {
         data_dir::set_file(dir, FILE, lineage.map(Self::encode).as_deref())
     }
 
-    /// Whether this group has taken the place of that one. Of two groups with a common ancestor, as
-    /// when one backup is restored twice, the later generation has.
+    /// Whether this group has taken the place of that one. Of two groups with a common ancestor the
+    /// later one has, also if its backup did not know that its generation had been used.
     pub(crate) fn replaces(&self, cluster: &str, its: Option<&Self>) -> bool {
         let has = |id: &str| self.predecessors.iter().any(|known| known == id);
         has(cluster)
             || its.is_some_and(|its| {
-                its.generation < self.generation && its.predecessors.iter().any(|id| has(id))
+                (its.generation < self.generation || its.made_ms < self.made_ms)
+                    && its.predecessors.iter().any(|id| has(id))
             })
     }
 
@@ -104,10 +112,12 @@ mod tests {
     #[test]
     fn a_group_replaces_its_ancestors_and_their_earlier_descendants() {
         let id = |digit: char| digit.to_string().repeat(32);
-        let of = |ids: &str, number| Lineage::new(ids.chars().map(id).collect(), number, [0; 16]);
+        let of =
+            |ids: &str, number| Lineage::new(ids.chars().map(id).collect(), number, 5, [0; 16]);
         let new = of("ba", 3);
         assert!(new.replaces(&id('a'), None) && new.replaces(&id('b'), Some(&of("a", 1))));
         assert!(new.replaces(&id('c'), Some(&of("a", 2))));
+        assert!(new.replaces(&id('c'), Some(&Lineage { made_ms: 4, ..of("a", 3) })));
         for its in [None, Some(of("a", 3)), Some(of("b", 4)), Some(of("f", 1))] {
             assert!(!new.replaces(&id('c'), its.as_ref()), "{its:?}");
         }

@@ -58,9 +58,11 @@ impl Replica {
         }
     }
 
-    /// Whether all who look for this member say that they have no leader.
-    pub(crate) fn is_wanted_without_leader(&self) -> bool {
-        self.visitors().values().all(|visitor| !visitor.has_leader)
+    /// A group with a leader that has a member at this address, of whatever number; empty: none.
+    pub(crate) fn claimed_by(&self) -> String {
+        let visitors = self.visitors();
+        let led = visitors.iter().find(|(_, visitor)| visitor.has_leader);
+        led.map(|((cluster, _), _)| cluster.to_string()).unwrap_or_default()
     }
 
     /// Those of groups that this one has replaced.

@@ -390,7 +390,7 @@ impl pb::raft_service_server::RaftService for Service {
             leader: self.replica.place().leader.unwrap_or_default(),
             caller_address: caller.map(|caller| caller.peer_address).unwrap_or_default(),
             lineage: self.replica.lineage_record(),
-            wanted_without_leader: self.replica.is_wanted_without_leader(),
+            claimed_by: self.replica.claimed_by(),
             fenced: self.replica.peers.is_fenced(),
             old_members: self.replica.old_members(),
             member_addresses: seats.into_iter().map(|seat| seat.member.peer_address).collect(),
