@@ -1,5 +1,5 @@
 //! Whether this member keeps up now. It asks the leader again and again what is committed, and sees
-//! how long that takes to be applied here. Time counts, not entries: it is what a reader waits.
+//! how long that takes to be applied and stored here. Time counts, not the number of entries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use crate::replica::Replica;
 
 const ASK_EVERY: Duration = Duration::from_millis(500);
 const ASK_AGAIN: Duration = Duration::from_millis(100);
+const LOOK: Duration = Duration::from_millis(10);
 const ASK_DEADLINE: Duration = Duration::from_secs(2);
 /// Beyond the time that an election may take.
 const BEHIND_AFTER: Duration = Duration::from_secs(3);
@@ -46,10 +47,22 @@ async fn measure(replica: &Replica) {
     let Some(index) = committed(replica).await else { return sleep(ASK_AGAIN).await };
     let mut applied = replica.status.applied.subscribe();
     let is_applied = applied.wait_for(|at| at.is_some_and(|at| at.index >= index)).await.is_ok();
+    // A follower applies what the others have committed even while its own disk hangs. If it were
+    // ready, the next member would be restarted, and all writes would stop.
+    while !is_stored(replica, index) {
+        sleep(LOOK).await;
+    }
     if is_applied && (asked.elapsed() <= CAUGHT_UP_WITHIN || !is_outdated(replica)) {
         *replica.current_as_of.lock() = Some(asked);
     }
     sleep_until(asked + ASK_EVERY).await;
+}
+
+/// A leader whose disk hangs steps down, unless nobody else could lead.
+fn is_stored(replica: &Replica, index: u64) -> bool {
+    let flushed = replica.raft().and_then(|raft| raft.watch_log_progress().get()?.last_log_id);
+    let in_snapshot = replica.snapshots.newest().map(|file| file.info.index);
+    flushed.map(|at| at.index).max(in_snapshot) >= Some(index) || replica.quorum_age().is_some()
 }
 
 /// Not the index of a linearizable read, which may wait for a sync: while all disks hang, load

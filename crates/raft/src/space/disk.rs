@@ -75,10 +75,7 @@ impl DiskWatch {
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.is_low()
-            && (self.full.load(Ordering::Relaxed)
-                || *self.snapshot_waits.borrow()
-                || self.is_exhausted())
+        self.is_low() && (self.full.load(Ordering::Relaxed) || self.is_exhausted())
     }
 
     pub(crate) fn is_exhausted(&self) -> bool {
@@ -87,7 +84,7 @@ impl DiskWatch {
 
     /// None: the disk is not low.
     pub(crate) fn note(&self, usage: Option<Usage>) {
-        let is_full = usage.is_some_and(Usage::is_full);
+        let is_full = usage.is_some_and(|it| it.is_full() || *self.snapshot_waits.borrow());
         match (self.full.swap(is_full, Ordering::Relaxed), is_full) {
             (false, true) => tracing::error!(?usage, "the disk is full: new data is refused"),
             (true, false) => tracing::info!("the disk has room for new data again"),

@@ -28,7 +28,9 @@ impl Followers {
     /// The log after this entry is needed until the guard is dropped.
     pub(crate) fn sends_snapshot(&self, member: u64, index: u64) -> DropGuard {
         let over = CancellationToken::new();
-        self.0.lock().entry(member).or_default().snapshot = Some((index, over.clone()));
+        let mut all = self.0.lock();
+        let follower = all.entry(member).or_default();
+        (follower.matched, follower.snapshot) = (None, Some((index, over.clone())));
         over.drop_guard()
     }
 
@@ -39,11 +41,12 @@ impl Followers {
         broken
     }
 
-    /// Takes in that a follower holds this entry.
+    /// Takes in that a follower holds this entry. News of commits is answered with an older one,
+    /// also right after a snapshot.
     pub(crate) fn holds(&self, member: u64, index: u64) {
         let mut all = self.0.lock();
         let matched = &mut all.entry(member).or_default().matched;
-        if matched.is_none_or(|(before, _)| before != index) {
+        if matched.is_none_or(|(before, _)| before < index) {
             *matched = Some((index, Instant::now()));
         }
     }
@@ -68,5 +71,22 @@ impl Followers {
 
     pub(crate) fn retain(&self, is_member: impl Fn(u64) -> bool) {
         self.0.lock().retain(|member, _| is_member(*member));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_answer_does_not_give_up_the_log_behind_a_snapshot() {
+        let followers = Followers::default();
+        let sending = followers.sends_snapshot(2, 100);
+        followers.holds(2, 7);
+        assert_eq!(followers.need_after(50), Some(100));
+        followers.holds(2, 100);
+        drop(sending);
+        followers.holds(2, 7);
+        assert_eq!([50, 101].map(|least| followers.need_after(least)), [Some(100), None]);
     }
 }

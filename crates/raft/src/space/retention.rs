@@ -16,7 +16,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// In place of the options while the disk is low.
 const LOW_SNAPSHOT_EVERY_BYTES: u64 = 8 << 20;
 const LOW_KEEP_LOG_BYTES: u64 = 4 << 20;
-/// Fewer entries are not worth the sync that a purge takes.
+/// Each purge takes a sync, so it is done neither more often nor for fewer entries.
+const PURGE_EVERY: Duration = Duration::from_millis(200);
 const PURGE_ENTRIES: u64 = 1_024;
 
 /// Runs until the member stops.
@@ -28,7 +29,7 @@ pub(crate) async fn watch(replica: Arc<Replica>) {
 async fn run(replica: &Arc<Replica>) -> Option<()> {
     let (raft, options) = (replica.raft()?, &replica.options);
     let (mut applied, mut quiet_since, mut asked_at) = (None, Instant::now(), Instant::now());
-    let mut purging = None;
+    let (mut purging, mut purged_at) = (None, Instant::now());
     loop {
         let low = usage(replica).await;
         replica.disk.note(low);
@@ -56,9 +57,11 @@ async fn run(replica: &Arc<Replica>) -> Option<()> {
         if let Some(overdue) = purging.filter(|upto| *upto >= replica.log.first()) {
             replica.peers.followers.break_streams_before(overdue);
         }
-        if let Some(upto) = purge_upto(replica, low) {
+        if purged_at.elapsed() >= PURGE_EVERY
+            && let Some(upto) = purge_upto(replica, low)
+        {
             raft.trigger().purge_log(upto).await.ok()?;
-            purging = Some(upto);
+            (purging, purged_at) = (Some(upto), Instant::now());
         }
         sleep(LOOK_EVERY).await;
     }

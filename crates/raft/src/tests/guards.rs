@@ -92,8 +92,8 @@ fn a_follower_whose_disk_hangs_is_not_ready_and_holds_up_no_purge() {
     disk.set_sync_delay(FOREVER);
     let first = group.propose(1).index;
     stays("a short lag", Duration::from_secs(1), is_ready);
-    let last = write(&group, 14).unwrap();
     wait_for("the follower not to be ready", || (!is_ready()).then_some(()));
+    let last = write(&group, 14).unwrap();
     purges(&group, leader, first);
     assert!(group.handle(leader).caught_up());
     disk.set_sync_delay(Duration::ZERO);

@@ -16,11 +16,12 @@ fn a_follower_that_lags_gets_a_snapshot_and_a_restart_begins_with_one() {
     let leader = group.leader();
     let lagging = group.alive().into_iter().find(|number| *number != leader).unwrap();
     group.stop(lagging);
-    let mut last = first;
+    let mut last = first.clone();
     for value in 0..200 {
         last = group.propose(value);
     }
-    wait_for("the log to be purged", || group.handle(leader).status().purged);
+    let purged = || group.handle(leader).status().purged.filter(|purged| *purged > first.index);
+    wait_for("what it lacks to be purged", purged);
     group.start(lagging).unwrap();
     group.converge(last.index);
     // It is counted only after its state can be read.
