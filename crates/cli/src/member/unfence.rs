@@ -36,7 +36,7 @@ pub(super) async fn run(
         match answer {
             Ok(member) => shown.unfenced.extend(member),
             Err(error) if error.is_passing() => {
-                output.note(&format!("warning: {address} stays fenced if it is: {error}"));
+                output.note(&format!("warning: {address} was not reached: {error}"));
                 shown.unreachable.push(address.clone());
             }
             Err(error) => refusal = Some(error.into()),

@@ -3,6 +3,7 @@
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use std::{fs, io};
 
 use clap::Args;
@@ -21,6 +22,8 @@ use crate::member::{found, member_address};
 /// know, and the group that did may be gone.
 const LAST_GENERATION: &str = "quorate-generation";
 
+/// The addresses may include machines that are gone.
+const ORIGIN_WAIT: Duration = Duration::from_secs(3);
 const DONE_BEFORE: &str = "these members were already restored from this backup: nothing was \
     changed, and later writes stay. To go back again, start every member on an empty directory";
 
@@ -129,9 +132,12 @@ async fn done_before(arguments: &Restore, backup: &Backup, global: &Global) -> O
     let addresses = found::addresses(members, global);
     let operator = connect_to(&addresses, global).ok()?;
     let asked = addresses.iter().filter_map(|address| operator.pinned(address).ok());
-    let asked: Vec<_> = asked
-        .map(|one| Box::pin(async move { one.get_origin().await.map(|origin| (one, origin)) }))
-        .collect();
+    // Not every member knows it at once.
+    let ask = async |one: client::Operator| {
+        let origin = one.with_deadline(ORIGIN_WAIT).get_origin().await.ok();
+        origin.filter(|origin| origin.group.is_some()).map(|origin| (one, origin)).ok_or(())
+    };
+    let asked: Vec<_> = asked.map(|one| Box::pin(ask(one))).collect();
     let ((member, origin), _) = select_ok(Some(asked).filter(|it| !it.is_empty())?).await.ok()?;
     let (contents, generation) = (backup.contents(), u16::try_from(origin.generation).ok()?);
     let client::proto::RestoreResponse { cluster_id, revision, key_revision } = origin.group?;
@@ -184,7 +190,8 @@ fn not_restored(error: client::Error) -> Failure {
     if error.reason() != Some("ALREADY_BOOTSTRAPPED") {
         return error.into();
     }
-    let remedy = "a restore overwrites nothing, so start every member on an empty directory";
+    let remedy = "a restore overwrites nothing. If most members still have their data, use \
+        `quorate member replace`; otherwise start every member on an empty directory";
     Failure::new(Code::Conflict, format!("{error}: {remedy}"))
 }
 

@@ -31,7 +31,8 @@ pub(super) fn check(
     }
     let message = format!(
         "group {cluster} is of generation {ours}, and a worker has served another group of \
-         generation {seen}: if this one is to replace it, restore it again with `--generation {}`",
+         generation {seen}: if this one is to replace it, restore it again with \
+         `--generation {}`; if the other group was a mistake, restart the worker",
         seen.saturating_add(1)
     );
     if leader.refused_generation.fetch_max(seen, Ordering::Relaxed) < seen {
