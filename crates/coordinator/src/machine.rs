@@ -3,6 +3,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use raft::{
     EntryMeta, Fault, Machine, Reply, RestoreError, SectionReader, SectionWriter, SnapshotError,
@@ -29,13 +30,25 @@ pub struct StateMachine {
     changed: bool,
     publisher: Publisher,
     history: Arc<History>,
+    level: Arc<AtomicU32>,
 }
 
 impl StateMachine {
     /// A machine with this state, publishing to the given places.
     #[must_use]
     pub fn new(state: State, publisher: Publisher, history: Arc<History>) -> Self {
-        Self { state, changed: false, publisher, history }
+        Self { state, changed: false, publisher, history, level: Arc::default() }
+    }
+
+    /// Follows the level of the state.
+    #[must_use]
+    pub fn level(&self) -> Arc<AtomicU32> {
+        Arc::clone(&self.level)
+    }
+
+    fn publish(&self, index: u64, term: u64) {
+        self.level.store(self.state.level(), Ordering::Relaxed);
+        self.publisher.publish(self.state.clone(), index, term);
     }
 
     fn run(&mut self, index: u64, context: &Context, batch: &[Request]) -> Vec<Outcome> {
@@ -107,7 +120,7 @@ impl Machine for StateMachine {
 
     fn applied(&mut self, index: u64, term: u64) {
         if std::mem::take(&mut self.changed) {
-            self.publisher.publish(self.state.clone(), index, term);
+            self.publish(index, term);
         } else {
             self.publisher.advance(index, term);
         }
@@ -133,7 +146,7 @@ impl Machine for StateMachine {
     ) -> Result<(), RestoreError> {
         self.state = read_state(sections)?;
         self.history.restored(self.state.revision());
-        self.publisher.publish(self.state.clone(), index, term);
+        self.publish(index, term);
         Ok(())
     }
 }

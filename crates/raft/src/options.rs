@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use net::tls::MemberTls;
@@ -64,6 +65,8 @@ pub struct Options {
     pub service_addresses: BTreeMap<String, String>,
     /// The newest behaviour level that this program knows, for the other members to ask.
     pub known_level: u32,
+    /// The behaviour level of the group, as far as the machine has applied.
+    pub level: Arc<AtomicU32>,
     /// Reads the wall clock in milliseconds since 1970, only to compare it with the others'.
     pub wall_ms: fn() -> u64,
     /// None: members speak plain TCP.
@@ -116,6 +119,7 @@ impl Options {
             client_address: String::new(),
             service_addresses: BTreeMap::new(),
             known_level: 0,
+            level: Arc::new(u32::MAX.into()),
             wall_ms: || 0,
             tls: None,
             backend: BackendKind::default(),

@@ -142,6 +142,7 @@ impl Coordinator {
         let (publisher, views) = Publisher::new(State::new(0));
         let machine = StateMachine::new(State::new(0), publisher, Arc::clone(&history));
         let mut options = options(config, client.address, backend);
+        options.level = machine.level();
         if let Some(etcd) = &etcd {
             let told = config.told_etcd(etcd.address);
             options.service_addresses.insert(etcd::SERVICE.to_owned(), told);

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -16,6 +17,9 @@ use crate::replica::Replica;
 use crate::succession::fence::{self, Successor};
 
 pub(crate) const EVERY: Duration = Duration::from_millis(400);
+/// Below this level members tell each other only what every released version does, until somebody
+/// else answers at one of their addresses: the fence is a matter between two groups.
+const EXTENDED_LEVEL: u32 = 7;
 /// Nothing depends on clocks but the times that people read, so this is generous.
 const CLOCK_SKEW_MAX_MS: u64 = 10_000;
 
@@ -69,8 +73,23 @@ pub(crate) fn probed(replica: &Replica) -> Probed {
     probed
 }
 
+/// See [`EXTENDED_LEVEL`].
+pub(crate) fn is_extended(replica: &Replica) -> bool {
+    replica.options.level.load(Ordering::Relaxed) >= EXTENDED_LEVEL
+}
+
 /// Whoever answers at the addresses of the other members.
 pub(crate) async fn ask_all(replica: &Replica) -> Vec<(Member, ProbeResponse)> {
+    if !is_extended(replica) {
+        let asked = replica.others().0.into_iter().map(|other| async move {
+            let told = replica.peers.probe(&other, None, lease(&replica.options.timers)).await;
+            Some((other, told.ok()?))
+        });
+        let answers: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+        if answers.iter().all(|(asked, told)| replica.peers.is_ours(asked, told)) {
+            return answers;
+        }
+    }
     let prober = &Prober {
         cluster_id: replica.dir.cluster().map(|id| id.to_string()).unwrap_or_default(),
         peer_address: replica.me.peer_address.clone(),
@@ -99,7 +118,9 @@ async fn round(replica: &Replica) {
         replica.learn_lineage(&told.lineage).await;
         let member = asked.member;
         probed.fenced.extend(told.fenced.then_some(member));
-        probed.disk_full.extend((told.disk_low && !told.has_room).then_some(member));
+        // Released versions take no writes on a low disk; later ones say so, or it is not known.
+        let is_known = told.known_level < EXTENDED_LEVEL || told.committed.is_some();
+        probed.disk_full.extend((told.disk_low && is_known && !told.has_room).then_some(member));
         probed.old_members.extend(told.old_members);
         if let Some(ahead_s) = skew_s(told.wall_ms, before_ms, after_ms) {
             probed.clock_skews_s.insert(member, ahead_s);

@@ -374,8 +374,7 @@ impl pb::raft_service_server::RaftService for Service {
             Some(doubt) => Some(self.sighting(doubt).await),
             None => None,
         };
-        let seats = self.replica.status.seats();
-        Ok(Response::new(pb::ProbeResponse {
+        let mut told = pb::ProbeResponse {
             cluster_id: self.replica.dir.cluster().map(|id| id.to_string()).unwrap_or_default(),
             member: self.replica.me.member,
             has_data: self.replica.has_data().await,
@@ -393,11 +392,16 @@ impl pb::raft_service_server::RaftService for Service {
             claimed_by: self.replica.claimed_by(),
             fenced: self.replica.peers.is_fenced(),
             old_members: self.replica.old_members(),
-            member_addresses: seats.into_iter().map(|seat| seat.member.peer_address).collect(),
-            committed: Some(self.replica.log.committed()),
-            has_room: !self.replica.disk.is_full(),
-            wall_ms: (self.replica.options.wall_ms)(),
-        }))
+            ..pb::ProbeResponse::default()
+        };
+        if message.prober.is_some() || crate::membership::probing::is_extended(&self.replica) {
+            let seats = self.replica.status.seats().into_iter();
+            told.member_addresses = seats.map(|seat| seat.member.peer_address).collect();
+            told.committed = Some(self.replica.log.committed());
+            told.has_room = !self.replica.disk.is_full();
+            told.wall_ms = (self.replica.options.wall_ms)();
+        }
+        Ok(Response::new(told))
     }
 }
 
