@@ -12,8 +12,9 @@ impl Auth for Etcd {
         &self,
         request: Request<AuthenticateRequest>,
     ) -> Result<Response<AuthenticateResponse>, Status> {
+        let port = request.extensions().get::<net::Remote>().map_or(0, |remote| remote.port);
         let AuthenticateRequest { name, password } = request.into_inner();
-        let token = self.core.gate.log_in(&name, password).await;
+        let token = self.core.gate.log_in(&name, password, port).await;
         let off = || Status::failed_precondition("etcdserver: authentication is not enabled");
         let token = token.map_err(|refusal| errors::not_admitted(&refusal))?.ok_or_else(off)?;
         Ok(Response::new(AuthenticateResponse { header: self.header(None), token }))

@@ -17,6 +17,8 @@ pub type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 pub struct Remote {
     /// Unspecified if it is not known.
     pub address: IpAddr,
+    /// Tells the connections of one address apart.
+    pub port: u16,
     pub is_encrypted: bool,
     /// Its address had too many connections already; set by whoever counts them.
     pub is_over_limit: bool,
@@ -28,6 +30,7 @@ impl Remote {
     /// Nothing is known of it.
     pub const UNKNOWN: Self = Self {
         address: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+        port: 0,
         is_encrypted: false,
         is_over_limit: false,
         identity: None,
@@ -41,6 +44,7 @@ impl Remote {
         let certificate = session.and_then(|session| session.peer_certificates()?.first());
         Self {
             address: socket.peer_addr().map_or(Self::UNKNOWN.address, |at| at.ip().to_canonical()),
+            port: socket.peer_addr().map_or(0, |at| at.port()),
             is_encrypted: session.is_some(),
             is_over_limit: false,
             identity: certificate.and_then(Identity::of).map(Arc::new),

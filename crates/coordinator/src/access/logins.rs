@@ -1,8 +1,9 @@
 //! Checks passwords so that guessing is slow, and only for whoever guesses: each name at each
-//! address has a queue of its own, which remembers its last results.
+//! address has a queue of its own, which remembers its last results. Connections take turns in it,
+//! and one that has logged in does not queue again.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,7 +33,8 @@ pub(super) struct Logins {
 
 #[derive(Debug, Default)]
 struct Queues {
-    by_caller: BTreeMap<(IpAddr, UserName), Arc<Mutex<Queue>>>,
+    /// With a port: of one connection.
+    by_caller: BTreeMap<(IpAddr, Option<u16>, UserName), Arc<Mutex<Queue>>>,
     /// How many were left by the last sweep.
     swept: usize,
 }
@@ -49,23 +51,32 @@ impl Logins {
     /// so that a caller who hangs up is in the audit as well.
     pub(super) async fn check(
         &self,
-        from: IpAddr,
+        from: SocketAddr,
         name: UserName,
         credential: Option<Credential>,
         given: String,
         failed: impl FnOnce() -> Refusal,
     ) -> Result<String, Refusal> {
-        let mut queue = self.queue(from, &name).lock_owned().await;
+        let salt = match credential {
+            Some(Credential::Password { salt, .. }) => Some(salt),
+            _ => None,
+        };
+        let hash = TokenHash::of(&format!("{salt:?}{given}"));
+        let mut connection = self.queue(from.ip(), Some(from.port()), &name).lock_owned().await;
+        // Any other password ends the trust, so that it allows no more than one quick guess.
+        connection.results.retain(|(known, _)| known.matches(&hash));
+        if let Some((_, Some(token))) = connection.results.front() {
+            let token = token.clone();
+            connection.kept_until = Instant::now() + KEPT;
+            return Ok(token);
+        }
+        let mut queue = self.queue(from.ip(), None, &name).lock_owned().await;
         // A remembered password waits, too. Otherwise no answer at once would mean "wrong", and
         // whoever hangs up then could guess without any pause.
         if queue.paused_until > Instant::now() {
             sleep_until(queue.paused_until).await;
         }
-        let salt = match credential {
-            Some(Credential::Password { salt, .. }) => Some(salt),
-            _ => None,
-        };
-        let (began, hash) = (Instant::now(), TokenHash::of(&format!("{salt:?}{given}")));
+        let began = Instant::now();
         let known = queue.results.iter().find(|(known, _)| known.matches(&hash)).cloned();
         let token = if let Some((_, token)) = known {
             drop(queue);
@@ -90,6 +101,11 @@ impl Logins {
             .await
             .map_err(|_| Refusal::Undecided)?
         };
+        if token.is_some() {
+            connection.results.push_front((hash, token.clone()));
+            connection.kept_until = began + KEPT;
+        }
+        drop(connection);
         let judged = token.ok_or_else(failed);
         if judged.is_err() {
             sleep_until(began + PAUSE).await;
@@ -97,7 +113,7 @@ impl Logins {
         judged
     }
 
-    fn queue(&self, from: IpAddr, name: &UserName) -> Arc<Mutex<Queue>> {
+    fn queue(&self, from: IpAddr, port: Option<u16>, name: &UserName) -> Arc<Mutex<Queue>> {
         let (now, mut queues) = (Instant::now(), self.queues.lock());
         if queues.by_caller.len() > SWEEP_FROM.max(queues.swept * 2) {
             queues.by_caller.retain(|_, queue| {
@@ -107,7 +123,7 @@ impl Logins {
             queues.swept = queues.by_caller.len();
         }
         let empty = Queue { results: VecDeque::new(), paused_until: now, kept_until: now };
-        let queue = queues.by_caller.entry((from, name.clone()));
+        let queue = queues.by_caller.entry((from, port, name.clone()));
         Arc::clone(queue.or_insert_with(|| Mutex::new(empty).into()))
     }
 }
@@ -127,11 +143,14 @@ mod tests {
     use super::*;
 
     async fn is_right(logins: &Logins, host: u32, name: &str, given: &str) -> bool {
+        is_right_from(logins, (IpAddr::V4(host.into()), 0).into(), name, given).await
+    }
+
+    async fn is_right_from(logins: &Logins, from: SocketAddr, name: &str, given: &str) -> bool {
         let (user, salt) = (UserName::new(name).unwrap(), [0; 16]);
         let token = TokenHash::of(&password::stretch(&user, "right", salt, 1));
         let credential =
             (name != "nobody").then_some(Credential::Password { token, salt, rounds: 1 });
-        let from = IpAddr::V4(host.into());
         logins.check(from, user, credential, given.into(), || Refusal::Anonymous).await.is_ok()
     }
 
@@ -148,6 +167,21 @@ mod tests {
             assert_eq!(tokio::join!(join_all(guesses), others).0, [false; 4]);
             assert_eq!(began.elapsed(), PAUSE * 4);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn guesses_from_the_same_address_delay_a_new_connection_once_and_an_open_one_never() {
+        let (logins, began) = (Logins::default(), Instant::now());
+        let log_in =
+            |port, given| is_right_from(&logins, ([10, 0, 0, 1], port).into(), "anna", given);
+        assert!(log_in(1, "right").await);
+        let guesses = ["a", "b", "c", "d"].map(|guess| log_in(2, guess));
+        let others = async {
+            assert_eq!(log_in(1, "right").now_or_never(), Some(true));
+            assert!(log_in(3, "right").await);
+            assert_eq!(began.elapsed(), PAUSE);
+        };
+        assert_eq!(tokio::join!(join_all(guesses), others).0, [false; 4]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -169,7 +203,7 @@ mod tests {
         let logins = Logins::default();
         assert!(is_right(&logins, 0, "anna", "right").await);
         for host in 1..3_000 {
-            logins.queue(IpAddr::V4(host.into()), &UserName::new("anna").unwrap());
+            logins.queue(IpAddr::V4(host.into()), None, &UserName::new("anna").unwrap());
         }
         assert!(logins.queues.lock().by_caller.len() <= SWEEP_FROM + 1);
         let _busy = logins.processor.lock().await;

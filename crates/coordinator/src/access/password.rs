@@ -37,8 +37,13 @@ pub fn credential(
 
 impl Gate {
     /// The token for this password; a user's token counts as its password. None: this group lets
-    /// everybody in and has no users, so the client is to go on without one.
-    pub async fn log_in(&self, name: &str, password: String) -> Result<Option<String>, Refusal> {
+    /// everybody in and has no users, so the client is to go on without one. `port` is the caller's.
+    pub async fn log_in(
+        &self,
+        name: &str,
+        password: String,
+        port: u16,
+    ) -> Result<Option<String>, Refusal> {
         let is_fresh = self.catch_up().await;
         let state = self.views.now().state;
         if !self.is_strict && state.users().len() == 0 {
@@ -65,7 +70,10 @@ impl Gate {
         }
         let from = Caller::current().map_or(net::Remote::UNKNOWN.address, |caller| caller.address);
         let failed = || wrong(credential.map_or(UNKNOWN, |_| name.as_str()));
-        let token = self.logins.check(from, name.clone(), credential, password, failed).await?;
+        let token = self
+            .logins
+            .check((from, port).into(), name.clone(), credential, password, failed)
+            .await?;
         // The password may have been changed meanwhile.
         if holds(&token) { Ok(Some(token)) } else { Err(failed()) }
     }
