@@ -12,22 +12,22 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use client::proto as v1;
-use client::{Endpoints, Operator, Options};
+use client::{AuthorizedChannel, Credentials, Operator};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::lease_client::LeaseClient;
 use serde_json::Value;
-use tests::members::{Group, MEMBERS, Member};
+use tests::members::{Group, MEMBERS, Member, Workers};
 use tests::processes::{json, wait_for};
-use tonic::transport::Channel;
 
 /// Writes after each member that was replaced, before the next one.
 const BETWEEN: usize = 300;
 const LEASE: i64 = 7;
+/// What only the new version knows.
+const STRICT: [&str; 2] = ["--auth-bind-sessions=true", "--auth-hide-users=true"];
 
 /// Announces one channel after the other until it is told to end; how long the longest took.
-async fn write(endpoints: Endpoints, written: Arc<AtomicUsize>, end: Arc<AtomicBool>) -> Duration {
-    let operator = Operator::connect(&endpoints, Options::default());
+async fn write(operator: Operator, written: Arc<AtomicUsize>, end: Arc<AtomicBool>) -> Duration {
     let mut longest = Duration::ZERO;
     while !end.load(Ordering::Relaxed) {
         let channel = v1::ChannelSpec {
@@ -45,9 +45,8 @@ async fn write(endpoints: Endpoints, written: Arc<AtomicUsize>, end: Arc<AtomicB
 
 /// A put and a renewal through each member, which all but the leader forward. They are made while
 /// no member restarts, because etcd clients do not repeat a write.
-async fn use_etcd(addresses: Vec<String>, step: usize) {
-    for (at, address) in addresses.into_iter().enumerate() {
-        let channel = Channel::from_shared(format!("http://{address}")).unwrap().connect_lazy();
+async fn use_etcd(channels: Vec<AuthorizedChannel>, step: usize) {
+    for (at, channel) in channels.into_iter().enumerate() {
         let (mut kv, mut leases) = (KvClient::new(channel.clone()), LeaseClient::new(channel));
         if (step, at) == (0, 0) {
             leases.lease_grant(pb::LeaseGrantRequest { id: LEASE, ttl: 600 }).await.unwrap();
@@ -87,7 +86,12 @@ fn main() {
     for old in old {
         println!("from {}", old.display());
         let folder = tempfile::tempdir().unwrap();
-        upgrade(&unpacked(old, folder.path()), new);
+        let old = unpacked(old, folder.path());
+        upgrade(&old, new, false);
+        if has_flag(&old, "--tls-cert") {
+            println!("with TLS and users");
+            upgrade(&old, new, true);
+        }
     }
 }
 
@@ -107,21 +111,37 @@ fn unpacked(binary: &Path, folder: &Path) -> PathBuf {
     path
 }
 
-fn upgrade(old: &Path, new: &Path) {
-    let help = Command::new(old).args(["serve", "--help"]).output().unwrap().stdout;
+fn has_flag(binary: &Path, flag: &str) -> bool {
+    let help = Command::new(binary).args(["serve", "--help"]).output().unwrap().stdout;
+    String::from_utf8_lossy(&help).contains(flag)
+}
+
+/// All that a version knows, beside the member's certificate.
+fn flags(member: &Member, has_ports: bool, is_new: bool) -> Vec<String> {
+    let tls = member.flags.iter().filter(|flag| flag.starts_with("--tls-")).cloned();
+    let ports = every_port(member).into_iter().filter(|_| has_ports || is_new);
+    tls.chain(ports).chain(STRICT.map(String::from).into_iter().filter(|_| is_new)).collect()
+}
+
+fn upgrade(old: &Path, new: &Path, is_secured: bool) {
     // The journal came with the ports.
-    let old_has_ports = String::from_utf8_lossy(&help).contains("--etcd-listen");
-    let ports_of = |binary: &Path| {
-        if binary == new || old_has_ports { every_port } else { |_: &Member| Vec::new() }
+    let old_has_ports = has_flag(old, "--etcd-listen");
+    let prepare = |member: &mut Member| {
+        (member.binary, member.flags) = (Some(old.to_owned()), flags(member, old_has_ports, false));
     };
-    let mut group = Group::found(None, |member| {
-        (member.binary, member.flags) = (Some(old.to_owned()), ports_of(old)(member));
-    });
-    let etcd: Vec<String> = group.members.iter().map(|it| it.addresses.etcd.clone()).collect();
-    let mut steps = 0..;
-    let endpoints = group.coordinators().parse::<Endpoints>().unwrap();
+    let mut group =
+        if is_secured { Group::secured(&MEMBERS, prepare) } else { Group::found(None, prepare) };
+    let credentials = if is_secured { group.token("root") } else { Credentials::default() };
+    let etcd = |group: &Group| {
+        group.members.iter().map(|it| group.channel(&it.addresses.etcd, &credentials)).collect()
+    };
+    let workers = is_secured.then(|| Workers::serving(&group));
+    let sessions = || workers.as_ref().map(|workers| workers.count("registered"));
+    let channels = |group: &Group| json(&group.ask(&["channel", "list"])).as_array().unwrap().len();
+    let (sessions_before, channels_before, mut steps) = (sessions(), channels(&group), 0..);
+    let operator = group.operator(credentials.clone());
     let (written, end) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
-    let writer = group.runtime.spawn(write(endpoints, Arc::clone(&written), Arc::clone(&end)));
+    let writer = group.runtime.spawn(write(operator, Arc::clone(&written), Arc::clone(&end)));
     let long_name = format!("rg create {}", "g".repeat(200));
     for (from, to) in [(old, new), (new, old), (old, new)] {
         for number in MEMBERS {
@@ -129,7 +149,7 @@ fn upgrade(old: &Path, new: &Path) {
                 // The old program knows no journal: the log goes back to where it was first.
                 replace(&mut group, number, from, |_| vec!["--raft-backend=sled".into()]);
             }
-            replace(&mut group, number, to, ports_of(to));
+            replace(&mut group, number, to, |member| flags(member, old_has_ports, to == new));
             // In a mixed group, once with a leader of each version.
             for leader in [number, number % 3 + 1] {
                 if group.agreed().0 != leader {
@@ -137,7 +157,7 @@ fn upgrade(old: &Path, new: &Path) {
                 }
                 assert!(!group.run(&long_name).status.success(), "it needs the newest level");
                 if old_has_ports {
-                    group.runtime.block_on(use_etcd(etcd.clone(), steps.next().unwrap()));
+                    group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
                 }
                 let enough = written.load(Ordering::Relaxed) + BETWEEN;
                 wait_for("further writes", || written.load(Ordering::Relaxed) >= enough);
@@ -151,11 +171,11 @@ fn upgrade(old: &Path, new: &Path) {
     let raise = ["member", "raise-level", &state::level::KNOWN.to_string()];
     assert!(group.ask(&raise).status.success(), "the level is raised");
     group.must(&long_name);
-    group.runtime.block_on(use_etcd(etcd, steps.next().unwrap()));
+    group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
     end.store(true, Ordering::Relaxed);
     let longest = group.runtime.block_on(writer).unwrap();
     let written = written.load(Ordering::Relaxed);
-    let listed = json(&group.ask(&["channel", "list"]));
-    assert_eq!(listed.as_array().unwrap().len(), written, "every acknowledged write is there");
+    assert_eq!(sessions(), sessions_before, "no worker has lost its session");
+    assert_eq!(channels(&group) - channels_before, written, "every acknowledged write is there");
     println!("{written} writes, none failed or lost; the longest took {longest:?}");
 }
