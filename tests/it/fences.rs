@@ -59,7 +59,7 @@ fn old_members_are_fenced_after_a_recover_until_it_is_undone() {
     is_unhealthy(&mut group, 2, &["stop the old members [2, 3]", new]);
     let stale = at(&mut group, 2, "--consistency stale");
     group.says(&format!("channel list --timeout 2s {stale}"), 5, "is fenced");
-    group.must(&format!("snapshot save old {stale}"));
+    group.says(&format!("snapshot save old {stale}"), 0, "`--generation` above");
     assert_eq!(group.must("snapshot restore old --dry-run")["backup"]["keys"], 2);
     group.says("member unfence", 4, "stop");
     let operator = group.member(2).operator.clone();
@@ -182,4 +182,40 @@ fn a_later_group_fences_an_earlier_one_of_the_same_generation() {
     group.start(&[2]);
     is_fenced(&mut group, 2);
     is_unhealthy(&mut group, 1, &["member 2 of the replaced group"]);
+    let both = json(&group.says("health", 6, "different groups"));
+    assert!(both["findings"].to_string().contains("member 2"), "{both}");
+}
+
+#[test]
+fn a_group_of_one_is_fenced_at_an_address_of_its_successor() {
+    let mut group = Group::alone();
+    group.must("snapshot save backup");
+    group.member(1).kill();
+    group.member(1).data = group.file("new");
+    group.start(&MEMBERS);
+    group.must(&format!("snapshot restore backup {}", group.listed(&MEMBERS)));
+    wait_for("the second member to know its lineage", || group.file("2/lineage").exists());
+    group.agreed();
+    group.member(1).kill();
+    group.member(1).data = group.file("1");
+    group.start(&[1]);
+    is_fenced(&mut group, 1);
+    is_unhealthy(&mut group, 2, &["member 1 of the replaced group"]);
+}
+
+#[test]
+fn a_member_of_a_copy_that_is_started_at_a_wrong_address_fences_nobody() {
+    let mut group = Group::found(None, |_| {});
+    group.must("snapshot save backup");
+    group.start(&[4, 5]);
+    group.must(&format!("snapshot restore backup {}", group.listed(&[4, 5])));
+    [3, 4, 5].into_iter().for_each(|member| group.member(member).kill());
+    group.member(4).addresses = group.members[2].addresses.clone();
+    group.start(&[4]);
+    // Several rounds of probes.
+    let begun = std::time::Instant::now();
+    while begun.elapsed().as_secs() < 3 {
+        assert!(!group.member(1).log().contains("is fenced"));
+        put(&mut group, 1, "k");
+    }
 }

@@ -35,9 +35,14 @@ pub(crate) async fn check(
     }
     let Err(mixed) = connect(global)?.survey(&global.coordinators).await else { return Ok(()) };
     let Some(successor) = mixed.successor() else {
-        let is_verdict = matches!(command, Command::Health(_) | Command::Status(_));
-        let code = if is_verdict { Code::Unhealthy } else { Code::Conflict };
-        return Err(Failure::new(code, mixed.to_string()));
+        let (Command::Health(arguments) | Command::Status(arguments)) = command else {
+            return Err(Failure::new(Code::Conflict, mixed.to_string()));
+        };
+        // If one of them has replaced another, either side names whom to stop.
+        global.coordinators = mixed.0.iter().take(1).flat_map(|it| it.addresses.clone()).collect();
+        output.note(&format!("{mixed}. Only the first is asked"));
+        arguments.mixed = Some(mixed.to_string());
+        return Ok(());
     };
     output.note(&format!("{mixed}. Only the highest generation is asked"));
     global.coordinators.clone_from(&successor.addresses);

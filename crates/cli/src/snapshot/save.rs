@@ -161,7 +161,22 @@ async fn download(
         let reason = format!("the stream ended after {bytes} of {total} bytes: save it again");
         return Err(Failure::new(Code::Unavailable, reason));
     }
+    if global.consistency.is_some() {
+        warn_if_shut_out(global, output).await;
+    }
     Ok(bytes)
+}
+
+/// Unlike the directory of a fenced member, its backup does not know of the successor.
+async fn warn_if_shut_out(global: &Global, output: &Output) -> Option<()> {
+    let asked = client::proto::ListFindingsRequest { read: global.read() };
+    let findings = connect(global).ok()?.list_findings(asked).await.ok()?.findings;
+    let cause = findings.into_iter().find(|it| it.reason == "member_shut_out")?.text;
+    output.note(&format!(
+        "warning: {cause}. This backup lacks what was acknowledged elsewhere since; restore it only \
+         with a `--generation` above all that were used"
+    ));
+    Some(())
 }
 
 /// Deletes the oldest backups of one group. Those of other groups stay: an empty group that was

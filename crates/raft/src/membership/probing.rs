@@ -28,6 +28,8 @@ const CLOCK_SKEW_MAX_MS: u64 = 10_000;
 pub struct Probed {
     /// Other members that are fenced.
     pub fenced: Vec<u64>,
+    /// Whether the disk of any member is nearly full.
+    pub has_low_disk: bool,
     /// Members without room for writes.
     pub disk_full: Vec<u64>,
     /// Running members of groups that this one has replaced.
@@ -67,6 +69,7 @@ pub(crate) async fn watch(replica: Arc<Replica>) {
 pub(crate) fn probed(replica: &Replica) -> Probed {
     let mut probed = replica.probes.others.lock().clone();
     probed.disk_full.extend(replica.disk.is_full().then_some(replica.me.member));
+    probed.has_low_disk |= replica.disk.is_low();
     probed.old_members.extend(replica.old_members());
     probed.old_members.sort_by_key(|old| (old.cluster_id.clone(), old.member));
     probed.old_members.dedup_by_key(|old| (old.cluster_id.clone(), old.member));
@@ -80,8 +83,13 @@ pub(crate) fn is_extended(replica: &Replica) -> bool {
 
 /// Whoever answers at the addresses of the other members.
 pub(crate) async fn ask_all(replica: &Replica) -> Vec<(Member, ProbeResponse)> {
+    let mut others = replica.others().0;
+    if others.is_empty() {
+        // A group of one can meet its successor only at its own address, and so calls back.
+        others = replica.visiting_successors();
+    }
     if !is_extended(replica) {
-        let asked = replica.others().0.into_iter().map(|other| async move {
+        let asked = others.iter().cloned().map(|other| async move {
             let told = replica.peers.probe(&other, None, lease(&replica.options.timers)).await;
             Some((other, told.ok()?))
         });
@@ -96,7 +104,7 @@ pub(crate) async fn ask_all(replica: &Replica) -> Vec<(Member, ProbeResponse)> {
         has_leader: replica.place().leader.is_some(),
         lineage: replica.lineage_record(),
     };
-    let asked = replica.others().0.into_iter().map(|other| async move {
+    let asked = others.into_iter().map(|other| async move {
         let told = replica.peers.introduce(&other, prober.clone(), lease(&replica.options.timers));
         let told = told.await.ok()?;
         Some((other, told))
@@ -118,6 +126,7 @@ async fn round(replica: &Replica) {
         replica.learn_lineage(&told.lineage).await;
         let member = asked.member;
         probed.fenced.extend(told.fenced.then_some(member));
+        probed.has_low_disk |= told.disk_low;
         // Released versions take no writes on a low disk; later ones say so, or it is not known.
         let is_known = told.known_level < EXTENDED_LEVEL || told.committed.is_some();
         probed.disk_full.extend((told.disk_low && is_known && !told.has_room).then_some(member));

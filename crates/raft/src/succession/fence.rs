@@ -1,6 +1,6 @@
 //! A member that has met the successor of its group takes no part in Raft and knows no leader, also
 //! after a restart, until an operator lifts the fence. Only an answer from an address that it has
-//! dialled itself counts, so no caller can fence it.
+//! dialled itself counts.
 
 use std::io;
 use std::path::Path;
@@ -87,7 +87,9 @@ impl Successor {
                 let (cluster_id, generation) = (told.cluster_id.clone(), theirs.generation);
                 let found =
                     found.get_or_insert(Self { cluster_id, generation, met_at: Vec::new() });
-                found.met_at.push((asked.member, asked.peer_address.clone()));
+                if found.cluster_id == told.cluster_id {
+                    found.met_at.push((asked.member, asked.peer_address.clone()));
+                }
             }
         }
         found
@@ -103,7 +105,8 @@ impl Replica {
     pub(crate) fn fenced(&self) -> Option<Trouble> {
         let successor = self.peers.fence.borrow().clone()?;
         let members = self.status.seats().into_iter().map(|seat| seat.member.member);
-        let old = members.filter(|member| successor.met_at.iter().all(|(at, _)| at != member));
+        let is_taken = |member: &u64| successor.met_at.iter().any(|(at, _)| at == member);
+        let old = members.filter(|member| *member == self.me.member || !is_taken(member));
         Some(Trouble::Fenced { member: self.me.member, old: old.collect(), successor })
     }
 }

@@ -81,9 +81,13 @@ impl Replica {
         self.lineage.lock().clone().filter(|_| self.snapshots.newest().is_some())
     }
 
-    /// The same for a probe.
+    /// The same for a probe. A member that was started at an address where its group does not know
+    /// it, and so serves nobody, has replaced nothing there.
     pub(crate) fn lineage_record(&self) -> Bytes {
-        self.lineage().as_ref().map(Lineage::encode).unwrap_or_default()
+        let seat = self.status.member(self.me.member);
+        let is_astray = seat.is_some_and(|seat| seat.peer_address != self.me.peer_address)
+            && self.place().leader.is_none();
+        self.lineage().filter(|_| !is_astray).as_ref().map(Lineage::encode).unwrap_or_default()
     }
 
     /// Durable when it returns.

@@ -9,7 +9,7 @@ use proto::raft::v1::{OldMember, Prober};
 use tokio::time::Instant;
 
 use crate::election::evidence::lease;
-use crate::member::ClusterId;
+use crate::member::{ClusterId, Member};
 use crate::replica::Replica;
 use crate::succession::lineage::Lineage;
 
@@ -26,6 +26,8 @@ pub(crate) struct Visitor {
     /// One that does not tell may have one.
     has_leader: bool,
     is_replaced: bool,
+    /// It says that its group has replaced this one.
+    is_successor: bool,
 }
 
 impl Replica {
@@ -43,17 +45,27 @@ impl Replica {
         let its = prober.and_then(|prober| Lineage::decode(&prober.lineage));
         let is_replaced =
             self.lineage().is_some_and(|ours| ours.replaces(cluster.as_str(), its.as_ref()));
+        let is_successor = its
+            .zip(self.dir.cluster())
+            .is_some_and(|(its, ours)| its.replaces(ours.as_str(), self.lineage().as_ref()));
         let (key, seen, mut visitors) = ((cluster, member), Instant::now(), self.visitors());
         if visitors.len() >= VISITORS_MAX && !visitors.contains_key(&key) {
             return;
         }
-        let new = Visitor { seen, address: String::new(), has_leader: true, is_replaced };
+        let new = Visitor {
+            seen,
+            address: String::new(),
+            has_leader: true,
+            is_replaced,
+            is_successor: false,
+        };
         let visitor = visitors.entry(key).or_insert(new);
         visitor.seen = seen;
         visitor.is_replaced |= is_replaced;
         if let Some(prober) = prober {
             let plain = prober.peer_address.chars().filter(char::is_ascii_graphic);
             visitor.address = plain.take(ADDRESS_CHARS_MAX).collect();
+            visitor.is_successor = is_successor;
             visitor.has_leader = prober.has_leader;
         }
     }
@@ -63,6 +75,18 @@ impl Replica {
         let visitors = self.visitors();
         let led = visitors.iter().find(|(_, visitor)| visitor.has_leader);
         led.map(|((cluster, _), _)| cluster.to_string()).unwrap_or_default()
+    }
+
+    /// Those who say that they have replaced this group, and look for a member at this address.
+    pub(crate) fn visiting_successors(&self) -> Vec<Member> {
+        let visitors = self.visitors();
+        let successors = visitors.iter().filter(|(_, visitor)| visitor.is_successor);
+        let member = |((_, member), visitor): (&(_, u64), &Visitor)| Member {
+            member: *member,
+            peer_address: visitor.address.clone(),
+            client_address: String::new(),
+        };
+        successors.map(member).collect()
     }
 
     /// Those of groups that this one has replaced.

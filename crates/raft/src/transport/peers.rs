@@ -157,12 +157,6 @@ impl Peers {
     pub(crate) fn answered<T>(&self, by: &Member, answer: Result<T, Status>) -> Result<T, Status> {
         let mut strangers = self.strangers.lock();
         match &answer {
-            Ok(_) => {
-                if strangers.remove(&by.member).is_some() {
-                    // Connections for other purposes may still lead to the stranger.
-                    self.disconnect(|address| address == by.peer_address);
-                }
-            }
             Err(status) if status.code() == Code::FailedPrecondition => {
                 // The name may resolve to another address by now; only a new connection asks.
                 self.disconnect(|address| address == by.peer_address);
@@ -172,7 +166,14 @@ impl Peers {
                     tracing::error!(member = %by, says, "another member answers at this address");
                 }
             }
-            Err(_) => {}
+            // A call that only takes long says nothing of who is there.
+            Err(status) if status.code() == Code::DeadlineExceeded => {}
+            Ok(_) | Err(_) => {
+                if strangers.remove(&by.member).is_some() {
+                    // Connections for other purposes may still lead to the stranger.
+                    self.disconnect(|address| address == by.peer_address);
+                }
+            }
         }
         answer
     }
