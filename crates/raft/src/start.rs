@@ -413,7 +413,8 @@ fn config(options: &Options) -> Result<Config, StartError> {
         max_payload_entries: 1024,
         max_append_entries: Some(4096),
         api_batch_capacity: 4096,
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(options.snapshot_every_entries.max(1)),
+        // `retention.rs` asks for them: openraft does not know how large one is.
+        snapshot_policy: SnapshotPolicy::Never,
         // `retention.rs` purges: openraft would not keep the log behind a snapshot that it sends.
         max_in_snapshot_log_to_keep: u64::MAX,
         replication_lag_threshold: options

@@ -13,6 +13,10 @@ use crate::space::disk::{RESERVE_BYTES, Usage};
 
 /// A busy log grows by tens of megabytes a second.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// A large state is written again only after so much log that this is worth it: a share of its
+/// bytes, or entries that take about as long to replay as it takes to read.
+const SNAPSHOT_SHARE: u64 = 4;
+const SNAPSHOT_BYTES_PER_ENTRY: u64 = 4_096;
 /// In place of the options while the disk is low.
 const LOW_SNAPSHOT_EVERY_BYTES: u64 = 8 << 20;
 const LOW_KEEP_LOG_BYTES: u64 = 4 << 20;
@@ -37,20 +41,14 @@ async fn run(replica: &Arc<Replica>) -> Option<()> {
         if applied != replica.status.applied() {
             (applied, quiet_since) = (replica.status.applied(), Instant::now());
         }
-        let mut due_bytes = options.snapshot_every_bytes;
-        if low.is_some() {
-            due_bytes = due_bytes.min(LOW_SNAPSHOT_EVERY_BYTES);
-        }
-        if quiet_since.elapsed() >= options.snapshot_quiet {
-            // So that a restart of a group at rest replays next to nothing.
-            due_bytes = due_bytes.min(options.snapshot_quiet_bytes);
-        }
+        let is_quiet = quiet_since.elapsed() >= options.snapshot_quiet;
+        let mut due_bytes = due_bytes(replica, low.is_some(), is_quiet);
         if replica.disk.is_full() && asked_at.elapsed() >= options.snapshot_quiet {
             // A delete of a few bytes may have made the state much smaller.
             due_bytes = 1;
         }
         // Raft ignores the wish while it writes another snapshot, and the bytes then stay counted.
-        if replica.log.grown_bytes() >= due_bytes.max(1) {
+        if replica.log.grown_bytes() >= due_bytes.max(1) || has_enough_entries(replica) {
             raft.trigger().snapshot().await.ok()?;
             asked_at = Instant::now();
         }
@@ -65,6 +63,26 @@ async fn run(replica: &Arc<Replica>) -> Option<()> {
         }
         sleep(LOOK_EVERY).await;
     }
+}
+
+/// By how much the log has to grow before the next snapshot.
+fn due_bytes(replica: &Replica, is_low: bool, is_quiet: bool) -> u64 {
+    let options = &replica.options;
+    if is_low {
+        let low = if is_quiet { options.snapshot_quiet_bytes } else { LOW_SNAPSHOT_EVERY_BYTES };
+        return low.min(options.snapshot_every_bytes);
+    }
+    let share = replica.snapshots.newest().map_or(0, |file| file.info.bytes) / SNAPSHOT_SHARE;
+    let busy = options.snapshot_every_bytes.max(share);
+    // So that a restart of a group at rest replays little.
+    if is_quiet { busy.min(options.snapshot_quiet_bytes.max(share / 4)) } else { busy }
+}
+
+fn has_enough_entries(replica: &Replica) -> bool {
+    let newest = replica.snapshots.newest();
+    let (index, bytes) = newest.map_or((0, 0), |file| (file.info.index, file.info.bytes));
+    let entries = replica.status.applied().map_or(0, |at| at.index).saturating_sub(index);
+    entries >= replica.options.snapshot_every_entries.max(bytes / SNAPSHOT_BYTES_PER_ENTRY).max(1)
 }
 
 /// None unless the disk is low.
