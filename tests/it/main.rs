@@ -16,6 +16,7 @@ mod descriptors;
 mod directories;
 mod drains;
 mod etcd;
+mod etcd_keys;
 mod fences;
 mod field_reports;
 mod files;

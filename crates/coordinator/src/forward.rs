@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use prost::Message;
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
-use proto::members::{Answered, Asked, Refused, Renewed};
+use proto::members::{Answered, Asked, Position, Refused, Renewed};
 use raft::{AnswerError, AskError, ProposeError};
 use state::command::{Command, Request};
 use state::ids::Text;
@@ -127,7 +127,7 @@ impl Forwarded<'_> {
         actor: Text,
         command: Command,
         refusal: fn(&ProposeError) -> Status,
-    ) -> Result<(u64, Outcome), Failed> {
+    ) -> Result<(Position, Outcome), Failed> {
         let written = self.core.proposer.write(vec![Request { actor, retry: None, command }]).await;
         let done = written.map_err(|error| match &error {
             ProposeError::NotLeader { .. } => Failed::not_ready(error.to_string()),
@@ -139,7 +139,9 @@ impl Forwarded<'_> {
                 Failed::Refused(refusal(&error))
             }
         })?;
-        Ok((done.index, done.outcomes.into_iter().next().ok_or_else(Failed::no_outcome)?))
+        let command = u64::try_from(done.position).unwrap_or(u64::MAX);
+        let position = Position { index: done.index, command };
+        Ok((position, done.outcomes.into_iter().next().ok_or_else(Failed::no_outcome)?))
     }
 
     /// Leases and the audit are the core's own; everything else is offered to each door.

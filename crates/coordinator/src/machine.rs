@@ -17,17 +17,18 @@ use state::snapshot::DigestMismatch;
 use state::{Context, State};
 
 use crate::history::History;
-use crate::view::Publisher;
+use crate::view::{Applied, Publisher};
 
 /// The outcomes of one entry, one for each command, in order.
 #[derive(Debug)]
-pub(crate) struct Outcomes(pub(crate) Vec<Outcome>);
+pub struct Outcomes(pub Vec<Outcome>);
 
 /// Applies entries to the state and publishes what came of them.
 #[derive(Debug)]
 pub struct StateMachine {
     state: State,
-    changed: bool,
+    /// Entries since the last view.
+    unpublished: Vec<(u64, Arc<Outcomes>)>,
     publisher: Publisher,
     history: Arc<History>,
     level: Arc<AtomicU32>,
@@ -37,7 +38,7 @@ impl StateMachine {
     /// A machine with this state, publishing to the given places.
     #[must_use]
     pub fn new(state: State, publisher: Publisher, history: Arc<History>) -> Self {
-        Self { state, changed: false, publisher, history, level: Arc::default() }
+        Self { state, unpublished: Vec::new(), publisher, history, level: Arc::default() }
     }
 
     /// Follows the level of the state.
@@ -46,9 +47,11 @@ impl StateMachine {
         Arc::clone(&self.level)
     }
 
-    fn publish(&self, index: u64, term: u64) {
+    fn publish(&mut self, index: u64, term: u64) {
         self.level.store(self.state.level(), Ordering::Relaxed);
         self.publisher.publish(self.state.clone(), index, term);
+        let entries = std::mem::take(&mut self.unpublished);
+        self.publisher.announce(Applied { entries, key_revision: self.state.keys().revision() });
     }
 
     fn run(&mut self, index: u64, context: &Context, batch: &[Request]) -> Vec<Outcome> {
@@ -114,12 +117,13 @@ impl Machine for StateMachine {
             let detail = format!("while applying {} commands", batch.len());
             Fault::Panicked { index: meta.index, detail }
         })?;
-        self.changed = true;
-        Ok(Reply(Arc::new(Outcomes(outcomes))))
+        let outcomes = Arc::new(Outcomes(outcomes));
+        self.unpublished.push((meta.index, Arc::clone(&outcomes)));
+        Ok(Reply(outcomes))
     }
 
     fn applied(&mut self, index: u64, term: u64) {
-        if std::mem::take(&mut self.changed) {
+        if !self.unpublished.is_empty() {
             self.publish(index, term);
         } else {
             self.publisher.advance(index, term);
@@ -145,6 +149,7 @@ impl Machine for StateMachine {
         sections: &mut dyn SectionReader,
     ) -> Result<(), RestoreError> {
         self.state = read_state(sections)?;
+        self.unpublished.clear();
         self.history.restored(self.state.revision());
         self.publish(index, term);
         Ok(())

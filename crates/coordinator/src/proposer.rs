@@ -33,6 +33,8 @@ const LARGE_BYTES: usize = 64 * 1024;
 pub struct Done {
     /// Log index of the entry.
     pub index: u64,
+    /// How many commands of others stand before these in it.
+    pub position: usize,
     /// One for each command, in order.
     pub outcomes: Vec<Outcome>,
 }
@@ -133,7 +135,7 @@ impl Proposer {
         let view = self.views.now();
         if let Err(rejection) = requests.iter().try_for_each(|it| view.state.admits(&it.command)) {
             let outcomes = vec![Outcome::Rejected(rejection); requests.len()];
-            return Ok(Done { index: view.index, outcomes });
+            return Ok(Done { index: view.index, position: 0, outcomes });
         }
         drop(view);
         let bytes = requests.iter().map(weight::weigh).sum();
@@ -225,9 +227,11 @@ async fn propose(entry: Batch, log: raft::ProposeHandle, stamp_ms: u64, counters
     counters.commit_times.observe(begun.elapsed());
     let outcomes = committed.reply.0.downcast_ref::<Outcomes>();
     let mut rest = outcomes.map_or(&[][..], |outcomes| &outcomes.0);
+    let mut position = 0;
     for (count, done) in entry.waiters {
         let (mine, others) = rest.split_at(count.min(rest.len()));
         rest = others;
-        let _ = done.send(Ok(Done { index: committed.index, outcomes: mine.to_vec() }));
+        let _ = done.send(Ok(Done { index: committed.index, position, outcomes: mine.to_vec() }));
+        position += count;
     }
 }

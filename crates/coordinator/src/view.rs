@@ -7,8 +7,23 @@ use std::time::Duration;
 
 use state::State;
 use state::epoch::Revision;
-use tokio::sync::watch;
+use state::keys::record::KeyRevision;
+use tokio::sync::{broadcast, watch};
 use tokio::time::timeout;
+
+use crate::machine::Outcomes;
+
+/// Views that a follower of outcomes may be behind.
+const FOLLOWER_LAG_MAX: usize = 8_192;
+
+/// What led from one view to the next.
+#[derive(Debug)]
+pub struct Applied {
+    /// With their log index; none: the state came from a snapshot.
+    pub entries: Vec<(u64, Arc<Outcomes>)>,
+    /// Where the key space is afterwards.
+    pub key_revision: KeyRevision,
+}
 
 /// The applied state with its place in the log. Cheap to share.
 #[derive(Debug, Clone)]
@@ -36,12 +51,14 @@ pub enum WaitError {
 #[derive(Debug, Clone)]
 pub struct Views {
     receiver: watch::Receiver<View>,
+    applied: broadcast::Sender<Arc<Applied>>,
 }
 
 /// Where the machine puts a new view.
 #[derive(Debug)]
 pub struct Publisher {
     sender: watch::Sender<View>,
+    applied: broadcast::Sender<Arc<Applied>>,
 }
 
 impl Publisher {
@@ -50,12 +67,18 @@ impl Publisher {
     pub fn new(state: State) -> (Self, Views) {
         let first = View { state: Arc::new(state), index: 0, term: 0 };
         let (sender, receiver) = watch::channel(first);
-        (Self { sender }, Views { receiver })
+        let applied = broadcast::Sender::new(FOLLOWER_LAG_MAX);
+        (Self { sender, applied: applied.clone() }, Views { receiver, applied })
     }
 
     /// Makes this state the present one.
     pub fn publish(&self, state: State, index: u64, term: u64) {
         self.sender.send_replace(View { state: Arc::new(state), index, term });
+    }
+
+    /// After the view that it led to.
+    pub(crate) fn announce(&self, applied: Applied) {
+        let _nobody_follows = self.applied.send(Arc::new(applied));
     }
 
     /// Nothing but the place in the log changed.
@@ -78,6 +101,12 @@ impl Views {
     #[must_use]
     pub fn subscribe(&self) -> watch::Receiver<View> {
         self.receiver.clone()
+    }
+
+    /// Gives every outcome from now on, each after its view. They are kept until they are taken.
+    #[must_use]
+    pub fn follow(&self) -> broadcast::Receiver<Arc<Applied>> {
+        self.applied.subscribe()
     }
 
     /// Waits until `ready` holds.

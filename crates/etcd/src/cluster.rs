@@ -47,19 +47,26 @@ impl Cluster for Etcd {
 
 #[tonic::async_trait]
 impl Maintenance for Etcd {
-    /// An alarm ends by itself once there is room, so there is nothing to disarm.
     async fn alarm(
         &self,
         request: Request<pb::AlarmRequest>,
     ) -> Result<Response<pb::AlarmResponse>, Status> {
-        let revision = self.present()?.state.keys().revision();
-        let header = self.header(response::header(revision));
-        let lists = request.get_ref().action() == pb::alarm_request::AlarmAction::Get
-            && request.get_ref().alarm() != pb::AlarmType::Corrupt;
-        let full = self.core.raft.probed().disk_full.into_iter().filter(|_| lists);
-        let alarm = pb::AlarmType::Nospace.into();
-        let alarms = full.map(|member_id| pb::AlarmMember { member_id, alarm }).collect();
-        Ok(Response::new(pb::AlarmResponse { header, alarms }))
+        self.answer_alarm(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn hash(
+        &self,
+        _: Request<pb::HashRequest>,
+    ) -> Result<Response<pb::HashResponse>, Status> {
+        let pb::HashKvResponse { header, hash, .. } = self.hash_at(0).await?;
+        Ok(Response::new(pb::HashResponse { header, hash }))
+    }
+
+    async fn hash_kv(
+        &self,
+        request: Request<pb::HashKvRequest>,
+    ) -> Result<Response<pb::HashKvResponse>, Status> {
+        self.hash_at(request.get_ref().revision).await.map(Response::new)
     }
 
     async fn status(
@@ -69,7 +76,8 @@ impl Maintenance for Etcd {
         let view = self.present()?;
         let (status, keys) = (self.core.raft.status(), view.state.keys());
         let leader = status.leader.as_ref().map_or(0, |leader| leader.member);
-        let errors = if leader == 0 { vec![String::from("etcdserver: no leader")] } else { vec![] };
+        let no_leader = (leader == 0).then(|| String::from("etcdserver: no leader"));
+        let alarms = self.alarms(&view.state).into_iter().map(crate::alarms::text);
         Ok(Response::new(pb::StatusResponse {
             header: self.header(response::header(keys.revision())),
             version: String::from(VERSION),
@@ -78,7 +86,8 @@ impl Maintenance for Etcd {
             raft_index: status.committed.unwrap_or_default(),
             raft_term: status.term,
             raft_applied_index: status.applied.unwrap_or_default(),
-            errors,
+            errors: no_leader.into_iter().chain(alarms).collect(),
+            db_size_quota: count(view.state.key_quota()),
             db_size_in_use: count(keys.bytes()),
             is_learner: status
                 .members

@@ -4,6 +4,7 @@
 use coordinator::access::refusal::Refusal;
 use coordinator::limits;
 use raft::{AskError, ProposeError, ReadError};
+use state::keys::AlarmKind;
 use state::keys::reject::KeysRejection;
 use state::outcome::Rejection;
 use tonic::{Code, Status};
@@ -31,6 +32,22 @@ pub(crate) fn stopped() -> Status {
 
 pub(crate) fn too_large() -> Status {
     Status::invalid_argument("etcdserver: request is too large")
+}
+
+pub(crate) fn message_too_large(bytes: usize, max: usize) -> Status {
+    Status::resource_exhausted(format!(
+        "grpc: received message larger than max ({bytes} vs. {max})"
+    ))
+}
+
+pub(crate) fn answer_too_large(bytes: usize, max: usize) -> Status {
+    Status::resource_exhausted(format!(
+        "grpc: trying to send message larger than max ({bytes} vs. {max})"
+    ))
+}
+
+pub(crate) fn empty_key() -> Status {
+    keys(&KeysRejection::EmptyKey)
 }
 
 pub(crate) fn key_not_found() -> Status {
@@ -100,7 +117,10 @@ pub(crate) fn keys(rejection: &KeysRejection) -> Status {
         }
         KeysRejection::TtlTooLarge { .. } => (Code::OutOfRange, "etcdserver: too large lease TTL"),
         KeysRejection::TooLarge { .. } => return too_large(),
-        KeysRejection::NoSpace { .. } => {
+        KeysRejection::Alarm { kind: AlarmKind::Corrupt } => {
+            (Code::DataLoss, "etcdserver: corrupt cluster")
+        }
+        KeysRejection::NoSpace { .. } | KeysRejection::Alarm { kind: AlarmKind::NoSpace } => {
             (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded")
         }
         KeysRejection::Held => (Code::PermissionDenied, "etcdserver: permission denied"),

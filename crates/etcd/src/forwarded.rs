@@ -1,14 +1,20 @@
 //! The calls that only the leader can carry out: how a member forwards one, and how the leader
 //! answers it.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use coordinator::Core;
 use coordinator::access::caller;
-use coordinator::door::Door;
+use coordinator::door::{Door, Loads};
 use coordinator::forward::{self, Failed, Forwarded, Reply};
+use coordinator::leader::LeaderTerm;
+use coordinator::verdict::findings::Verdict;
+use futures::future::BoxFuture;
 use proto::etcdserverpb as pb;
+use proto::members::Position;
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
 use state::command::{Command, Request};
@@ -17,11 +23,18 @@ use state::keys::KeysAnswer;
 use state::keys::command::KeysCommand;
 use state::keys::record::{KeyRevision, LeaseId};
 use state::octets::Octets;
-use state::outcome::{Facts, Outcome};
+use state::outcome::Outcome;
+use state::{State, level};
 use tonic::Status;
+use tonic::codegen::http::Extensions;
 
-use crate::{errors, request, response};
+use crate::transaction::{answer_of, keys_answer};
+use crate::wire::{Budgets, Outgoing, SLICE, SMALL_BYTES, Turns};
+use crate::{alarms, errors, request, response, space};
 
+/// Of an answer that cannot be left to the member that asks. Messages between members are smaller,
+/// but a leader may be asking itself.
+const BUILT_BYTES_MAX: usize = 1 << 30;
 /// Is put and deleted in one entry, only to make a revision.
 const MARKER: &[u8] = b"quorate/compaction";
 /// Old values of less than this are not what fills a disk.
@@ -37,28 +50,87 @@ pub(crate) async fn ask(core: &Core, call: Call) -> Result<Answer, Status> {
 }
 
 /// What the etcd service adds to the core.
-#[derive(Debug)]
-pub struct EtcdDoor;
+#[derive(Debug, Default)]
+pub struct EtcdDoor {
+    turns: Turns,
+    budgets: Arc<Budgets>,
+    grants: AtomicU64,
+}
 
 #[tonic::async_trait]
 impl Door for EtcdDoor {
     async fn answer(&self, forwarded: &Forwarded<'_>, call: &Call) -> Option<Reply> {
         Some(match call {
-            Call::Transaction(asked) => transact(forwarded, asked).await,
+            Call::Transaction(asked) => self.transact(forwarded, asked, false).await,
+            Call::FollowedTransaction(asked) => self.transact(forwarded, asked, true).await,
             Call::Compaction(asked) => compact(forwarded, asked).await,
-            Call::Grant(asked) => grant(forwarded, asked).await,
+            Call::Grant(asked) => self.grant(forwarded, asked).await,
             Call::Revoke(asked) => revoke(forwarded, asked).await,
-            Call::TimeToLive(asked) => Ok((0, Answer::TimeToLive(time_to_live(forwarded, asked)))),
-            _ => return None,
+            Call::TimeToLive(asked) => time_to_live(forwarded, asked).await,
+            Call::Alarm(asked) => alarms::set(forwarded, asked).await,
+            Call::Renewals(_) | Call::Unattended(_) | Call::Attempts(_) | Call::Milvus(_) => {
+                return None;
+            }
         })
+    }
+
+    fn duty(&self, core: &Arc<Core>, _: &Arc<LeaderTerm>) -> Option<BoxFuture<'static, ()>> {
+        Some(Box::pin(space::spare_low_disks(Arc::clone(core))))
+    }
+
+    async fn judge(&self, _: &Core, state: &State, verdict: &mut Verdict) -> Loads {
+        space::judge(state, space::memory_bytes(), verdict);
+        Loads::Ours
     }
 }
 
-async fn transact(forwarded: &Forwarded<'_>, asked: &pb::TxnRequest) -> Reply {
-    let command = KeysCommand::Transact(request::transaction(asked)?);
-    let (index, answer) = write(forwarded, command).await?;
-    let KeysAnswer::Transaction(answer) = &*answer else { return Err(Failed::no_outcome()) };
-    Ok((index, Answer::Transaction(response::transaction(asked, answer))))
+impl EtcdDoor {
+    /// `is_followed`: the member that asks can take a large answer from its own apply.
+    async fn transact(
+        &self,
+        forwarded: &Forwarded<'_>,
+        asked: &pb::TxnRequest,
+        is_followed: bool,
+    ) -> Reply {
+        let command = KeysCommand::Transact(request::transaction(asked)?);
+        let (position, outcome) = write(forwarded, command).await?;
+        let answer = answer_of(&outcome)?;
+        let answer = response::transaction(asked, answer, response::header(answer.revision));
+        let out = Outgoing::new(self.turns.pace(), self.budgets.of(&Extensions::new()));
+        let built = match is_followed {
+            true if answer.cost() > SLICE => None,
+            true => answer.build(out, SMALL_BYTES).await.ok(),
+            false => Some(answer.build(out, BUILT_BYTES_MAX).await?),
+        };
+        Ok((position.index, built.map_or(Answer::Position(position), Answer::Transaction)))
+    }
+
+    async fn grant(&self, forwarded: &Forwarded<'_>, asked: &pb::LeaseGrantRequest) -> Reply {
+        let lease = if asked.id == 0 { self.new_lease(forwarded.core) } else { LeaseId(asked.id) };
+        let (at, outcome) =
+            write(forwarded, KeysCommand::Grant { lease, ttl_s: asked.ttl }).await?;
+        let Some(&KeysAnswer::Granted { lease, ttl_s, revision }) = keys_answer(&outcome)? else {
+            return Err(Failed::no_outcome());
+        };
+        let (header, ttl) = (response::header(revision), response::count(ttl_s));
+        let granted = pb::LeaseGrantResponse { header, id: lease.0, ttl, error: String::new() };
+        Ok((at.index, Answer::Grant(granted)))
+    }
+
+    /// A client that outlives its group must not renew a stranger's lease in the next one. The ids
+    /// have 53 bits, since scripts that read JSON round larger numbers.
+    fn new_lease(&self, core: &Core) -> LeaseId {
+        let (place, mut hasher) = (core.raft.place(), DefaultHasher::new());
+        (place.cluster_id.as_ref().map(raft::ClusterId::as_str), place.term).hash(&mut hasher);
+        let first = (hasher.finish() >> 12) + 1;
+        loop {
+            let lease =
+                LeaseId((first + self.grants.fetch_add(1, Ordering::Relaxed)).cast_signed());
+            if core.views.now().state.keys().lease(lease).is_none() {
+                return lease;
+            }
+        }
+    }
 }
 
 async fn compact(forwarded: &Forwarded<'_>, asked: &pb::CompactionRequest) -> Reply {
@@ -82,81 +154,58 @@ async fn compact(forwarded: &Forwarded<'_>, asked: &pb::CompactionRequest) -> Re
             }
         }
     }
-    let (index, answer) = write(forwarded, KeysCommand::Compact { revision }).await?;
-    let header = response::header(revision_of(&answer));
-    Ok((index, Answer::Compaction(pb::CompactionResponse { header })))
-}
-
-async fn grant(forwarded: &Forwarded<'_>, asked: &pb::LeaseGrantRequest) -> Reply {
-    let command = KeysCommand::Grant { lease: LeaseId(asked.id), ttl_s: asked.ttl };
-    let (index, answer) = write(forwarded, command).await?;
-    let KeysAnswer::Granted { lease, ttl_s, revision } = *answer else {
-        return Err(Failed::no_outcome());
-    };
-    let (header, ttl) = (response::header(revision), seconds(ttl_s));
-    let granted = pb::LeaseGrantResponse { header, id: lease.0, ttl, error: String::new() };
-    Ok((index, Answer::Grant(granted)))
+    let (at, outcome) = write(forwarded, KeysCommand::Compact { revision }).await?;
+    Ok((at.index, Answer::Compaction(pb::CompactionResponse { header: header_of(&outcome)? })))
 }
 
 async fn revoke(forwarded: &Forwarded<'_>, asked: &pb::LeaseRevokeRequest) -> Reply {
-    let (index, answer) =
-        write(forwarded, KeysCommand::Revoke { lease: LeaseId(asked.id) }).await?;
-    let header = response::header(revision_of(&answer));
-    Ok((index, Answer::Revoke(pb::LeaseRevokeResponse { header })))
+    let (at, outcome) = write(forwarded, KeysCommand::Revoke { lease: LeaseId(asked.id) }).await?;
+    Ok((at.index, Answer::Revoke(pb::LeaseRevokeResponse { header: header_of(&outcome)? })))
 }
 
-async fn write(
+pub(crate) async fn write(
     forwarded: &Forwarded<'_>,
     command: KeysCommand,
-) -> Result<(u64, Arc<KeysAnswer>), Failed> {
+) -> Result<(Position, Outcome), Failed> {
     let actor = Text::cut(if forwarded.actor.is_empty() { "etcd" } else { &forwarded.actor });
-    let (index, outcome) = forwarded.write(actor, Command::Keys(command), errors::proposed).await?;
-    match outcome {
-        Outcome::Accepted(receipt) => Ok((index, receipt.keys.ok_or_else(Failed::no_outcome)?)),
-        Outcome::NoChange(Facts::Keys(answer)) => Ok((index, answer)),
-        Outcome::Rejected(rejection) => Err(errors::rejected(&rejection).into()),
-        Outcome::NoChange(_) => Err(Failed::no_outcome()),
-    }
+    forwarded.write(actor, Command::Keys(command), errors::proposed).await
 }
 
-/// The history always has the last write, with the values that it deleted. On a full disk no client
-/// can make the later write that would let them go.
+/// Below level 7 the history always has the values that the last write deleted. On a full disk no
+/// client can make the later write that would let them go.
 fn needs_a_later_revision(core: &Core, revision: KeyRevision) -> bool {
     let state = core.views.now().state;
     let last = state.keys().changes_after(KeyRevision(revision.0.saturating_sub(1)));
     let old = last.filter_map(|(_, it)| Some(it.key.len() + it.before.as_ref()?.value.len()));
-    revision == state.keys().revision()
+    state.level() < level::WHOLE_ETCD
+        && revision == state.keys().revision()
         && core.raft.probed().disk_full.contains(&core.raft.place().member)
         && old.sum::<usize>() > WORTH_BYTES
 }
 
-fn time_to_live(
-    forwarded: &Forwarded<'_>,
-    asked: &pb::LeaseTimeToLiveRequest,
-) -> pb::LeaseTimeToLiveResponse {
-    let (state, lease) = (forwarded.core.views.now().state, LeaseId(asked.id));
-    let keys = state.keys();
-    let header = response::header(keys.revision());
-    let Some(found) = keys.lease(lease) else {
-        return pb::LeaseTimeToLiveResponse { header, id: lease.0, ttl: -1, ..Default::default() };
-    };
-    let leased = keys.keys_of(lease).map(|key| Bytes::copy_from_slice(key));
-    pb::LeaseTimeToLiveResponse {
-        header,
+/// A leader that was paused may have been replaced, and a client that hears "no such lease" gives
+/// up. So a quorum confirms this leadership first.
+async fn time_to_live(forwarded: &Forwarded<'_>, asked: &pb::LeaseTimeToLiveRequest) -> Reply {
+    let view = crate::fresh(forwarded.core).await.ok();
+    let view = view.filter(|view| view.term == forwarded.term.term.0);
+    let view = view.ok_or_else(|| Failed::not_ready("no quorum has confirmed this leader"))?;
+    let (keys, lease) = (view.state.keys(), LeaseId(asked.id));
+    let found = keys.lease(lease);
+    let remaining_s = found.map(|_| forwarded.term.leases.remaining_s(lease).unwrap_or(0));
+    let leased = keys.keys_of(lease).take_while(|_| asked.keys);
+    let answer = pb::LeaseTimeToLiveResponse {
+        header: response::header(keys.revision()),
         id: lease.0,
-        ttl: forwarded.term.leases.remaining_s(lease).map_or(-1, seconds),
-        granted_ttl: seconds(found.ttl_s),
-        keys: if asked.keys { leased.collect() } else { Vec::new() },
-    }
+        ttl: remaining_s.map_or(-1, response::count),
+        granted_ttl: found.map_or(0, |found| response::count(found.ttl_s)),
+        keys: leased.map(|key| Bytes::copy_from_slice(key)).collect(),
+    };
+    Ok((0, Answer::TimeToLive(answer)))
 }
 
-fn revision_of(answer: &KeysAnswer) -> KeyRevision {
-    match answer {
+fn header_of(outcome: &Outcome) -> Result<response::Header, Failed> {
+    Ok(response::header(match keys_answer(outcome)?.ok_or_else(Failed::no_outcome)? {
         KeysAnswer::Transaction(answer) => answer.revision,
         KeysAnswer::Granted { revision, .. } | KeysAnswer::Done(revision) => *revision,
-    }
-}
-
-fn seconds(ttl_s: u64) -> i64 {
-    i64::try_from(ttl_s).unwrap_or(i64::MAX)
+    }))
 }

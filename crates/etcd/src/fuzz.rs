@@ -20,7 +20,7 @@ pub fn transaction(asked: &TxnRequest, apply: impl FnOnce(KeysCommand) -> Outcom
         }
     };
     if let Some(KeysAnswer::Transaction(answer)) = answer.as_deref() {
-        drop(response::transaction(asked, answer));
+        drop(response::transaction(asked, answer, None));
     }
     true
 }

@@ -1,76 +1,160 @@
 //! Leases. The leader hears renewals and judges silence; every member passes them on.
 
 use std::collections::BTreeSet;
-use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures::{Stream, StreamExt};
+use futures::FutureExt;
 use proto::etcdserverpb as pb;
-use proto::etcdserverpb::lease_server::Lease;
 use proto::members::Renewals;
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Code, Request, Response, Status, Streaming};
+use state::keys::Leases;
+use state::keys::record::LeaseId;
+use tonic::body::Body;
+use tonic::codegen::http::Request;
+use tonic::{Code, Status};
 
-use super::{Etcd, errors, response};
 use crate::forwarded::ask;
+use crate::wire::{Element, Incoming, List, Message, Methods, Outgoing, Piece, Served, decode};
+use crate::{Etcd, errors, response};
 
 /// Renewals passed on together: what a client sends at once goes as one call.
 const TOGETHER_MAX: usize = 1_024;
-/// Answers waiting for one client.
-const ANSWERS_MAX: usize = 64;
+const REQUEST_BYTES_MAX: usize = 2 << 20;
+/// etcd lists leases without a quorum, so one is waited for no longer than this.
+const LIST_WAIT: Duration = Duration::from_secs(1);
 
-type Renewed = Result<pb::LeaseKeepAliveResponse, Status>;
+#[derive(Clone)]
+pub(crate) struct Lease;
 
-impl Etcd {
-    /// Passes on what a client renews until it stops, or no leader comes.
-    async fn keep_alive(
-        &self,
-        asked: Streaming<pb::LeaseKeepAliveRequest>,
-        out: &mpsc::Sender<Renewed>,
-    ) -> Result<(), Status> {
-        let mut asked = asked.ready_chunks(TOGETHER_MAX);
-        let mut attended = Attended { etcd: self, leases: BTreeSet::new() };
-        while let Some(together) = asked.next().await {
-            let leases: Result<Vec<i64>, Status> =
-                together.into_iter().map(|one| one.map(|one| one.id)).collect();
-            let leases = leases?;
-            attended.leases.extend(&leases);
-            let ttls = self.renew(&leases).await?;
-            let header = self.header(response::header(self.present()?.state.keys().revision()));
-            for (id, ttl) in leases.into_iter().zip(ttls) {
-                let renewed = pb::LeaseKeepAliveResponse { header, id, ttl };
-                if out.send(Ok(renewed)).await.is_err() {
-                    return Ok(());
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// A renewal does no harm twice: after an answer that was lost it is asked again, once.
-    async fn renew(&self, leases: &[i64]) -> Result<Vec<i64>, Status> {
-        let call = || Call::Renewals(Renewals { leases: leases.to_vec() });
-        let answer = match ask(&self.core, call()).await {
-            Err(status) if status.code() == Code::Unavailable => ask(&self.core, call()).await,
-            answer => answer,
-        };
-        match answer? {
-            Answer::Renewals(renewed) if renewed.ttls.len() == leases.len() => Ok(renewed.ttls),
-            _ => Err(errors::timed_out()),
-        }
-    }
-}
+/// The keys of a lease, or else all leases.
+struct Listed(Leases, Option<LeaseId>);
 
 /// Leases renewed by one stream. That it ended is one sign that their client is gone.
-struct Attended<'a> {
-    etcd: &'a Etcd,
+struct Attended {
+    etcd: Etcd,
     leases: BTreeSet<i64>,
 }
 
-impl Drop for Attended<'_> {
+impl Methods for Lease {
+    const NAME: &str = pb::lease_server::SERVICE_NAME;
+
+    async fn call(etcd: Etcd, method: &str, request: Request<Body>) -> Served {
+        let mut out = etcd.outgoing(request.extensions());
+        let mut incoming = Incoming::new(request.into_body(), REQUEST_BYTES_MAX);
+        if method == "LeaseKeepAlive" {
+            let attended = Attended { etcd: etcd.clone(), leases: BTreeSet::new() };
+            return Ok(out.stream(&etcd, |out| attended.keep_alive(incoming, out)));
+        }
+        let (asked, pace) = (incoming.only().await?, &mut out.pace);
+        let answer = match method {
+            "LeaseGrant" => etcd.change_lease(Call::Grant(decode(asked, pace).await?)).await?,
+            "LeaseRevoke" => etcd.change_lease(Call::Revoke(decode(asked, pace).await?)).await?,
+            "LeaseTimeToLive" => etcd.time_to_live(decode(asked, pace).await?).await?,
+            "LeaseLeases" => etcd.leases(decode(asked, pace).await?).await?,
+            _ => return Err(Status::unimplemented("")),
+        };
+        out.reply(&etcd, answer).await
+    }
+}
+
+impl Etcd {
+    async fn change_lease(&self, call: Call) -> Result<Message, Status> {
+        Ok(match ask(&self.core, call).await? {
+            Answer::Grant(it) => {
+                Message::of(&pb::LeaseGrantResponse { header: self.header(it.header), ..it })
+            }
+            Answer::Revoke(it) => {
+                Message::of(&pb::LeaseRevokeResponse { header: self.header(it.header) })
+            }
+            _ => return Err(errors::timed_out()),
+        })
+    }
+
+    /// Only the time comes from the leader: the keys may be many.
+    async fn time_to_live(&self, asked: pb::LeaseTimeToLiveRequest) -> Result<Message, Status> {
+        let call = Call::TimeToLive(pb::LeaseTimeToLiveRequest { keys: false, ..asked });
+        let Answer::TimeToLive(mut answer) = self.ask_twice(call).await? else {
+            return Err(errors::timed_out());
+        };
+        answer.header = self.header(answer.header);
+        let mut message = Message::of(&answer);
+        if asked.keys && answer.ttl >= 0 {
+            let leases = self.fresh().await?.state.keys().leases_apart();
+            message.push(Piece::List(Box::new(Listed(leases, Some(LeaseId(asked.id))))));
+        }
+        Ok(message)
+    }
+
+    async fn leases(&self, _: pb::LeaseLeasesRequest) -> Result<Message, Status> {
+        let _stale_otherwise = tokio::time::timeout(LIST_WAIT, self.fresh()).await;
+        let state = self.present()?.state;
+        let header = self.header(response::header(state.keys().revision()));
+        let mut message = Message::of(&pb::LeaseLeasesResponse { header, leases: Vec::new() });
+        message.push(Piece::List(Box::new(Listed(state.keys().leases_apart(), None))));
+        Ok(message)
+    }
+
+    /// For what does no harm twice: after an answer that was lost it is asked again, once.
+    async fn ask_twice(&self, call: Call) -> Result<Answer, Status> {
+        match ask(&self.core, call.clone()).await {
+            Err(status) if status.code() == Code::Unavailable => ask(&self.core, call).await,
+            answer => answer,
+        }
+    }
+}
+
+impl List for Listed {
+    fn elements(&self) -> Box<dyn Iterator<Item = Option<Element<'_>>> + Send + '_> {
+        match self.1 {
+            Some(lease) => Box::new(self.0.keys_of(lease).map(|key| Some(Element::Bytes(5, key)))),
+            None => Box::new(self.0.ids().map(|lease| Some(Element::Id(2, lease.0)))),
+        }
+    }
+}
+
+impl Attended {
+    /// Passes on what a client renews until it stops, or no leader comes. Nothing here waits for a
+    /// turn or for the budget.
+    async fn keep_alive(mut self, mut incoming: Incoming, out: Outgoing) -> Result<(), Status> {
+        while let Some(first) = incoming.next().await? {
+            let (mut leases, mut next) = (Vec::new(), Some(first));
+            while let Some(asked) = next.take() {
+                let pace = &mut self.etcd.turns.pace();
+                leases.push(decode::<pb::LeaseKeepAliveRequest>(asked, pace).await?.id);
+                if leases.len() < TOGETHER_MAX {
+                    next = incoming.next().now_or_never().transpose()?.flatten();
+                }
+            }
+            self.leases.extend(&leases);
+            // At a later revision a lease may be gone again.
+            let revision = self.etcd.core.views.now().state.keys().revision();
+            let call = Call::Renewals(Renewals { leases: leases.clone() });
+            let ttls = match self.etcd.ask_twice(call).await? {
+                Answer::Renewals(renewed) if renewed.ttls.len() == leases.len() => renewed.ttls,
+                _ => return Err(errors::timed_out()),
+            };
+            let (header, state) =
+                (self.etcd.header(response::header(revision)), self.etcd.present()?.state);
+            // A client need not renew a lease again to learn that it is gone.
+            if self.leases.len() > state.keys().lease_count() * 2 + TOGETHER_MAX {
+                self.leases.retain(|id| state.keys().lease(LeaseId(*id)).is_some());
+            }
+            drop(state);
+            let renewed = leases.into_iter().zip(ttls);
+            out.send_urgent(renewed.map(|(id, ttl)| pb::LeaseKeepAliveResponse {
+                header,
+                id,
+                ttl,
+            }))
+            .await?;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Attended {
     fn drop(&mut self) {
         let core = Arc::clone(&self.etcd.core);
         // A member that stops closes the streams of clients that go on elsewhere.
@@ -82,80 +166,5 @@ impl Drop for Attended<'_> {
             // Whoever does not hear of it waits until the lease ends.
             let _ = ask(&core, Call::Unattended(Renewals { leases })).await;
         });
-    }
-}
-
-#[tonic::async_trait]
-impl Lease for Etcd {
-    async fn lease_grant(
-        &self,
-        request: Request<pb::LeaseGrantRequest>,
-    ) -> Result<Response<pb::LeaseGrantResponse>, Status> {
-        match ask(&self.core, Call::Grant(request.into_inner())).await? {
-            Answer::Grant(mut answer) => {
-                answer.header = self.header(answer.header);
-                Ok(Response::new(answer))
-            }
-            _ => Err(errors::timed_out()),
-        }
-    }
-
-    async fn lease_revoke(
-        &self,
-        request: Request<pb::LeaseRevokeRequest>,
-    ) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
-        match ask(&self.core, Call::Revoke(request.into_inner())).await? {
-            Answer::Revoke(answer) => {
-                let header = self.header(answer.header);
-                Ok(Response::new(pb::LeaseRevokeResponse { header }))
-            }
-            _ => Err(errors::timed_out()),
-        }
-    }
-
-    type LeaseKeepAliveStream = Pin<Box<dyn Stream<Item = Renewed> + Send>>;
-
-    async fn lease_keep_alive(
-        &self,
-        request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
-    ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
-        let (out, answers) = mpsc::channel(ANSWERS_MAX);
-        let (etcd, asked) = (self.clone(), request.into_inner());
-        net::host::spawn(async move {
-            let ended = tokio::select! {
-                ended = etcd.keep_alive(asked, &out) => ended,
-                () = etcd.stop.cancelled() => Err(errors::stopped()),
-                () = out.closed() => return,
-            };
-            if let Err(status) = ended {
-                // The client may be gone already.
-                let _ = out.send(Err(status)).await;
-            }
-        });
-        Ok(Response::new(Box::pin(ReceiverStream::new(answers))))
-    }
-
-    async fn lease_time_to_live(
-        &self,
-        request: Request<pb::LeaseTimeToLiveRequest>,
-    ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
-        match ask(&self.core, Call::TimeToLive(request.into_inner())).await? {
-            Answer::TimeToLive(mut answer) => {
-                answer.header = self.header(answer.header);
-                Ok(Response::new(answer))
-            }
-            _ => Err(errors::timed_out()),
-        }
-    }
-
-    async fn lease_leases(
-        &self,
-        _request: Request<pb::LeaseLeasesRequest>,
-    ) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
-        let view = self.fresh().await?;
-        let keys = view.state.keys();
-        let leases = keys.leases().map(|(lease, _)| pb::LeaseStatus { id: lease.0 }).collect();
-        let header = self.header(response::header(keys.revision()));
-        Ok(Response::new(pb::LeaseLeasesResponse { header, leases }))
     }
 }

@@ -1,18 +1,23 @@
 //! The service that clients of etcd use. Any member answers all of it: what must be written goes to
 //! the leader inside the group. Nothing is decided here: the state keeps keys, leases and history.
 
+mod alarms;
 mod auth;
 mod cluster;
 mod errors;
 mod forwarded;
 #[doc(hidden)]
 pub mod fuzz;
+mod hash;
 mod kv;
 mod lease;
 mod request;
 mod response;
 mod roles;
+mod space;
+mod transaction;
 mod watch;
+mod wire;
 
 use std::sync::Arc;
 
@@ -29,9 +34,6 @@ use tracing::{info, warn};
 
 pub use self::forwarded::EtcdDoor;
 
-/// Largest message that is read at all: well above the largest write, so that one which is too
-/// large is refused with the words that clients know.
-const REQUEST_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Under this name the members tell each other where their clients of etcd connect.
 pub const SERVICE: &str = "etcd";
 
@@ -41,9 +43,28 @@ struct Etcd {
     core: Arc<Core>,
     /// Cancelled when the port closes.
     stop: CancellationToken,
+    hub: Arc<watch::Hub>,
+    budgets: Arc<wire::Budgets>,
+    turns: wire::Turns,
 }
 
 impl Etcd {
+    fn new(core: Arc<Core>, stop: CancellationToken) -> Self {
+        let hub = watch::Hub::start(&core.views, stop.clone());
+        Self { core, stop, hub, budgets: Arc::default(), turns: wire::Turns::default() }
+    }
+
+    /// For the answer to a request of the current caller.
+    fn outgoing(&self, request: &tonic::Extensions) -> wire::Outgoing {
+        wire::Outgoing::new(self.turns.pace(), self.budgets.of(request))
+    }
+
+    /// Of a write.
+    fn request_bytes_max(&self) -> usize {
+        let max = self.core.views.now().state.number(state::settings::Setting::EtcdRequestMaxBytes);
+        usize::try_from(max).unwrap_or_default()
+    }
+
     /// The head of an answer: who gives it, and where the key space was.
     fn header(&self, of_answer: Option<pb::ResponseHeader>) -> Option<pb::ResponseHeader> {
         let place = self.core.raft.place();
@@ -57,11 +78,7 @@ impl Etcd {
 
     /// A view in which everything is that was acknowledged before this call.
     async fn fresh(&self) -> Result<View, Status> {
-        let index = self.core.raft.read_index().await.map_err(|error| errors::read(&error))?;
-        let view = self.core.views.at_index(index, limits::READ_WAIT_MAX).await;
-        let view = view.map_err(|_| errors::timed_out())?;
-        check_level(&view.state)?;
-        Ok(view)
+        fresh(&self.core).await
     }
 
     /// What this member has.
@@ -70,6 +87,14 @@ impl Etcd {
         check_level(&view.state)?;
         Ok(view)
     }
+}
+
+async fn fresh(core: &Core) -> Result<View, Status> {
+    let index = core.raft.read_index().await.map_err(|error| errors::read(&error))?;
+    let view = core.views.at_index(index, limits::READ_WAIT_MAX).await;
+    let view = view.map_err(|_| errors::timed_out())?;
+    check_level(&view.state)?;
+    Ok(view)
 }
 
 /// Half of the random bytes that name a group: clients only compare it.
@@ -88,12 +113,11 @@ fn check_level(state: &State) -> Result<(), Status> {
 /// Serves the etcd port until `stop`.
 pub async fn serve(listener: Listener, core: Arc<Core>, stop: CancellationToken) {
     let told = net::host::spawn(tell_level(Arc::clone(&core)));
-    let etcd = Etcd { core: Arc::clone(&core), stop: stop.clone() };
-    let kv = pb::kv_server::KvServer::new(etcd.clone());
-    let services = Routes::new(kv.max_decoding_message_size(REQUEST_BYTES_MAX))
+    let etcd = Etcd::new(Arc::clone(&core), stop.clone());
+    let services = Routes::new(wire::Server::<kv::Kv>::new(&etcd))
         .add_service(pb::auth_server::AuthServer::new(etcd.clone()))
-        .add_service(pb::watch_server::WatchServer::new(etcd.clone()))
-        .add_service(pb::lease_server::LeaseServer::new(etcd.clone()))
+        .add_service(wire::Server::<watch::Watch>::new(&etcd))
+        .add_service(wire::Server::<lease::Lease>::new(&etcd))
         .add_service(pb::cluster_server::ClusterServer::new(etcd.clone()))
         .add_service(pb::maintenance_server::MaintenanceServer::new(etcd));
     let (rules, not_admitted) = (roles::rules(), errors::not_admitted);

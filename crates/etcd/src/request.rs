@@ -1,5 +1,6 @@
 //! Requests of etcd's clients as commands of the key space.
 
+use prost::encoding::{DecodeContext, WireType, decode_key, skip_field};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use proto::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -10,6 +11,8 @@ use state::keys::command::{
 };
 use state::keys::record::LeaseId;
 use state::octets::Octets;
+use state::settings::Setting;
+use state::{State, level, limits};
 use tonic::Status;
 
 use super::errors;
@@ -19,29 +22,31 @@ fn range(key: &[u8], end: &[u8]) -> KeyRange {
 }
 
 /// Transactions in one another. The decoders of the other members allow no more than some more.
-const NESTED_MAX: usize = 16;
+const NESTED_MAX: usize = 40;
 
 /// A query of a reader.
 pub(crate) fn query(request: &pb::RangeRequest) -> Result<RangeQuery, Status> {
-    let invalid = |_| errors::invalid_sort();
-    let order = match SortOrder::try_from(request.sort_order).map_err(invalid)? {
-        SortOrder::None => None,
-        SortOrder::Ascend => Some(Order::Ascending),
-        SortOrder::Descend => Some(Order::Descending),
-    };
-    let sort_by = match SortTarget::try_from(request.sort_target).map_err(invalid)? {
-        SortTarget::Key => Field::Key,
-        SortTarget::Version => Field::Version,
-        SortTarget::Create => Field::Created,
-        SortTarget::Mod => Field::Modified,
-        SortTarget::Value => Field::Value,
-    };
+    let order = SortOrder::try_from(request.sort_order);
+    // etcd does not sort in an order that it does not know.
+    let sort_by =
+        match SortTarget::try_from(request.sort_target).map_err(|_| errors::invalid_sort())? {
+            _ if order.is_err() => Field::Key,
+            SortTarget::Key => Field::Key,
+            SortTarget::Version => Field::Version,
+            SortTarget::Create => Field::Created,
+            SortTarget::Mod => Field::Modified,
+            SortTarget::Value => Field::Value,
+        };
     Ok(RangeQuery {
         keys: range(&request.key, &request.range_end),
         revision: request.revision,
         limit: request.limit,
         sort_by,
-        order,
+        order: match order {
+            Ok(SortOrder::None) | Err(_) => None,
+            Ok(SortOrder::Ascend) => Some(Order::Ascending),
+            Ok(SortOrder::Descend) => Some(Order::Descending),
+        },
         keys_only: request.keys_only,
         count_only: request.count_only,
         modified: (request.min_mod_revision, request.max_mod_revision),
@@ -68,30 +73,33 @@ fn put(request: &pb::PutRequest) -> Result<Put, Status> {
 }
 
 fn compare(request: &pb::Compare) -> Compare {
-    let number = match &request.target_union {
-        Some(
-            TargetUnion::Version(number)
-            | TargetUnion::CreateRevision(number)
-            | TargetUnion::ModRevision(number)
-            | TargetUnion::Lease(number),
-        ) => *number,
-        Some(TargetUnion::Value(_)) | None => 0,
-    };
-    let with = match request.target() {
-        CompareTarget::Version => Operand::Version(number),
-        CompareTarget::Create => Operand::Created(number),
-        CompareTarget::Mod => Operand::Modified(number),
-        CompareTarget::Lease => Operand::Lease(number),
-        CompareTarget::Value => Operand::Value(match &request.target_union {
-            Some(TargetUnion::Value(value)) => Octets::from(&**value),
-            _ => Octets::default(),
-        }),
-    };
-    let relation = match request.result() {
+    let given = request.target_union.as_ref();
+    // An operand of another field counts as none.
+    let with = CompareTarget::try_from(request.target).map(|target| match (target, given) {
+        (CompareTarget::Version, Some(TargetUnion::Version(it))) => Operand::Version(*it),
+        (CompareTarget::Version, _) => Operand::Version(0),
+        (CompareTarget::Create, Some(TargetUnion::CreateRevision(it))) => Operand::Created(*it),
+        (CompareTarget::Create, _) => Operand::Created(0),
+        (CompareTarget::Mod, Some(TargetUnion::ModRevision(it))) => Operand::Modified(*it),
+        (CompareTarget::Mod, _) => Operand::Modified(0),
+        (CompareTarget::Lease, Some(TargetUnion::Lease(it))) => Operand::Lease(*it),
+        (CompareTarget::Lease, _) => Operand::Lease(0),
+        (CompareTarget::Value, Some(TargetUnion::Value(it))) => Operand::Value((**it).into()),
+        (CompareTarget::Value, _) => Operand::Value(Octets::default()),
+    });
+    let relation = CompareResult::try_from(request.result).map(|result| match result {
         CompareResult::Equal => Relation::Equal,
         CompareResult::Greater => Relation::Greater,
         CompareResult::Less => Relation::Less,
         CompareResult::NotEqual => Relation::NotEqual,
+    });
+    // In etcd an unknown field is equal to anything, and an unknown relation holds, but for the
+    // value of no key. No version is below 0, and only that of no key is 0.
+    let (relation, with) = match (relation, with) {
+        (Ok(relation), Ok(with)) => (relation, with),
+        (Err(_), Ok(Operand::Value(_))) => (Relation::Greater, Operand::Version(0)),
+        (Err(_) | Ok(Relation::Equal), _) => (Relation::Greater, Operand::Version(-1)),
+        (Ok(_), Err(_)) => (Relation::Less, Operand::Version(0)),
     };
     Compare { keys: range(&request.key, &request.range_end), relation, with }
 }
@@ -101,6 +109,70 @@ pub(crate) fn transaction(request: &pb::TxnRequest) -> Result<Transaction, Statu
     let mut parts = Vec::new();
     add(request, &mut parts, 0)?;
     Ok(Transaction { parts })
+}
+
+/// The same if its form is right. Of several faults it names the one that etcd would.
+pub(crate) fn checked(request: &pb::TxnRequest, state: &State) -> Result<Transaction, Status> {
+    let checked = transaction(request).and_then(|transaction| {
+        transaction.check_form(state).map_err(|error| errors::keys(&error))?;
+        let is_negative = |it: &Operation| matches!(it, Operation::Range(it) if it.revision < 0);
+        // Below that level apply would read the present instead.
+        if state.level() < level::WHOLE_ETCD && transaction.operations().any(is_negative) {
+            return Err(errors::compacted());
+        }
+        Ok(transaction)
+    });
+    let max = || usize::try_from(state.number(Setting::EtcdTxnMaxOps)).unwrap_or(usize::MAX);
+    checked.map_err(|ours| first_fault(request, max()).err().unwrap_or(ours))
+}
+
+fn first_fault(request: &pb::TxnRequest, max: usize) -> Result<(), Status> {
+    let longest = request.compare.len().max(request.success.len()).max(request.failure.len());
+    let left = max.checked_sub(longest).ok_or_else(errors::too_many_operations)?;
+    let has = |key: &[u8]| if key.is_empty() { Err(errors::empty_key()) } else { Ok(()) };
+    request.compare.iter().try_for_each(|compare| has(&compare.key))?;
+    steps(request).try_for_each(|step| match &step.request {
+        Some(Op::RequestRange(request)) => has(&request.key),
+        Some(Op::RequestPut(request)) => has(&request.key).and_then(|()| put(request).map(drop)),
+        Some(Op::RequestDeleteRange(request)) => has(&request.key),
+        Some(Op::RequestTxn(request)) => first_fault(request, left),
+        None => Err(errors::key_not_found()),
+    })
+}
+
+/// Refuses an encoded `TxnRequest` that has too many elements: one of two bytes takes more than a
+/// hundred once it is decoded. What cannot be read is left to the decoder, which stops there too.
+pub(crate) fn check_encoded(request: &[u8]) -> Result<(), Status> {
+    let (mut open, mut elements) = (vec![(request, 0)], 0);
+    while let Some((transaction, depth)) = open.pop() {
+        for (field, element) in inner_messages(transaction) {
+            let is_step = matches!(field, 2 | 3);
+            let inner = inner_messages(element).take_while(|_| is_step).filter(|it| it.0 == 4);
+            open.extend(
+                inner.take(limits::KEY_OPERATIONS_NESTED_MAX + 1).map(|it| (it.1, depth + 1)),
+            );
+            elements += 1;
+            if open.len().max(elements) > limits::KEY_OPERATIONS_NESTED_MAX || depth > NESTED_MAX {
+                return Err(errors::too_many_operations());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The fields that have a length, with their numbers.
+fn inner_messages(mut rest: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    std::iter::from_fn(move || {
+        while !rest.is_empty() {
+            let (field, kind) = decode_key(&mut rest).ok()?;
+            if kind == WireType::LengthDelimited {
+                let length = prost::decode_length_delimiter(&mut rest).ok()?;
+                return Some((field, rest.split_off(..length)?));
+            }
+            skip_field(kind, field, &mut rest, DecodeContext::default()).ok()?;
+        }
+        None
+    })
 }
 
 /// Adds a transaction behind the one that names it; returns its place.
@@ -127,8 +199,6 @@ fn add(request: &pb::TxnRequest, parts: &mut Vec<Part>, depth: usize) -> Result<
 
 fn step(request: &pb::RequestOp, parts: &mut Vec<Part>, depth: usize) -> Result<Operation, Status> {
     Ok(match &request.request {
-        // Alone, such a question is about the present.
-        Some(Op::RequestRange(request)) if request.revision < 0 => return Err(errors::compacted()),
         Some(Op::RequestRange(request)) => Operation::Range(query(request)?),
         Some(Op::RequestPut(request)) => Operation::Put(put(request)?),
         Some(Op::RequestDeleteRange(request)) => {
@@ -139,14 +209,26 @@ fn step(request: &pb::RequestOp, parts: &mut Vec<Part>, depth: usize) -> Result<
     })
 }
 
-/// Whether it can be answered without the log.
-pub(crate) fn only_reads(transaction: &Transaction) -> bool {
-    transaction.parts.iter().flat_map(|part| part.success.iter().chain(&part.failure)).all(
-        |operation| match operation {
-            Operation::Range(_) | Operation::Part(_) => true,
-            Operation::Put(_) | Operation::Delete { .. } => false,
-        },
-    )
+/// Those of both branches.
+pub(crate) fn steps(request: &pb::TxnRequest) -> impl Iterator<Item = &pb::RequestOp> {
+    request.success.iter().chain(&request.failure)
+}
+
+/// Whether its answer has keys and values, and so can be large.
+pub(crate) fn returns_keys(step: &pb::RequestOp) -> bool {
+    step.request.as_ref().is_some_and(|step| match step {
+        Op::RequestRange(_) => true,
+        Op::RequestPut(request) => request.prev_kv,
+        Op::RequestDeleteRange(request) => request.prev_kv,
+        Op::RequestTxn(request) => steps(request).any(returns_keys),
+    })
+}
+
+/// Whether its client is content with what this member has. Compares alone do not say so.
+pub(crate) fn is_serializable(request: &pb::TxnRequest) -> bool {
+    steps(request).next().is_some()
+        && steps(request)
+            .all(|it| matches!(&it.request, Some(Op::RequestRange(it)) if it.serializable))
 }
 
 #[cfg(test)]
@@ -155,20 +237,28 @@ mod tests {
 
     /// A transaction with so many others inside, one in the other.
     fn nested(levels: usize) -> pb::TxnRequest {
-        (0..levels).fold(pb::TxnRequest::default(), |inner, _| {
+        around(pb::TxnRequest::default(), levels)
+    }
+
+    fn around(innermost: pb::TxnRequest, levels: usize) -> pb::TxnRequest {
+        (0..levels).fold(innermost, |inner, _| {
             let request = Some(Op::RequestTxn(inner));
             pb::TxnRequest { success: vec![pb::RequestOp { request }], ..Default::default() }
         })
     }
 
     #[test]
-    fn no_transaction_reads_before_the_first_revision() {
-        let asked = pb::RangeRequest { key: "k".into(), revision: -2, ..Default::default() };
-        assert_eq!(query(&asked).unwrap().revision, -2);
-        let request = Some(Op::RequestRange(asked));
-        let asked =
-            pb::TxnRequest { success: vec![pb::RequestOp { request }], ..Default::default() };
-        assert_eq!(transaction(&asked).unwrap_err().message(), errors::COMPACTED);
+    fn elements_are_counted_before_they_are_decoded_wherever_they_stand() {
+        use prost::Message;
+        for depth in [0, 1, NESTED_MAX] {
+            let checked = |count: usize| {
+                let failure = vec![pb::RequestOp::default(); count - depth];
+                let inner = pb::TxnRequest { failure, ..Default::default() };
+                check_encoded(&around(inner, depth).encode_to_vec())
+            };
+            assert!(checked(limits::KEY_OPERATIONS_NESTED_MAX).is_ok());
+            assert!(checked(limits::KEY_OPERATIONS_NESTED_MAX + 1).is_err());
+        }
     }
 
     #[test]

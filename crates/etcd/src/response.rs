@@ -1,93 +1,129 @@
-//! Answers of the key space as etcd's clients expect them. Headers carry the revision only; who
-//! answers a client adds the rest.
+//! Answers of the key space as etcd's clients expect them. Headers of steps carry the revision
+//! only; who answers a client adds the rest to the outermost.
 
-use bytes::Bytes;
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::request_op::Request as Op;
-use proto::etcdserverpb::response_op::Response as Answered;
-use proto::mvccpb;
-use proto::mvccpb::event::EventType;
-use state::keys::record::{Change, ChangeId, Entry, KeyRevision};
-use state::keys::{Answer, Pair, RangeAnswer, TransactionAnswer};
+use state::keys::record::KeyRevision;
+use state::keys::{Answer, TransactionAnswer};
 
-pub(crate) fn header(revision: KeyRevision) -> Option<pb::ResponseHeader> {
+use crate::wire::{Message, Piece};
+
+pub(crate) type Header = Option<pb::ResponseHeader>;
+
+pub(crate) fn header(revision: KeyRevision) -> Header {
     Some(pb::ResponseHeader { revision: revision.0, ..pb::ResponseHeader::default() })
 }
 
-fn key_value(key: &[u8], entry: &Entry, keys_only: bool) -> mvccpb::KeyValue {
-    mvccpb::KeyValue {
-        key: Bytes::copy_from_slice(key),
-        create_revision: entry.created.0,
-        mod_revision: entry.modified.0,
-        version: entry.version,
-        value: if keys_only { Bytes::new() } else { Bytes::copy_from_slice(&entry.value) },
-        lease: entry.lease.map_or(0, |lease| lease.0),
+pub(crate) fn count(number: impl TryInto<i64>) -> i64 {
+    number.try_into().unwrap_or(i64::MAX)
+}
+
+/// A `TxnResponse`. The request says which former values its client wants.
+pub(crate) fn transaction(
+    asked: &pb::TxnRequest,
+    answer: &TransactionAnswer,
+    header: Header,
+) -> Message {
+    let before = KeyRevision(answer.revision.0 - i64::from(answer.answers.iter().any(writes)));
+    let mut message = Message::default();
+    Steps { revision: before, last: answer.revision }.add(&mut message, asked, answer, header);
+    message
+}
+
+/// The answer of a put or delete that was made a transaction of one step.
+pub(crate) fn single(
+    asked: &pb::TxnRequest,
+    answer: &TransactionAnswer,
+    header: Header,
+) -> Message {
+    let mut message = Message::default();
+    let mut steps = Steps { revision: answer.revision, last: answer.revision };
+    for (asked, answer) in asked.success.iter().zip(&answer.answers) {
+        steps.add_one(&mut message, asked, answer, header);
+    }
+    message
+}
+
+fn writes(answer: &Answer) -> bool {
+    match answer {
+        Answer::Range(_) | Answer::Scan(_) => false,
+        Answer::Put(_) => true,
+        Answer::Deleted(gone) => !gone.is_empty(),
+        Answer::Part(part) => part.answers.iter().any(writes),
     }
 }
 
-fn pair(pair: &Pair) -> mvccpb::KeyValue {
-    key_value(&pair.key, &pair.entry, false)
+/// Each step names the revision as of that step.
+struct Steps {
+    revision: KeyRevision,
+    last: KeyRevision,
 }
 
-fn count(number: usize) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
-}
-
-pub(crate) fn range(answer: &RangeAnswer) -> pb::RangeResponse {
-    let keys_only = answer.keys_only;
-    pb::RangeResponse {
-        header: header(answer.revision),
-        kvs: answer.pairs.iter().map(|pair| key_value(&pair.key, &pair.entry, keys_only)).collect(),
-        more: answer.more,
-        count: count(answer.count),
+impl Steps {
+    fn add(
+        &mut self,
+        to: &mut Message,
+        asked: &pb::TxnRequest,
+        answer: &TransactionAnswer,
+        own: Header,
+    ) {
+        to.add(&pb::TxnResponse {
+            header: own,
+            succeeded: answer.succeeded,
+            responses: Vec::new(),
+        });
+        let asked = if answer.succeeded { &asked.success } else { &asked.failure };
+        for (asked, answer) in asked.iter().zip(&answer.answers) {
+            if !matches!(answer, Answer::Part(_)) && writes(answer) {
+                self.revision = self.last;
+            }
+            // The fields of `ResponseOp`, within `TxnResponse.responses`.
+            let (field, revision) = match answer {
+                Answer::Range(_) | Answer::Scan(_) => (1, self.revision),
+                Answer::Put(_) => (2, self.revision),
+                Answer::Deleted(_) => (3, self.revision),
+                Answer::Part(_) => (4, KeyRevision(0)),
+            };
+            to.nest(3, |to| to.nest(field, |to| self.add_one(to, asked, answer, header(revision))));
+        }
     }
-}
 
-/// What a transaction answers. The request says which former values its client wants.
-pub(crate) fn transaction(request: &pb::TxnRequest, answer: &TransactionAnswer) -> pb::TxnResponse {
-    let asked = if answer.succeeded { &request.success } else { &request.failure };
-    let responses = asked
-        .iter()
-        .zip(&answer.answers)
-        .map(|(asked, answered)| pb::ResponseOp { response: one(asked, answered, answer.revision) })
-        .collect();
-    pb::TxnResponse { header: header(answer.revision), succeeded: answer.succeeded, responses }
-}
-
-fn one(request: &pb::RequestOp, answer: &Answer, revision: KeyRevision) -> Option<Answered> {
-    Some(match (request.request.as_ref()?, answer) {
-        (_, Answer::Range(answer)) => Answered::ResponseRange(range(answer)),
-        (Op::RequestPut(request), Answer::Put(before)) => {
-            let before = before.as_ref().filter(|_| request.prev_kv);
-            let prev_kv = before.map(pair);
-            Answered::ResponsePut(pb::PutResponse { header: header(revision), prev_kv })
+    fn add_one(
+        &mut self,
+        to: &mut Message,
+        asked: &pb::RequestOp,
+        answer: &Answer,
+        header: Header,
+    ) {
+        let pairs = |field, pairs, keys_only| Piece::Pairs { field, pairs, keys_only };
+        match answer {
+            Answer::Range(read) => {
+                let count = count(read.count);
+                to.add(&pb::RangeResponse { header, count, ..Default::default() });
+                to.push(pairs(2, read.pairs.as_slice().into(), read.keys_only));
+            }
+            Answer::Scan(scan) => {
+                to.add(&pb::RangeResponse { header, ..Default::default() });
+                to.push(Piece::Scan(scan.clone()));
+            }
+            Answer::Put(before) => {
+                to.add(&pb::PutResponse { header, prev_kv: None });
+                if crate::request::returns_keys(asked) {
+                    to.push(pairs(2, before.as_slice().into(), false));
+                }
+            }
+            Answer::Deleted(gone) => {
+                let deleted = count(gone.len());
+                to.add(&pb::DeleteRangeResponse { header, deleted, prev_kvs: Vec::new() });
+                if crate::request::returns_keys(asked) {
+                    to.push(pairs(3, gone.clone(), false));
+                }
+            }
+            Answer::Part(part) => {
+                if let Some(Op::RequestTxn(asked)) = &asked.request {
+                    self.add(to, asked, part, header);
+                }
+            }
         }
-        (Op::RequestDeleteRange(request), Answer::Deleted(gone)) => {
-            let shown = if request.prev_kv { gone.as_slice() } else { &[] };
-            Answered::ResponseDeleteRange(pb::DeleteRangeResponse {
-                header: header(revision),
-                deleted: count(gone.len()),
-                prev_kvs: shown.iter().map(pair).collect(),
-            })
-        }
-        (Op::RequestTxn(request), Answer::Part(answer)) => {
-            Answered::ResponseTxn(transaction(request, answer))
-        }
-        (_, Answer::Put(_) | Answer::Deleted(_) | Answer::Part(_)) => return None,
-    })
-}
-
-/// A change as a watch tells it.
-pub(crate) fn event(at: &ChangeId, change: &Change, with_former: bool) -> mvccpb::Event {
-    let former = change.before.as_ref().filter(|_| with_former);
-    let prev_kv = former.map(|entry| key_value(&change.key, entry, false));
-    let (kind, kv) = match &change.after {
-        Some(entry) => (EventType::Put, key_value(&change.key, entry, false)),
-        None => {
-            let key = Bytes::copy_from_slice(&change.key);
-            let gone = mvccpb::KeyValue { key, mod_revision: at.revision.0, ..Default::default() };
-            (EventType::Delete, gone)
-        }
-    };
-    mvccpb::Event { r#type: kind.into(), kv: Some(kv), prev_kv }
+    }
 }

@@ -6,16 +6,16 @@ use coordinator::access::rules::{Needs, OPERATE, READ, Rule, Rules, Table, WORKE
 const TABLE: Table = &[
     ("etcdserverpb.Auth", &[(Needs::Nothing, "Authenticate")]),
     ("etcdserverpb.Cluster", &[(READ, "MemberList")]),
-    ("etcdserverpb.KV", &[(READ, "Range"), (WORKER, "Put DeleteRange Txn Compact")]),
+    ("etcdserverpb.KV", &[(READ, "Range RangeStream"), (WORKER, "Put DeleteRange Txn Compact")]),
     ("etcdserverpb.Lease", &[
         (READ, "LeaseTimeToLive LeaseLeases"),
         (WORKER, "LeaseGrant LeaseRevoke LeaseKeepAlive"),
     ]),
-    ("etcdserverpb.Maintenance", &[(READ, "Alarm Status"), (OPERATE, "Defragment")]),
+    ("etcdserverpb.Maintenance", &[(READ, "Alarm Status Hash HashKV"), (OPERATE, "Defragment")]),
     ("etcdserverpb.Watch", &[(READ, "Watch")]),
 ];
 
-const STREAMS: &str = "Watch LeaseKeepAlive";
+const STREAMS: &str = "Watch LeaseKeepAlive RangeStream";
 
 pub(crate) fn rules() -> Rules {
     Rules::by_path(TABLE, STREAMS, "", |rule| Rule {

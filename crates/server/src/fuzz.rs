@@ -31,11 +31,15 @@ impl Receiver {
     pub fn asked(&mut self, bytes: Bytes) -> bool {
         let Ok(Asked { call: Some(call), .. }) = Asked::decode(bytes) else { return false };
         let command = match call {
-            Call::Transaction(asked) => {
+            Call::Transaction(asked) | Call::FollowedTransaction(asked) => {
                 return etcd::fuzz::transaction(&asked, |it| self.apply(it));
             }
             Call::Milvus(asked) => return milvus::fuzz::call(asked),
-            Call::Renewals(_) | Call::Unattended(_) | Call::TimeToLive(_) | Call::Attempts(_) => {
+            Call::Renewals(_)
+            | Call::Unattended(_)
+            | Call::TimeToLive(_)
+            | Call::Attempts(_)
+            | Call::Alarm(_) => {
                 return true;
             }
             Call::Compaction(to) => KeysCommand::Compact { revision: KeyRevision(to.revision) },

@@ -276,7 +276,7 @@ fn doors(config: &Config, bound: Bound) -> Vec<Arc<dyn Door>> {
         root: config.milvus.root.clone(),
         advertised: config.milvus.advertise.clone().unwrap_or_else(|| address.to_string()),
     });
-    vec![Arc::new(EtcdDoor), Arc::new(MilvusDoor::new(milvus))]
+    vec![Arc::new(EtcdDoor::default()), Arc::new(MilvusDoor::new(milvus))]
 }
 
 /// Clients of etcd spread their calls over all members that take a connection, and repeat no write.

@@ -10,7 +10,7 @@ pub use crate::codec::checksum::crc32c;
 pub use crate::digest::Sum;
 pub use crate::index::Index;
 pub use crate::invariants::check_records;
-pub use crate::keys::tables::Records as KeysRecords;
+pub use crate::keys::stored::Records as KeysRecords;
 pub use crate::maps::{alternating, from_sorted};
 pub use crate::serving::tables::Records;
 pub use crate::settings::similar::unknown;

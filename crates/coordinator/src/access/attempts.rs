@@ -109,6 +109,6 @@ pub(crate) async fn write_on_leader(
     let worded = |error: &raft::ProposeError| Status::resource_exhausted(error.to_string());
     match forwarded.write(Text::cut(&forwarded.actor), command, worded).await? {
         (_, Outcome::Rejected(why)) => Err(Status::failed_precondition(why.to_string()).into()),
-        (index, Outcome::Accepted(_) | Outcome::NoChange(_)) => Ok(index),
+        (at, Outcome::Accepted(_) | Outcome::NoChange(_)) => Ok(at.index),
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use state::command::Command;
-use state::{State, level};
+use state::level;
 use tracing::warn;
 
 use super::Parts;
@@ -35,7 +35,7 @@ pub fn common(known: &BTreeMap<u64, Option<u32>>) -> u32 {
 /// versions run.
 pub(super) async fn raise_new_group(parts: &Parts) -> Option<()> {
     let state = parts.views.now().state;
-    if !is_untouched(&state) || state.level() >= level::KNOWN {
+    if !state.is_untouched() || state.level() >= level::KNOWN {
         return Some(());
     }
     let level = common(&known(&parts.raft).await);
@@ -54,17 +54,9 @@ pub(super) async fn raise_new_group(parts: &Parts) -> Option<()> {
 /// Goes on asking while the group is new: a member may have been late, or is replaced by a newer
 /// program.
 pub(super) async fn run(parts: Parts) {
-    while is_untouched(&parts.views.now().state) {
+    while parts.views.now().state.is_untouched() {
         tokio::time::sleep(ASK_AGAIN).await;
         raise_new_group(&parts).await;
     }
     std::future::pending().await
-}
-
-/// Whether no worker ever registered, no channel was ever announced and no key written.
-pub fn is_untouched(state: &State) -> bool {
-    state.first_registered().is_none()
-        && state.channel_count() == 0
-        && state.drops().next().is_none()
-        && state.keys().is_untouched()
 }

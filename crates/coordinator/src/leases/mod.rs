@@ -254,6 +254,9 @@ impl Measured for Leases {
         };
         renewals::report(parts, term, self, found).await;
         let state = parts.views.now().state;
+        if state.keys().has_alarm(state::keys::AlarmKind::Corrupt) {
+            return LOOK;
+        }
         let due: Vec<LeaseRef> = self.meter().ended(&state, local_ms(&parts.clock)).collect();
         for leases in due.chunks(limits::DUTIES_BATCH_MAX) {
             if let [first, ..] = leases {

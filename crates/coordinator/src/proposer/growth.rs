@@ -51,18 +51,17 @@ pub(super) fn adds_data(command: &Command) -> bool {
 
 fn of_keys(command: &KeysCommand) -> bool {
     match command {
-        KeysCommand::Transact(transaction) => transaction
-            .parts
-            .iter()
-            .flat_map(|part| part.success.iter().chain(&part.failure))
-            .any(|operation| matches!(operation, Operation::Put(_))),
+        KeysCommand::Transact(transaction) => {
+            transaction.operations().any(|operation| matches!(operation, Operation::Put(_)))
+        }
         KeysCommand::Grant { .. } => true,
         KeysCommand::Revoke { .. }
         | KeysCommand::Compact { .. }
         | KeysCommand::LeasesObserved { .. }
         | KeysCommand::ExpireLeases { .. }
         | KeysCommand::Hold { .. }
-        | KeysCommand::GiveUp { .. } => false,
+        | KeysCommand::GiveUp { .. }
+        | KeysCommand::SetAlarm { .. } => false,
     }
 }
 

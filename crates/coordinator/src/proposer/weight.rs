@@ -55,15 +55,18 @@ fn weigh_keys(command: &KeysCommand) -> usize {
         KeysCommand::Hold { key, value, unless_prefix } => {
             key.len() + value.len() + unless_prefix.len()
         }
-        KeysCommand::Grant { .. } | KeysCommand::Revoke { .. } | KeysCommand::Compact { .. } => 0,
+        KeysCommand::Grant { .. }
+        | KeysCommand::Revoke { .. }
+        | KeysCommand::Compact { .. }
+        | KeysCommand::SetAlarm { .. } => 0,
         KeysCommand::GiveUp { key } => key.len(),
     }
 }
 
 fn weigh_part(part: &Part) -> usize {
     let compares = part.compares.iter().map(|compare| match &compare.with {
-        Operand::Value(value) => 32 + compare.keys.key.len() + value.len(),
-        _ => 32 + compare.keys.key.len(),
+        Operand::Value(value) => 32 + compare.keys.key.len() + compare.keys.end.len() + value.len(),
+        _ => 32 + compare.keys.key.len() + compare.keys.end.len(),
     });
     let operations = part.success.iter().chain(&part.failure).map(|operation| match operation {
         Operation::Put(put) => {

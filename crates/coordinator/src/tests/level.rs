@@ -5,19 +5,19 @@ use state::ids::NodeName;
 use state::outcome::Rejection;
 
 use super::samples::{accept, led, register, watch};
-use crate::leader::levels::{common, is_untouched};
+use crate::leader::levels::common;
 
 #[test]
 fn only_a_group_in_which_nothing_happened_is_new() {
-    assert!(is_untouched(&led()));
+    assert!(led().is_untouched());
     let mut worker = led();
     register(&mut worker, 1, "a");
-    assert!(!is_untouched(&worker));
+    assert!(!worker.is_untouched());
     let mut channel = led();
     let name = watch(&mut channel, 1, "c");
-    assert!(!is_untouched(&channel));
+    assert!(!channel.is_untouched());
     accept(&mut channel, 2, Command::RemoveChannel { channel: name });
-    assert!(!is_untouched(&channel), "the removed channel is remembered");
+    assert!(!channel.is_untouched(), "the removed channel is remembered");
 }
 
 #[test]

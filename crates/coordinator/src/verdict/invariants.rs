@@ -30,7 +30,7 @@ impl Invariants {
     /// What does not hold in this state, or in one that was checked less than `age` ago.
     pub async fn violations(&self, state: &Arc<State>, age: Duration) -> Vec<String> {
         let served = state.channel_count() + state.segment_count() + state.item_count();
-        if served + state.keys().len() > CHECKED_MAX {
+        if served + state.keys().len() + state.keys().history_size().0 / 4 > CHECKED_MAX {
             return Vec::new();
         }
         let revision = state.revision();

@@ -4,7 +4,7 @@ pub struct Asked {
     /// The user for whom it asks; empty: none is known.
     #[prost(string, tag = "10")]
     pub actor: ::prost::alloc::string::String,
-    #[prost(oneof = "asked::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "asked::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12")]
     pub call: ::core::option::Option<asked::Call>,
 }
 /// Nested message and enum types in `Asked`.
@@ -30,6 +30,12 @@ pub mod asked {
         Unattended(super::Renewals),
         #[prost(message, tag = "9")]
         Attempts(super::Attempts),
+        /// From level 7 on.
+        #[prost(message, tag = "11")]
+        Alarm(super::super::etcdserverpb::AlarmRequest),
+        /// From level 7 on: a transaction that may be answered with `position`.
+        #[prost(message, tag = "12")]
+        FollowedTransaction(super::super::etcdserverpb::TxnRequest),
     }
 }
 /// Calls for the audit.
@@ -56,7 +62,7 @@ pub struct Answered {
     /// The member has applied the log up to here before it answers its client.
     #[prost(uint64, tag = "1")]
     pub index: u64,
-    #[prost(oneof = "answered::Answer", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "answered::Answer", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub answer: ::core::option::Option<answered::Answer>,
 }
 /// Nested message and enum types in `Answered`.
@@ -79,7 +85,20 @@ pub mod answered {
         Refused(super::Refused),
         #[prost(bytes, tag = "9")]
         Milvus(::prost::bytes::Bytes),
+        #[prost(message, tag = "10")]
+        Alarm(super::super::etcdserverpb::AlarmResponse),
+        #[prost(message, tag = "11")]
+        Position(super::Position),
     }
+}
+/// Where a command stands in the log. Its answer is large, and the member that asks gets the same by
+/// applying it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Position {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(uint64, tag = "2")]
+    pub command: u64,
 }
 /// For each lease in the order asked: its time in seconds, 0 where there is no such lease.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

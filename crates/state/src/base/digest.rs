@@ -138,13 +138,13 @@ pub struct Sum(u128);
 #[derive(Debug, Clone)]
 pub(crate) struct Hashed<T> {
     pub(crate) value: T,
-    /// None for what came from a snapshot, so that a start does not hash everything twice.
-    hash: Option<[u8; 16]>,
+    /// Zero for what came from a snapshot, so that a start does not hash everything twice.
+    hash: [u8; 16],
 }
 
 impl<T> From<T> for Hashed<T> {
     fn from(value: T) -> Self {
-        Self { value, hash: None }
+        Self { value, hash: [0; 16] }
     }
 }
 
@@ -156,9 +156,20 @@ impl Sum {
         key: impl Serialize,
         value: T,
     ) -> Hashed<T> {
-        let hash = hash_record(table, &(key, &value));
+        let Hashed { hash, .. } = self.add_as(table, &(key, &value), ());
+        Hashed { value, hash }
+    }
+
+    /// Adds the record that stands for a value.
+    pub(crate) fn add_as<T>(
+        &mut self,
+        table: Table,
+        record: &impl Serialize,
+        value: T,
+    ) -> Hashed<T> {
+        let hash = hash_record(table, record);
         self.0 = self.0.wrapping_add(hash);
-        Hashed { value, hash: Some(hash.to_le_bytes()) }
+        Hashed { value, hash: hash.to_le_bytes() }
     }
 
     pub(crate) fn take_hashed<T: Serialize>(
@@ -167,9 +178,13 @@ impl Sum {
         key: impl Serialize,
         old: &Hashed<T>,
     ) {
-        match old.hash {
-            Some(hash) => self.0 = self.0.wrapping_sub(u128::from_le_bytes(hash)),
-            None => self.take(table, &(key, &old.value)),
+        self.take_as(table, &(key, &old.value), old);
+    }
+
+    pub(crate) fn take_as<T>(&mut self, table: Table, record: &impl Serialize, old: &Hashed<T>) {
+        match u128::from_le_bytes(old.hash) {
+            0 => self.take(table, record),
+            hash => self.0 = self.0.wrapping_sub(hash),
         }
     }
 

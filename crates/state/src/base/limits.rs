@@ -97,16 +97,17 @@ pub const PIN_MS_MAX: u64 = 366 * 86_400_000;
 pub const PLANS_MAX: usize = 16;
 /// How long a plan is kept, and how long its moves may take, in milliseconds.
 pub const PLAN_MS_MAX: u64 = 3_600_000;
-/// Operations and compares in one list of a transaction on the key space, as in etcd.
-pub const KEY_OPERATIONS_MAX: usize = 128;
-/// The same in a whole transaction, with all transactions inside it.
+/// Operations and compares in a transaction on the key space, with all transactions inside it, up
+/// to which they may be nested in any way. No more compares than this may be about ranges.
 pub const KEY_OPERATIONS_TOTAL_MAX: usize = 1_024;
+/// The same for a transaction that is nested as etcd allows it.
+pub const KEY_OPERATIONS_NESTED_MAX: usize = 50_000;
 /// Keys and values of one write to the key space, in bytes: 1.5 MiB, as in etcd, and some more for
 /// the form.
 pub const KEY_WRITE_BYTES_MAX: u64 = 2 * 1024 * 1024;
-/// All keys and values, in bytes: 2 GiB, as in etcd.
-pub const KEYS_BYTES_MAX: u64 = 2 * 1024 * 1024 * 1024;
-/// Changes of the key space that are kept for watches and for readers of the past.
+/// The same once the size of a request is a setting, for the highest.
+pub const KEY_LARGE_WRITE_BYTES_MAX: u64 = 15 * 1024 * 1024;
+/// Changes of the key space that are kept however old they are.
 pub const KEY_CHANGES_MAX: usize = 100_000;
 /// What they may take, in bytes.
 pub const KEY_HISTORY_BYTES_MAX: u64 = 64 * 1024 * 1024;

@@ -1,8 +1,10 @@
 //! What a command about the key space answers. Outcomes are not stored: these may grow.
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::range::{Found, Scan};
 use super::record::{Entry, KeyRevision, LeaseId};
 use crate::octets::Octets;
 
@@ -37,12 +39,14 @@ pub struct TransactionAnswer {
 /// What one operation did.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// It read.
+    /// It read one key.
     Range(RangeAnswer),
+    /// It read a range.
+    Scan(Box<Scan>),
     /// It wrote; what was there before.
     Put(Option<Pair>),
     /// It deleted these.
-    Deleted(Vec<Pair>),
+    Deleted(Arc<[Pair]>),
     /// It was a transaction.
     Part(TransactionAnswer),
 }
@@ -54,6 +58,12 @@ pub struct Pair {
     pub key: Octets,
     /// Its entry.
     pub entry: Arc<Entry>,
+}
+
+impl From<Found<'_>> for Pair {
+    fn from((key, entry): Found<'_>) -> Self {
+        Self { key: key.clone(), entry: Arc::clone(entry) }
+    }
 }
 
 /// What was read.

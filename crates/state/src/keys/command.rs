@@ -2,10 +2,10 @@
 //! without compares. Variants are only ever appended.
 
 use alloc::vec::Vec;
-use core::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 
+use super::alarm::Alarm;
 use super::record::{KeyRevision, LeaseId, LeaseRef};
 use crate::epoch::Term;
 use crate::octets::Octets;
@@ -56,6 +56,8 @@ pub enum KeysCommand {
     },
     /// A held key is deleted, and free for others.
     GiveUp { key: Octets },
+    /// An alarm is raised or cleared.
+    SetAlarm { alarm: Alarm, is_raised: bool },
 }
 
 /// Some compares, and what happens when all of them hold, or else. Transactions inside it are not
@@ -83,6 +85,26 @@ impl Transaction {
     pub fn only(operation: Operation) -> Self {
         let success = Vec::from([operation]);
         Self { parts: Vec::from([Part { success, ..Part::default() }]) }
+    }
+
+    /// Those of all branches.
+    pub fn operations(&self) -> impl Iterator<Item = &Operation> {
+        self.parts.iter().flat_map(|part| part.success.iter().chain(&part.failure))
+    }
+
+    /// Whether no branch writes.
+    #[must_use]
+    pub fn only_reads(&self) -> bool {
+        self.operations().all(|operation| match operation {
+            Operation::Range(_) | Operation::Part(_) => true,
+            Operation::Put(_) | Operation::Delete { .. } => false,
+        })
+    }
+
+    /// How many of its compares are about more than one key.
+    #[must_use]
+    pub fn range_compares(&self) -> usize {
+        self.parts.iter().flat_map(|part| &part.compares).filter(|it| !it.keys.is_one()).count()
     }
 }
 
@@ -121,9 +143,6 @@ pub enum PutLease {
     Keep,
 }
 
-/// Keys as a map takes them.
-pub(crate) type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
-
 /// Keys by their bounds, in the form of the protocol.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyRange {
@@ -149,21 +168,15 @@ impl KeyRange {
     /// Whether a key is meant.
     #[must_use]
     pub fn contains(&self, key: &[u8]) -> bool {
-        match &*self.end {
-            [] => *key == *self.key,
-            [0] => *key >= *self.key,
-            end => *key >= *self.key && *key < *end,
-        }
+        *key >= *self.key && self.reaches(key)
     }
 
-    /// The same as bounds of a map; none: nothing is meant.
-    pub(crate) fn bounds(&self) -> Option<Bounds<'_>> {
-        let from: &[u8] = &self.key;
+    /// Whether it does not end before this key.
+    pub(super) fn reaches(&self, key: &[u8]) -> bool {
         match &*self.end {
-            [] => Some((Bound::Included(from), Bound::Included(from))),
-            [0] => Some((Bound::Included(from), Bound::Unbounded)),
-            end if from < end => Some((Bound::Included(from), Bound::Excluded(end))),
-            _ => None,
+            [] => *key <= *self.key,
+            [0] => true,
+            end => key < end,
         }
     }
 }

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use super::alarm::Alarm;
 use super::record::{ChangeId, KeyRevision, LeaseId, LeaseRef};
 use crate::epoch::Term;
 use crate::octets::Octets;
@@ -68,6 +69,8 @@ pub enum KeysEvent {
         term: Term,
         seq: u64,
     },
+    /// An alarm was raised or cleared.
+    AlarmChanged { alarm: Alarm, is_raised: bool },
 }
 
 impl KeysEvent {
@@ -82,6 +85,7 @@ impl KeysEvent {
             Self::LeaseEnded { .. } => "LeaseEnded",
             Self::LeaseSilenceChanged { .. } => "LeaseSilenceChanged",
             Self::LeaseSilenceReported { .. } => "LeaseSilenceReported",
+            Self::AlarmChanged { .. } => "AlarmChanged",
         }
     }
 
@@ -105,7 +109,8 @@ impl KeysEvent {
             | Self::LeaseGranted { .. }
             | Self::LeaseEnded { .. }
             | Self::LeaseSilenceChanged { .. }
-            | Self::LeaseSilenceReported { .. } => self.clone(),
+            | Self::LeaseSilenceReported { .. }
+            | Self::AlarmChanged { .. } => self.clone(),
         }
     }
 
@@ -120,7 +125,8 @@ impl KeysEvent {
             Self::HistoryCompacted { .. }
             | Self::LeaseGranted { .. }
             | Self::LeaseEnded { .. }
-            | Self::LeaseSilenceReported { .. } => 0,
+            | Self::LeaseSilenceReported { .. }
+            | Self::AlarmChanged { .. } => 0,
         }
     }
 }

@@ -1,22 +1,150 @@
-//! The handler of compaction. How much history is kept at most follows from each write; that is in
-//! `evolve`.
+//! The changes that are kept, with their share of the digest, and how they are stored. How long
+//! they are kept is in `retention`.
 
-use super::answer::KeysAnswer;
-use super::events::KeysEvent;
-use super::record::KeyRevision;
-use super::reject::KeysRejection;
-use crate::event::Event;
-use crate::tx::{Handled, Tx, Verdict};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
 
-pub(super) fn compact(tx: &mut Tx<'_>, revision: KeyRevision) -> Handled {
-    let keys = tx.state().keys();
-    let (present, kept) = (keys.revision(), keys.kept_from());
-    if revision <= kept {
-        return Err(KeysRejection::Compacted { kept }.into());
+use super::changes::{ChangeIndex, ChangeLog, Indexed, Logged};
+use super::record::{Change, ChangeId, Entry, KeyRevision};
+use super::tables::size;
+use crate::digest::{Sum, Table};
+use crate::octets::Octets;
+
+/// What a change takes in memory beyond [`size`]: it is in two trees.
+const INDEXED_BYTES: u64 = 256;
+
+/// A change in the lean format: what the key held before, and whether it exists afterwards. What it
+/// holds then is in its next change, or in the key space.
+pub(super) type LeanChange = ((Octets, ChangeId), (Option<Arc<Entry>>, bool));
+type LeanRef<'a> = ((&'a Octets, ChangeId), (&'a Option<Arc<Entry>>, bool));
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct History {
+    pub(super) log: ChangeLog,
+    pub(super) index: ChangeIndex,
+    pub(super) bytes: u64,
+    /// Whether each value is stored, hashed and counted once; it follows from the level.
+    pub(super) is_lean: bool,
+}
+
+impl History {
+    /// `changes` are in order.
+    pub(super) fn of(changes: Vec<(ChangeId, Change)>, is_lean: bool) -> Self {
+        let log = changes.into_iter().map(|(at, change)| (at, Arc::new(change))).collect();
+        Self { index: ChangeIndex::of(&log), log, bytes: 0, is_lean }.counted()
     }
-    if revision > present {
-        return Err(KeysRejection::FutureRevision { present }.into());
+
+    /// Both lists ascend by key.
+    pub(super) fn of_lean(changes: Vec<LeanChange>, entries: &[(Octets, Arc<Entry>)]) -> Self {
+        let mut in_order = Vec::with_capacity(changes.len());
+        let (mut changes, mut entries) =
+            (changes.into_iter().peekable(), entries.iter().peekable());
+        let indexed = core::iter::from_fn(|| {
+            let ((key, at), (before, exists)) = changes.next()?;
+            while entries.next_if(|(other, _)| *other < key).is_some() {}
+            let present = entries.peek().filter(|(other, _)| *other == key);
+            let after = match changes.peek().filter(|((other, _), _)| *other == key) {
+                Some((_, (next, _))) => next.as_ref(),
+                None => present.map(|(_, entry)| entry),
+            };
+            let key = present.map_or(key, |(shared, _)| shared.clone());
+            let change = Arc::new(Change { key, before, after: after.filter(|_| exists).cloned() });
+            in_order.push((at, Arc::clone(&change)));
+            Some(Indexed::new(at, change))
+        });
+        let index = ChangeIndex(indexed.collect());
+        in_order.sort_by_key(|(at, _)| *at);
+        Self { index, log: in_order.into_iter().collect(), bytes: 0, is_lean: true }.counted()
     }
-    tx.emit(Event::Keys(KeysEvent::HistoryCompacted { revision }));
-    Ok(Verdict::DoneKeys(KeysAnswer::Done(present)))
+
+    pub(super) fn counted(self) -> Self {
+        let sizes = self.index.0.iter().map(|indexed| self.size(&indexed.change));
+        Self { bytes: sizes.fold(0, u64::saturating_add), ..self }
+    }
+
+    /// What a change counts for, in bytes.
+    pub(super) fn size(&self, change: &Change) -> u64 {
+        let [before, after] = [&change.before, &change.after]
+            .map(|entry| entry.as_ref().map_or(&[][..], |entry| &entry.value));
+        if self.is_lean {
+            size(&[&change.key, before]).saturating_add(INDEXED_BYTES)
+        } else {
+            size(&[&change.key, before, after])
+        }
+    }
+
+    pub(super) fn push(&mut self, sum: &mut Sum, at: ChangeId, change: Change) {
+        self.insert(sum, self.log.0.len(), at, change);
+    }
+
+    fn insert(&mut self, sum: &mut Sum, position: usize, at: ChangeId, change: Change) {
+        let change = Arc::new(change);
+        self.bytes = self.bytes.saturating_add(self.size(&change));
+        let hashed = if self.is_lean {
+            sum.add_as(Table::KeyChanges, &lean(at, &change), Arc::clone(&change))
+        } else {
+            sum.add_hashed(Table::KeyChanges, at, Arc::clone(&change))
+        };
+        self.log.0.insert(position, (at, hashed));
+        self.index.0.insert(self.index.position(&change.key, at), Indexed::new(at, change));
+    }
+
+    pub(super) fn forget_before(&mut self, sum: &mut Sum, revision: KeyRevision) {
+        let count = self.log.position(revision);
+        // Beyond this share one pass over the index is cheaper than a search for each.
+        let is_bulk = count > self.log.0.len() / 8;
+        for logged @ (at, change) in self.log.0.range(0..count) {
+            self.take(sum, logged);
+            self.bytes = self.bytes.saturating_sub(self.size(&change.value));
+            if !is_bulk {
+                let position = self.index.position(&change.value.key, *at);
+                self.index.0.remove(position..position.saturating_add(1));
+            }
+        }
+        if is_bulk {
+            let kept = self.index.0.iter().filter(|it| it.place.1.revision >= revision);
+            self.index.0 = kept.cloned().collect();
+        }
+        self.log.0.remove(0..count);
+    }
+
+    /// Lets go of what the oldest write has replaced or deleted, which nobody can read any more.
+    pub(super) fn forget_replaced(&mut self, sum: &mut Sum, oldest: KeyRevision) {
+        let write = self.log.only(oldest);
+        self.forget_before(sum, oldest.next());
+        for (position, (at, change)) in write.iter().enumerate() {
+            // A key may change twice in one write, and the first result is stored with the second.
+            let before = change.before.clone().filter(|entry| entry.modified == oldest);
+            self.insert(sum, position, *at, Change { before, ..Change::clone(change) });
+        }
+    }
+
+    pub(super) fn make_lean(&mut self, sum: &mut Sum) {
+        self.log.0.iter().for_each(|logged| self.take(sum, logged));
+        let log = self.log.iter().map(|(at, change)| (*at, Arc::clone(change))).collect();
+        *self = Self { log, is_lean: true, ..self.clone() }.counted();
+        sum.add_all(Table::KeyChanges, self.lean_records());
+    }
+
+    fn take(&self, sum: &mut Sum, (at, change): &Logged) {
+        if self.is_lean {
+            sum.take_as(Table::KeyChanges, &lean(*at, &change.value), change);
+        } else {
+            sum.take_hashed(Table::KeyChanges, at, change);
+        }
+    }
+
+    /// None once it is lean.
+    pub(super) fn full_records(&self) -> impl Iterator<Item = (&ChangeId, &Arc<Change>)> {
+        self.log.iter().take_while(|_| !self.is_lean)
+    }
+
+    /// None until it is lean.
+    pub(super) fn lean_records(&self) -> impl Iterator<Item = LeanRef<'_>> {
+        self.index.0.iter().take_while(|_| self.is_lean).map(|it| lean(it.place.1, &it.change))
+    }
+}
+
+const fn lean(at: ChangeId, change: &Change) -> LeanRef<'_> {
+    ((&change.key, at), (&change.before, change.after.is_some()))
 }

@@ -4,8 +4,8 @@
 use super::command::KeyRange;
 use super::record::Entry;
 use super::reject::KeysRejection;
-use super::transact::{check_space, delete, next_change, write};
-use super::{KeysAnswer, tables};
+use super::transact::{delete, next_change, write};
+use super::{KeysAnswer, quota, tables};
 use crate::octets::Octets;
 use crate::tx::{ALREADY, Handled, Tx, Verdict};
 
@@ -27,9 +27,10 @@ pub(super) fn hold(
     if keys.get(key).is_some_and(|entry| same(entry)) {
         return ALREADY;
     }
-    check_space(keys, tables::size(&[key, value]))?;
-    let mut at = next_change(keys);
-    write(tx, &mut at, key, value.clone(), (None, true));
+    let at = next_change(keys);
+    let put = |tx: &mut Tx<'_>| write(tx, &mut at.clone(), key, value.clone(), (None, true));
+    quota::check(tx, tables::size(&[key, value]), put)?;
+    put(tx);
     Ok(Verdict::DoneKeys(KeysAnswer::Done(at.revision)))
 }
 

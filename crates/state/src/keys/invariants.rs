@@ -1,6 +1,5 @@
 //! What must hold in the key space after every command. See `crate::invariants`.
 
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -32,7 +31,11 @@ fn key_numbers_are_in_order(state: &State, out: &mut Vec<String>) {
         }
     }
     let kept = keys.kept_from();
-    for (at, _) in keys.changes() {
+    let mut last = None;
+    for (at, _) in keys.changes().iter() {
+        if last.replace(at) == Some(at) {
+            out.push(format!("two changes are named {at}"));
+        }
         if at.revision < kept || at.revision > revision || at.revision <= KeyRevision(0) {
             out.push(format!("a change at {}, kept from {kept}, now {revision}", at.revision));
         }
@@ -61,16 +64,18 @@ fn leases_of_keys_exist(state: &State, out: &mut Vec<String>) {
 
 fn the_last_change_is_what_there_is(state: &State, out: &mut Vec<String>) {
     let keys = state.keys();
-    let mut last = BTreeMap::new();
-    for (_, change) in keys.changes() {
-        if let Some(before) = last.insert(&change.key, &change.after)
-            && *before != change.before
-        {
-            out.push(format!("two changes of {} do not meet", change.key));
+    let mut entries = keys.entries().peekable();
+    let mut changes = keys.history.index.0.iter().map(|it| &it.change).peekable();
+    while let Some(change) = changes.next() {
+        let key = &change.key;
+        if let Some(next) = changes.peek().filter(|next| next.key == *key) {
+            if next.before != change.after {
+                out.push(format!("two changes of {key} do not meet"));
+            }
+            continue;
         }
-    }
-    for (key, after) in last {
-        if keys.get(key) != after.as_ref() {
+        while entries.next_if(|(other, _)| *other < key).is_some() {}
+        if entries.next_if(|(other, _)| *other == key).map(|it| it.1) != change.after.as_ref() {
             out.push(format!("{key} is not what its last change made it"));
         }
     }
@@ -80,7 +85,9 @@ fn bounds_of_keys_hold(state: &State, out: &mut Vec<String>) {
     let keys = state.keys();
     let (changes, bytes) = keys.history_size();
     let over = changes > limits::KEY_CHANGES_MAX || bytes > limits::KEY_HISTORY_BYTES_MAX;
-    if over && keys.oldest_write() != Some(keys.revision()) {
+    let has_older = keys.changes().count_since(keys.revision()) < changes;
+    // The bound of a lean history is a setting, and a lower one counts from the next write on.
+    if over && has_older && !keys.history.is_lean {
         out.push(format!("{changes} changes with {bytes} bytes are kept"));
     }
     if keys.lease_count() > limits::LEASES_MAX {

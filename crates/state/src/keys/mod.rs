@@ -2,7 +2,9 @@
 //! its own, leases, and a bounded history of changes. Values are opaque. Nothing of the query side
 //! is needed here, and it looks in only to read.
 
+mod alarm;
 mod answer;
+mod changes;
 pub mod command;
 mod compare;
 mod events;
@@ -12,18 +14,26 @@ mod history;
 mod hold;
 mod invariants;
 mod lease;
+mod quota;
 mod range;
 pub mod record;
 pub mod reject;
+mod retention;
+pub(crate) mod stored;
 pub(crate) mod tables;
 mod transact;
+mod tree;
 
+pub use alarm::{Alarm, AlarmKind};
 pub use answer::{Answer, KeysAnswer, Pair, RangeAnswer, TransactionAnswer};
+pub use changes::ChangeLog;
 pub use events::{KeysEvent, LeaseEnd};
 pub(crate) use evolve::Writer;
 pub(crate) use invariants::OF_KEYS;
-pub use tables::Keys;
-pub(crate) use tables::Records;
+pub use range::{Found, Scan};
+pub(crate) use retention::Retention;
+pub(crate) use stored::Records;
+pub use tables::{Keys, Leases};
 
 use crate::level;
 use crate::tx::{Handled, Tx};
@@ -32,11 +42,12 @@ use command::KeysCommand;
 /// Hands a command to the handler of its concern.
 pub(crate) fn handle(tx: &mut Tx<'_>, command: &KeysCommand) -> Handled {
     level::need(tx.state(), "the key space", level::KEYS)?;
+    alarm::check(tx.state().keys(), command)?;
     match command {
         KeysCommand::Transact(transaction) => transact::transact(tx, transaction),
         KeysCommand::Grant { lease, ttl_s } => lease::grant(tx, *lease, *ttl_s),
         KeysCommand::Revoke { lease } => lease::revoke(tx, *lease),
-        KeysCommand::Compact { revision } => history::compact(tx, *revision),
+        KeysCommand::Compact { revision } => retention::compact(tx, *revision),
         KeysCommand::LeasesObserved { leader_term, seq, silent, renewed } => {
             lease::observed(tx, *leader_term, *seq, silent, renewed)
         }
@@ -47,5 +58,6 @@ pub(crate) fn handle(tx: &mut Tx<'_>, command: &KeysCommand) -> Handled {
             hold::hold(tx, key, value, unless_prefix)
         }
         KeysCommand::GiveUp { key } => hold::give_up(tx, key),
+        KeysCommand::SetAlarm { alarm, is_raised } => alarm::set(tx, *alarm, *is_raised),
     }
 }

@@ -1,31 +1,68 @@
-//! Reading the key space: ranges as they are now or were at a revision that is still kept.
-//! Called for transactions and by the services that answer readers.
+//! Reading the key space: ranges as they are now or were at a revision that is still kept. A read
+//! is a [`Scan`] that costs nothing until it is walked, so that apply never pays for an answer.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::iter;
+use core::ops::Range;
 
 use super::answer::{Pair, RangeAnswer};
+use super::changes::{ChangeIndex, ChangeLog, Indexed};
 use super::command::{Field, KeyRange, Order, RangeQuery};
 use super::record::{Entry, KeyRevision};
 use super::reject::KeysRejection;
-use super::tables::Keys;
+use super::tables::{Entries, Keys};
+use super::tree::Iter;
 use crate::octets::Octets;
 
+/// A key that a scan has found.
+pub type Found<'a> = (&'a Octets, &'a Arc<Entry>);
+
+/// A query, and the keys as they were when it was asked.
+#[derive(Debug, Clone)]
+pub struct Scan {
+    query: RangeQuery,
+    revision: KeyRevision,
+    entries: Entries,
+    positions: Range<usize>,
+    /// Empty for a read of the present.
+    index: ChangeIndex,
+    index_positions: Range<usize>,
+    later_changes: usize,
+}
+
 impl Keys {
-    /// Answers a reader.
+    /// Answers a reader at once.
     ///
     /// # Errors
-    /// [`KeysRejection`] when the key is empty or the revision can't be read.
+    /// See [`Self::scan`].
     pub fn range(&self, query: &RangeQuery) -> Result<RangeAnswer, KeysRejection> {
+        Ok(self.scan(query)?.collect())
+    }
+
+    /// # Errors
+    /// [`KeysRejection`] when the key is empty or the revision can't be read.
+    pub fn scan(&self, query: &RangeQuery) -> Result<Scan, KeysRejection> {
         self.check_range(query)?;
-        let wanted = KeyRevision(query.revision);
-        let found = if query.revision <= 0 || wanted == self.revision() {
-            self.read(query)
-        } else {
-            self.read_at(query, wanted)
-        };
-        Ok(found)
+        Ok(self.scan_checked(query))
+    }
+
+    /// The changes of these keys from a revision on; none: there are more than `max`.
+    #[must_use]
+    pub fn changes_of(&self, keys: &KeyRange, since: KeyRevision, max: usize) -> Option<ChangeLog> {
+        let index = &self.history.index;
+        let found = index.0.marked(index.positions(keys), [since.0.saturating_sub(1), i64::MIN]);
+        let mut found: Vec<&Indexed> = found.take(max.saturating_add(1)).collect();
+        (found.len() <= max).then(|| {
+            found.sort_by_key(|it| it.place.1);
+            found.into_iter().map(|it| (it.place.1, Arc::clone(&it.change))).collect()
+        })
+    }
+
+    /// How many of these keys there are.
+    #[must_use]
+    pub fn count(&self, keys: &KeyRange) -> usize {
+        self.positions(keys).len()
     }
 
     /// Whether it can be answered.
@@ -43,96 +80,180 @@ impl Keys {
         Ok(())
     }
 
+    pub(super) fn scan_checked(&self, query: &RangeQuery) -> Scan {
+        let (index, later_changes) = if query.revision > 0 {
+            let later = self.history.log.count_since(KeyRevision(query.revision).next());
+            (self.history.index.clone(), later)
+        } else {
+            Default::default()
+        };
+        Scan {
+            query: query.clone(),
+            revision: self.revision(),
+            entries: self.entries.clone(),
+            positions: self.positions(&query.keys),
+            index_positions: index.positions(&query.keys),
+            index,
+            later_changes,
+        }
+    }
+
     /// Keys of a range, ascending.
-    pub(super) fn of_range<'a>(
-        &'a self,
-        keys: &'a KeyRange,
-    ) -> impl DoubleEndedIterator<Item = (&'a Octets, &'a Arc<Entry>)> {
-        keys.bounds().into_iter().flat_map(|bounds| self.within(bounds))
+    pub(super) fn of_range(&self, keys: &KeyRange) -> impl Iterator<Item = Found<'_>> {
+        self.entries.range(self.positions(keys)).map(|(key, entry)| (key, &entry.value))
     }
 
-    /// The same as the keys are now, for a query that was checked.
-    pub(super) fn read(&self, query: &RangeQuery) -> RangeAnswer {
-        let found = self.of_range(&query.keys);
-        if query.count_only {
-            return self.answer(query, Vec::new(), found.count());
-        }
-        // A reader that pages through a large range must not copy it whole for each page.
-        if let Some(limit) = limit(query).filter(|_| plain(query)) {
-            let pairs = pairs(found).take(limit).collect();
-            return self.answer(query, pairs, self.of_range(&query.keys).count());
-        }
-        let pairs: Vec<Pair> = pairs(found).collect();
-        let count = pairs.len();
-        self.answer(query, pairs, count)
+    fn positions(&self, keys: &KeyRange) -> Range<usize> {
+        let start = self.entries.seek(|key| *key < keys.key).0;
+        start..self.entries.seek(|key| keys.reaches(key)).0.max(start)
+    }
+}
+
+impl Scan {
+    #[must_use]
+    pub const fn query(&self) -> &RangeQuery {
+        &self.query
     }
 
-    /// Takes back what was written since.
-    fn read_at(&self, query: &RangeQuery, wanted: KeyRevision) -> RangeAnswer {
-        let present = self.of_range(&query.keys);
-        let mut found: BTreeMap<&Octets, &Arc<Entry>> = present.collect();
-        for (_, change) in self.changes_after(wanted).rev() {
-            if !query.keys.contains(&change.key) {
-                continue;
+    /// Where the key space was, whichever revision is read.
+    #[must_use]
+    pub const fn revision(&self) -> KeyRevision {
+        self.revision
+    }
+
+    /// How many keys the answer has at most.
+    #[must_use]
+    pub fn limit(&self) -> usize {
+        usize::try_from(self.query.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)
+    }
+
+    /// How many records [`Self::collect`] looks at, at most.
+    #[must_use]
+    pub fn cost(&self) -> usize {
+        let query = &self.query;
+        let wanted = match query.sort_by {
+            _ if query.count_only => 0,
+            Field::Key if query.modified == (0, 0) && query.created == (0, 0) => self.limit(),
+            Field::Key | Field::Version | Field::Created | Field::Modified | Field::Value => {
+                usize::MAX
             }
-            match &change.before {
-                Some(before) => found.insert(&change.key, before),
-                None => found.remove(&change.key),
+        };
+        if query.keys.is_one() {
+            1
+        } else {
+            self.positions.len().min(wanted).saturating_add(self.count_cost())
+        }
+    }
+
+    /// The same for [`Self::count`].
+    #[must_use]
+    pub fn count_cost(&self) -> usize {
+        self.index_positions.len().min(self.later_changes)
+    }
+
+    /// How many keys the range has, whatever the limit and the filters.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        if self.query.keys.is_one() {
+            return self.keys().flatten().count();
+        }
+        let growth: isize = self.created_or_deleted().map(|it| isize::from(it.growth)).sum();
+        self.positions.len().saturating_sub_signed(growth)
+    }
+
+    /// The keys that pass the filters, without the limit. They ascend, unless they are to be sorted
+    /// by key the other way. What is passed over gives `None`, so that no step takes long.
+    pub fn steps(&self) -> impl Iterator<Item = Option<Found<'_>>> {
+        let passes = |(_, entry): &Found<'_>| {
+            within(entry.modified, self.query.modified) && within(entry.created, self.query.created)
+        };
+        self.keys().take_while(|_| !self.query.count_only).map(move |found| found.filter(passes))
+    }
+
+    /// The whole answer.
+    #[must_use]
+    pub fn collect(&self) -> RangeAnswer {
+        let (query, mut found) = (&self.query, Vec::new());
+        let wanted = self.limit().saturating_add(1);
+        if query.sort_by == Field::Key {
+            found.extend(self.steps().flatten().take(wanted));
+        } else {
+            for next in self.steps().flatten() {
+                found.push(next);
+                if found.len() > wanted.saturating_mul(2) {
+                    sort(&mut found, query);
+                    found.truncate(wanted);
+                }
+            }
+            sort(&mut found, query);
+        }
+        let (more, keys_only) = (found.len() > self.limit(), query.keys_only);
+        let pairs = found.into_iter().take(self.limit()).map(Pair::from).collect();
+        RangeAnswer { revision: self.revision, pairs, more, count: self.count(), keys_only }
+    }
+
+    /// Lets go of all keys outside its range, before it waits for a client.
+    pub fn narrow(&mut self) {
+        self.entries = self.entries.slice(self.positions.clone());
+        self.index.0 = self.index.0.slice(self.index_positions.clone());
+        (self.positions, self.index_positions) = (0..self.entries.len(), 0..self.index.0.len());
+    }
+
+    fn created_or_deleted(&self) -> Iter<'_, Indexed> {
+        self.index.0.marked(self.index_positions.clone(), [self.query.revision; 2])
+    }
+
+    /// Whatever existed at the revision either exists now, or has been deleted since.
+    fn keys(&self) -> impl Iterator<Item = Option<Found<'_>>> {
+        let (query, wanted) = (&self.query, KeyRevision(self.query.revision));
+        let descends = query.sort_by == Field::Key && query.order == Some(Order::Descending);
+        let mut present = directed(self.entries.range(self.positions.clone()), descends).peekable();
+        let mut changed = directed(self.created_or_deleted(), descends).peekable();
+        let mut last = None;
+        let all = iter::from_fn(move || {
+            let other = changed.peek().map(|it| &it.place.0);
+            let is_first = |key: &Octets| other.is_none_or(|other| (key < other) != descends);
+            let (key, entry) = match present.next_if(|(key, _)| is_first(key)) {
+                Some((key, entry)) => (key, Some(&entry.value)),
+                None => (&changed.next()?.place.0, None),
             };
-        }
-        let count = found.len();
-        let pairs = if query.count_only { Vec::new() } else { pairs(found.into_iter()).collect() };
-        self.answer(query, pairs, count)
-    }
-
-    fn answer(&self, query: &RangeQuery, mut pairs: Vec<Pair>, count: usize) -> RangeAnswer {
-        pairs.retain(|pair| {
-            within(pair.entry.modified, query.modified) && within(pair.entry.created, query.created)
+            let entry = match entry {
+                Some(entry) if wanted.0 <= 0 || entry.modified <= wanted => Some(entry),
+                _ if last.replace(key) == Some(key) => None,
+                _ => self.index.first_after(key, wanted).and_then(|change| change.before.as_ref()),
+            };
+            Some(entry.map(|entry| (key, entry)))
         });
-        sort(&mut pairs, query);
-        let mut more = false;
-        if let Some(limit) = limit(query).filter(|_| !query.count_only) {
-            // Where the first ones were enough, no more than these were read.
-            more = pairs.len() > limit || (plain(query) && count > pairs.len());
-            pairs.truncate(limit);
-        }
-        let (revision, keys_only) = (self.revision(), query.keys_only);
-        RangeAnswer { revision, pairs, more, count, keys_only }
+        all.take(if query.keys.is_one() { 1 } else { usize::MAX })
     }
 }
 
-fn pairs<'a>(
-    found: impl Iterator<Item = (&'a Octets, &'a Arc<Entry>)>,
-) -> impl Iterator<Item = Pair> {
-    found.map(|(key, entry)| Pair { key: key.clone(), entry: Arc::clone(entry) })
+impl PartialEq for Scan {
+    fn eq(&self, other: &Self) -> bool {
+        self.collect() == other.collect()
+    }
 }
 
-fn limit(query: &RangeQuery) -> Option<usize> {
-    usize::try_from(query.limit).ok().filter(|limit| *limit > 0)
-}
+impl Eq for Scan {}
 
-/// Whether the first keys of the range are the first of the answer.
-fn plain(query: &RangeQuery) -> bool {
-    let ascending = query.sort_by == Field::Key && query.order != Some(Order::Descending);
-    ascending && query.modified == (0, 0) && query.created == (0, 0)
+fn directed<I: DoubleEndedIterator>(mut all: I, descends: bool) -> impl Iterator<Item = I::Item> {
+    iter::from_fn(move || if descends { all.next_back() } else { all.next() })
 }
 
 const fn within(revision: KeyRevision, (least, most): (i64, i64)) -> bool {
     (least == 0 || revision.0 >= least) && (most == 0 || revision.0 <= most)
 }
 
-/// Keys ascend already; what is alike in the field asked for stays so.
-fn sort(pairs: &mut [Pair], query: &RangeQuery) {
-    let by = |one: &Pair, other: &Pair| match query.sort_by {
-        Field::Key => one.key.cmp(&other.key),
-        Field::Version => one.entry.version.cmp(&other.entry.version),
-        Field::Created => one.entry.created.cmp(&other.entry.created),
-        Field::Modified => one.entry.modified.cmp(&other.entry.modified),
-        Field::Value => one.entry.value.cmp(&other.entry.value),
-    };
-    match (query.order, query.sort_by) {
-        (Some(Order::Descending), _) => pairs.sort_by(|one, other| by(other, one)),
-        (None | Some(Order::Ascending), Field::Key) => {}
-        (None | Some(Order::Ascending), _) => pairs.sort_by(by),
-    }
+/// Keys that are alike in the field asked for go on ascending.
+fn sort(found: &mut [Found<'_>], query: &RangeQuery) {
+    found.sort_by(|(key, one), (other_key, other)| {
+        let ordering = match query.sort_by {
+            Field::Key => key.cmp(other_key),
+            Field::Version => one.version.cmp(&other.version),
+            Field::Created => one.created.cmp(&other.created),
+            Field::Modified => one.modified.cmp(&other.modified),
+            Field::Value => one.value.cmp(&other.value),
+        };
+        if query.order == Some(Order::Descending) { ordering.reverse() } else { ordering }
+    });
 }

@@ -1,6 +1,7 @@
 //! Why a command about the key space has no effect. For each there is a text of etcd that clients
 //! match on; the service that answers them knows it.
 
+use super::alarm::AlarmKind;
 use super::record::{KeyRevision, LeaseId};
 
 /// Why a command about the key space has no effect.
@@ -58,6 +59,9 @@ pub enum KeysRejection {
     /// The coordinators hold the key.
     #[error("the coordinators hold this key")]
     Held,
+    /// An operator has stopped such writes.
+    #[error("the alarm {kind} is raised")]
+    Alarm { kind: AlarmKind },
 }
 
 impl KeysRejection {
@@ -79,6 +83,7 @@ impl KeysRejection {
             Self::NoSpace { .. } => "KEYS_FULL",
             Self::PlaceTaken => "PLACE_TAKEN",
             Self::Held => "KEY_HELD",
+            Self::Alarm { .. } => "ALARM",
         }
     }
 }

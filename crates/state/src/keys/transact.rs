@@ -1,32 +1,48 @@
 //! The handler of transactions. What it will do is chosen and checked on the state as it is; then
 //! it happens, step by step, and each step sees what the ones before have written.
 
-use alloc::collections::VecDeque;
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::answer::{Answer, KeysAnswer, Pair, RangeAnswer, TransactionAnswer};
-use super::command::{Operation, Part, Put, PutLease, RangeQuery, Transaction};
+use super::answer::{Answer, KeysAnswer, Pair, TransactionAnswer};
+use super::command::{Operation, Put, PutLease, RangeQuery, Transaction};
 use super::events::KeysEvent;
-use super::form;
+use super::quota;
 use super::record::{ChangeId, LeaseId};
 use super::reject::KeysRejection;
 use super::tables::{Keys, size};
 use crate::event::Event;
-use crate::limits;
+use crate::level;
 use crate::octets::Octets;
 use crate::outcome::Facts;
 use crate::tx::{Handled, Tx, Verdict};
 
 pub(super) fn transact(tx: &mut Tx<'_>, transaction: &Transaction) -> Handled {
-    form::check(transaction)?;
-    let mut plan = Plan::new(tx.state().keys(), transaction);
+    transaction.check_form(tx.state())?;
+    let keys = tx.state().keys();
+    let taken = alloc::vec![false; transaction.parts.len()];
+    let mut plan = Plan { keys, transaction, taken, reads: Vec::new(), written: 0 };
     plan.add(0)?;
-    let Plan { taken, past, .. } = plan;
-    let at = next_change(tx.state().keys());
-    let mut run = Run { tx, transaction, taken, past, at };
-    let answer = KeysAnswer::Transaction(run.part(0));
-    if run.tx.is_empty() {
+    let Plan { taken, reads, written, .. } = plan;
+    for query in &reads {
+        keys.check_range(query)?;
+        if query.revision < keys.compacted().0.min(0) && tx.state().level() >= level::WHOLE_ETCD {
+            return Err(KeysRejection::Compacted { kept: keys.kept_from() }.into());
+        }
+    }
+    // Its own writes may push the past out of the history, or delete what a put is to keep.
+    let needs_past = transaction.operations().any(|operation| match operation {
+        Operation::Range(query) => query.revision > 0,
+        Operation::Put(put) => put.value.is_none() || put.lease == PutLease::Keep,
+        Operation::Delete { .. } | Operation::Part(_) => false,
+    });
+    let past = needs_past.then(|| keys.clone());
+    let (at, taken, past) = (next_change(keys), taken.as_slice(), past.as_ref());
+    let run = |tx: &mut Tx<'_>| Run { tx, transaction, taken, past, at }.part(0);
+    quota::check(tx, written, |copy| drop(run(copy)))?;
+    let answer = KeysAnswer::Transaction(run(tx));
+    if tx.is_empty() {
         return Ok(Verdict::NoChange(Facts::Keys(Arc::new(answer))));
     }
     Ok(Verdict::DoneKeys(answer))
@@ -37,41 +53,31 @@ pub(super) fn next_change(keys: &Keys) -> ChangeId {
     ChangeId { revision: keys.revision().next(), order: 0 }
 }
 
-/// What will happen: which branches are taken, and what the past says. No compare sees what the
+/// What will happen: which branches are taken, and what they read. No compare sees what the
 /// transaction itself writes.
 struct Plan<'a> {
     keys: &'a Keys,
     transaction: &'a Transaction,
     taken: Vec<bool>,
-    past: VecDeque<RangeAnswer>,
+    reads: Vec<&'a RangeQuery>,
     written: u64,
 }
 
-impl<'a> Plan<'a> {
-    fn new(keys: &'a Keys, transaction: &'a Transaction) -> Self {
-        let holds = |part: &Part| part.compares.iter().all(|compare| keys.holds(compare));
-        let taken = transaction.parts.iter().map(holds).collect();
-        Self { keys, transaction, taken, past: VecDeque::new(), written: 0 }
-    }
-
+impl Plan<'_> {
     fn add(&mut self, place: usize) -> Result<(), KeysRejection> {
+        if let Some((taken, part)) =
+            self.taken.get_mut(place).zip(self.transaction.parts.get(place))
+        {
+            *taken = part.compares.iter().all(|compare| self.keys.holds(compare));
+        }
         let operations = branch(self.transaction, &self.taken, place);
         for operation in operations {
             match operation {
-                Operation::Range(query) => self.range(query)?,
+                Operation::Range(query) => self.reads.push(query),
                 Operation::Put(put) => self.put(put)?,
                 Operation::Delete { .. } => {}
                 Operation::Part(inner) => self.add(usize::from(*inner))?,
             }
-        }
-        Ok(())
-    }
-
-    /// The past is read now: writes of the transaction may push it out of the history.
-    fn range(&mut self, query: &RangeQuery) -> Result<(), KeysRejection> {
-        self.keys.check_range(query)?;
-        if query.revision > 0 {
-            self.past.push_back(self.keys.range(query)?);
         }
         Ok(())
     }
@@ -91,21 +97,8 @@ impl<'a> Plan<'a> {
         }
         let value = put.value.as_deref().unwrap_or_default();
         self.written = self.written.saturating_add(size(&[&put.key, value]));
-        check_space(self.keys, self.written)
+        Ok(())
     }
-}
-
-/// Refuses what would make one write or the key space too large.
-pub(super) fn check_space(keys: &Keys, written: u64) -> Result<(), KeysRejection> {
-    let max = limits::KEY_WRITE_BYTES_MAX;
-    if written > max {
-        return Err(KeysRejection::TooLarge { bytes: written, max });
-    }
-    let (bytes, max) = (keys.bytes().saturating_add(written), limits::KEYS_BYTES_MAX);
-    if bytes > max {
-        return Err(KeysRejection::NoSpace { bytes, max });
-    }
-    Ok(())
 }
 
 /// The operations of a part that will happen.
@@ -121,14 +114,14 @@ fn branch<'a>(transaction: &'a Transaction, taken: &[bool], place: usize) -> &'a
 struct Run<'a, 'b> {
     tx: &'a mut Tx<'b>,
     transaction: &'a Transaction,
-    taken: Vec<bool>,
-    past: VecDeque<RangeAnswer>,
+    taken: &'a [bool],
+    past: Option<&'a Keys>,
     at: ChangeId,
 }
 
 impl Run<'_, '_> {
     fn part(&mut self, place: usize) -> TransactionAnswer {
-        let operations = branch(self.transaction, &self.taken, place);
+        let operations = branch(self.transaction, self.taken, place);
         let answers = operations.iter().map(|operation| self.operation(operation)).collect();
         let succeeded = self.taken.get(place).copied().unwrap_or_default();
         TransactionAnswer { succeeded, revision: self.tx.state().keys().revision(), answers }
@@ -137,16 +130,20 @@ impl Run<'_, '_> {
     fn operation(&mut self, operation: &Operation) -> Answer {
         match operation {
             Operation::Range(query) => {
-                let past = if query.revision > 0 { self.past.pop_front() } else { None };
-                Answer::Range(past.unwrap_or_else(|| self.tx.state().keys().read(query)))
+                let past = self.past.filter(|_| query.revision > 0);
+                let scan = past.unwrap_or(self.tx.state().keys()).scan_checked(query);
+                // While a scan lives, the next write has to copy its path through the tree.
+                if query.keys.is_one() {
+                    Answer::Range(scan.collect())
+                } else {
+                    Answer::Scan(Box::new(scan))
+                }
             }
             Operation::Put(put) => Answer::Put(self.put(put)),
             Operation::Delete { keys } => {
                 let found = self.tx.state().keys().of_range(keys);
                 let free = found.filter(|(_, entry)| !entry.held);
-                let pairs: Vec<Pair> = free
-                    .map(|(key, entry)| Pair { key: key.clone(), entry: Arc::clone(entry) })
-                    .collect();
+                let pairs: Arc<[Pair]> = free.map(Pair::from).collect();
                 delete(self.tx, &mut self.at, pairs.iter().map(|pair| pair.key.clone()).collect());
                 Answer::Deleted(pairs)
             }
@@ -156,12 +153,13 @@ impl Run<'_, '_> {
 
     fn put(&mut self, put: &Put) -> Option<Pair> {
         let before = self.tx.state().keys().get(&put.key).cloned();
-        let kept = before.as_ref().map(|entry| entry.value.clone());
-        let value = put.value.clone().or(kept).unwrap_or_default();
+        let past = self.past.filter(|_| self.tx.state().level() >= level::WHOLE_ETCD);
+        let kept = before.as_ref().or_else(|| past?.get(&put.key));
+        let value = put.value.clone().or_else(|| Some(kept?.value.clone())).unwrap_or_default();
         let lease = match put.lease {
             PutLease::None => None,
             PutLease::With(lease) => Some(lease),
-            PutLease::Keep => before.as_ref().and_then(|entry| entry.lease),
+            PutLease::Keep => kept.and_then(|entry| entry.lease),
         };
         write(self.tx, &mut self.at, &put.key, value, (lease, false));
         before.map(|entry| Pair { key: put.key.clone(), entry })
@@ -179,6 +177,7 @@ pub(super) fn write(
     let value_bytes = u64::try_from(value.len()).unwrap_or(u64::MAX);
     let key = key.clone();
     tx.emit(Event::Keys(KeysEvent::KeyPut { at: *at, key, value, value_bytes, lease, held }));
+    tx.note_key_changes(1);
     at.order = at.order.saturating_add(1);
 }
 
@@ -187,7 +186,9 @@ pub(super) fn delete(tx: &mut Tx<'_>, at: &mut ChangeId, keys: Vec<Octets>) {
     if keys.is_empty() {
         return;
     }
-    let count = u64::try_from(keys.len()).unwrap_or(u64::MAX);
+    let changes = keys.len();
+    let count = u64::try_from(changes).unwrap_or(u64::MAX);
     tx.emit(Event::Keys(KeysEvent::KeysDeleted { at: *at, keys, count }));
+    tx.note_key_changes(changes);
     at.order = at.order.saturating_add(u32::try_from(count).unwrap_or(u32::MAX));
 }

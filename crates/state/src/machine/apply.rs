@@ -27,8 +27,9 @@ impl State {
             return Outcome::Rejected(Rejection::Limit { what: "revision", value, max: value });
         };
         let handled = handle(&mut tx, request);
+        let key_changes = core::mem::take(&mut tx.key_changes);
         let events = tx.into_events();
-        match handled {
+        let mut outcome = match handled {
             Err(rejection) => {
                 assert!(events.is_empty(), "{} was rejected after an event", request.command);
                 Outcome::Rejected(rejection)
@@ -52,7 +53,11 @@ impl State {
                 let receipt = self.accept(context, request, events);
                 Outcome::Accepted(Receipt { refused_items, refused_steps, ..receipt })
             }
+        };
+        if let Outcome::Accepted(receipt) = &mut outcome {
+            receipt.key_changes = key_changes.into();
         }
+        outcome
     }
 
     fn accept(&mut self, context: &Context, request: &Request, events: Vec<Event>) -> Receipt {
@@ -74,6 +79,7 @@ impl State {
             refused_steps: Vec::new(),
             acks: Vec::new(),
             keys: None,
+            key_changes: Arc::default(),
         }
     }
 }

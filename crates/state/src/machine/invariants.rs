@@ -180,7 +180,7 @@ fn indexes_equal_recomputation(state: &State, out: &mut Vec<String>) {
     if state.query().counts != state.query().counts_of_records() {
         out.push(String::from("counts of the query side differ from their recomputation"));
     }
-    if *state.keys().derived() != state.keys().derived_of_records() {
+    if !state.keys().is_derived() {
         out.push(String::from("what is derived of the key space differs from its recomputation"));
     }
 }

@@ -37,6 +37,9 @@ pub const MILVUS_LOADS: u32 = 7;
 pub const NEW_LEADERS: u32 = 7;
 /// From here on names of resource groups are as long as those of Milvus.
 pub const LONG_GROUP_NAMES: u32 = 7;
+/// From here on the key space has settings and alarms, its history has a minimum age and each value
+/// once, the quota counts net growth, and transactions are taken in every form that etcd takes.
+pub const WHOLE_ETCD: u32 = 7;
 /// From here on an item that failed remembers every node that it failed on.
 pub(crate) const FAILED_NODES: u32 = 7;
 /// From here on the state remembers when load was last evened out.
@@ -48,6 +51,17 @@ pub(crate) const SHORT_COOLDOWN: u32 = 2;
 
 /// The highest level this program knows.
 pub const KNOWN: u32 = 7;
+
+impl State {
+    /// Whether no worker ever registered, no channel was ever announced and no key written.
+    #[must_use]
+    pub fn is_untouched(&self) -> bool {
+        self.first_registered().is_none()
+            && self.channel_count() == 0
+            && self.drops().next().is_none()
+            && self.keys().is_untouched()
+    }
+}
 
 pub(crate) fn set_level(tx: &mut Tx<'_>, level: u32) -> Handled {
     let present = tx.state().level();

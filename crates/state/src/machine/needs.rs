@@ -11,6 +11,7 @@ use crate::command::Command;
 use crate::groups::GroupConfig;
 use crate::ids::GroupName;
 use crate::items::decision::Step;
+use crate::keys::command::KeysCommand;
 use crate::level;
 use crate::limits;
 use crate::outcome::Rejection;
@@ -65,10 +66,24 @@ impl Command {
             }
             Self::Query(command) => of_query(command),
             Self::Balance(command) => of_balance(command),
-            Self::Keys(_) => ("the key space", level::KEYS),
+            Self::Keys(command) => of_keys(command),
             Self::Access(_) => ("users", level::USERS),
             Self::NodeExited { .. } => ("the exit of a worker", level::EXITS),
         }
+    }
+}
+
+const fn of_keys(command: &KeysCommand) -> Need {
+    match command {
+        KeysCommand::Transact(_)
+        | KeysCommand::Grant { .. }
+        | KeysCommand::Revoke { .. }
+        | KeysCommand::Compact { .. }
+        | KeysCommand::LeasesObserved { .. }
+        | KeysCommand::ExpireLeases { .. }
+        | KeysCommand::Hold { .. }
+        | KeysCommand::GiveUp { .. } => ("the key space", level::KEYS),
+        KeysCommand::SetAlarm { .. } => ("an alarm", level::WHOLE_ETCD),
     }
 }
 

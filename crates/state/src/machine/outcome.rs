@@ -11,6 +11,7 @@ use crate::event::EventRecord;
 use crate::ids::{ChannelName, NodeName, UserName};
 use crate::items::decision::{ItemMove, Step};
 use crate::keys::KeysAnswer;
+use crate::keys::record::{Change, ChangeId};
 use crate::keys::reject::KeysRejection;
 use crate::node::NodeRef;
 use crate::serving::reject::QueryRejection;
@@ -41,6 +42,8 @@ pub struct Receipt {
     pub acks: Vec<AckOutcome>,
     /// What a command about the key space answers.
     pub keys: Option<Arc<KeysAnswer>>,
+    /// What it did to keys, in order.
+    pub key_changes: Arc<[(ChangeId, Arc<Change>)]>,
 }
 
 /// What became of an acknowledgement.

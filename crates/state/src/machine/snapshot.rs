@@ -43,8 +43,10 @@ pub const CHOICES: u16 = 8;
 pub const CLEANERS: u16 = 9;
 /// When things happened of which only the time is remembered.
 pub const MARKS: u16 = 10;
-/// Users by name; the highest kind, after those of the query side and the key space.
+/// Users by name; after those of the query side and the key space.
 pub const USERS: u16 = 36;
+/// The history of the key space by key, with each value once; the highest kind.
+pub const LEAN_CHANGES: u16 = 37;
 /// Sections with this bit may be skipped by a program that does not know them.
 pub const OPTIONAL: u16 = 0x8000;
 
@@ -104,6 +106,7 @@ pub fn write<E: From<DigestMismatch>>(state: &State, out: &mut Out<'_, E>) -> Re
     state.query().write(out, &mut sum)?;
     state.keys().write(out, &mut sum)?;
     table(out, USERS, &mut sum, Table::Users, state.users())?;
+    state.keys().write_lean(out, &mut sum)?;
     let (kept, recomputed) = (state.digest(), sum.with_scalars(state.scalars()));
     if kept != recomputed {
         return Err(DigestMismatch { kept, recomputed }.into());
@@ -175,7 +178,7 @@ impl Restore {
         if kind & OPTIONAL != 0 {
             return Ok(());
         }
-        if !(HEAD..=USERS).contains(&kind) {
+        if !(HEAD..=LEAN_CHANGES).contains(&kind) {
             return Err(not_a_state(format!("section kind {kind} is not known")));
         }
         if let Some(last) = self.last_kind
@@ -228,6 +231,9 @@ impl Restore {
         let summed = self.sum.with_scalars(&scalars);
         if summed != digest {
             return Err(not_a_state(format!("digest {summed}, but the foot says {digest}")));
+        }
+        if !self.keys.fit(scalars.level) {
+            return Err(not_a_state("the history does not fit the keys or the level".to_string()));
         }
         let tables = Tables {
             nodes: self.nodes,

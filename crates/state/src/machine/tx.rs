@@ -1,11 +1,13 @@
 //! What every handler gets and gives: the state to read, events to emit, and a verdict. Handlers
 //! validate first and emit after: a command that is refused changes nothing.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::epoch::{Revision, Term, Timestamp};
 use crate::event::Event;
 use crate::keys::KeysAnswer;
+use crate::keys::record::{Change, ChangeId};
 use crate::outcome::{AckOutcome, Facts, RefusedItem, RefusedMove, RefusedStep, Rejection};
 use crate::state::State;
 
@@ -45,18 +47,25 @@ pub(crate) struct Tx<'a> {
     context: Context,
     revision: Revision,
     events: Vec<Event>,
+    pub(crate) key_changes: Vec<(ChangeId, Arc<Change>)>,
 }
 
 impl<'a> Tx<'a> {
     /// `None` when the state has counted all the commands it can.
     pub(crate) fn new(state: &'a mut State, context: Context) -> Option<Self> {
         let revision = state.revision().next()?;
-        Some(Self { state, context, revision, events: Vec::new() })
+        Some(Self { state, context, revision, events: Vec::new(), key_changes: Vec::new() })
     }
 
     /// The same command on another state, to see what would happen.
     pub(crate) const fn on<'b>(&self, state: &'b mut State) -> Tx<'b> {
-        Tx { state, context: self.context, revision: self.revision, events: Vec::new() }
+        Tx {
+            state,
+            context: self.context,
+            revision: self.revision,
+            events: Vec::new(),
+            key_changes: Vec::new(),
+        }
     }
 
     pub(crate) const fn state(&self) -> &State {
@@ -90,6 +99,11 @@ impl<'a> Tx<'a> {
         }
         self.state.evolve(&event);
         self.events.push(event);
+    }
+
+    /// Keeps the last changes of keys for the receipt, before the history can drop them.
+    pub(crate) fn note_key_changes(&mut self, count: usize) {
+        self.key_changes.extend(self.state.keys().changes().last(count));
     }
 
     /// What was emitted, in order.

@@ -95,7 +95,7 @@ pub(crate) fn keep(tx: &mut Tx<'_>, plan: &Plan, owner: &Text) -> Handled {
         let allowed = "at least one move, drain or setting".to_string();
         return Err(Rejection::Invalid { field, value, allowed });
     }
-    tx.state().policy().with(&plan.settings)?;
+    settings::checked(tx.state(), &plan.settings)?;
     let id = plan.id();
     if tx.state().kept_plan(id).is_some() {
         return ALREADY;

@@ -146,9 +146,19 @@ impl Intended<'_> {
     }
 }
 
+/// The policy with these values. Released members refuse a name that they do not know, even if its
+/// value would stay, so every member has to until the level of that name.
+pub(crate) fn checked(state: &State, values: &BTreeMap<Text, Text>) -> Result<Policy, Rejection> {
+    let named = values.keys().filter_map(|name| Setting::of(name.as_str()));
+    for setting in named.filter(|setting| setting.entry().level >= level::WHOLE_ETCD) {
+        level::need(state, setting.name(), setting.entry().level)?;
+    }
+    state.policy().with(values)
+}
+
 pub(crate) fn set_policy(tx: &mut Tx<'_>, values: &BTreeMap<Text, Text>) -> Handled {
     limit_len("settings in one command", values.len(), limits::SETTINGS_MAX)?;
-    let policy = tx.state().policy().with(values)?;
+    let policy = checked(tx.state(), values)?;
     let by_name = changed_by_name(tx.state(), values);
     for (setting, _) in &by_name {
         level::need(tx.state(), setting.name(), setting.entry().level)?;

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use super::kind::{self, Factor, Kind};
 use super::table::{BY_NAME, Entry, FIELDS, Policy, Setting};
 use crate::ids::{GroupName, Text};
+use crate::level;
 use crate::state::State;
 
 /// One setting in words.
@@ -78,7 +79,14 @@ impl State {
     /// A setting as text, such as the name that was chosen.
     #[must_use]
     pub fn setting(&self, setting: Setting) -> &str {
-        self.stored_setting(setting.name()).map_or(setting.default_text(), Text::as_str)
+        let is_fixed = self.level() < level::WHOLE_ETCD;
+        match setting {
+            // What members of released versions do.
+            Setting::EtcdQuotaBytes if is_fixed => "2147483648",
+            Setting::EtcdHistoryMinAgeMs if is_fixed => "0",
+            Setting::EtcdHistoryMaxBytes if is_fixed => "67108864",
+            _ => self.stored_setting(setting.name()).map_or(setting.default_text(), Text::as_str),
+        }
     }
 
     /// A setting that is a whole number.

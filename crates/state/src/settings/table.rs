@@ -35,6 +35,8 @@ const fn number(min: u64, max: u64) -> Kind {
 const TEN_MINUTES: u64 = 600_000;
 const HOUR: u64 = 3_600_000;
 const DAY: u64 = 86_400_000;
+const MIB: u64 = 1 << 20;
+const TIB: u64 = 1 << 40;
 const WEIGHT: Kind = number(0, 1_000);
 
 const SESSIONS: &str = "Sessions of workers";
@@ -43,6 +45,7 @@ const BALANCE: &str = "Balancing in general";
 const LOADING: &str = "Loading collections";
 const EVENING: &str = "Balancing collections";
 const NAMED: &str = "Balancers known from Milvus";
+const ETCD: &str = "The etcd service";
 
 macro_rules! settings {
     (
@@ -272,5 +275,19 @@ settings! {
         MemoryUsageMaxDifferencePercentage "memory_usage_max_difference_percentage" = "30",
             number(1, 100), BALANCE, NAMED,
             "`memory_rate`: workers that differ by more than this are evened out.";
+
+        EtcdQuotaBytes "etcd_quota_bytes" = "4294967296", number(MIB, TIB), WHOLE_ETCD, ETCD,
+            "Live keys and values, plus 128 bytes a key. An upgraded group keeps its 2 GiB.";
+        EtcdRequestMaxBytes "etcd_request_max_bytes" = "1572864", number(65_536, 10 * MIB),
+            WHOLE_ETCD, ETCD,
+            "Size of one write, as etcd's `--max-request-bytes`.";
+        EtcdTxnMaxOps "etcd_txn_max_ops" = "128", number(16, 16_384), WHOLE_ETCD, ETCD,
+            "Operations or compares in one list of a transaction, as etcd's `--max-txn-ops`.";
+        EtcdHistoryMinAgeMs "etcd_history_min_age_ms" = "300000", number(0, 7 * DAY),
+            WHOLE_ETCD, ETCD,
+            "Younger changes are not compacted automatically, unless the history is too large.";
+        EtcdHistoryMaxBytes "etcd_history_max_bytes" = "268435456", number(MIB, TIB),
+            WHOLE_ETCD, ETCD,
+            "Replaced and deleted values with their keys, plus 384 bytes a change.";
     }
 }

@@ -149,7 +149,7 @@ pub(super) fn query(present: KeyRevision, dice: &mut Dice) -> RangeQuery {
 pub(crate) fn hostile(dice: &mut Dice) -> KeysCommand {
     let any = |dice: &mut Dice| i64::from_le_bytes(number(dice).to_le_bytes());
     let lease = LeaseId(any(dice));
-    let many = if dice.once_in(20) { state::limits::KEY_OPERATIONS_MAX + 1 } else { 2 };
+    let many = if dice.once_in(20) { 129 } else { 2 };
     match dice.below(9) {
         0 => KeysCommand::Grant { lease, ttl_s: any(dice) },
         1 => KeysCommand::Revoke { lease },

@@ -14,7 +14,7 @@ use state::keys::command::{
     RangeQuery, Relation, Transaction,
 };
 use state::keys::record::{ChangeId, KeyRevision, LeaseId, LeaseRef};
-use state::keys::{KeysEvent, LeaseEnd};
+use state::keys::{Alarm, AlarmKind, KeysEvent, LeaseEnd};
 use state::level;
 use state::octets::Octets;
 
@@ -176,4 +176,25 @@ fn a_snapshot_of_level_6_keeps_its_bytes() {
         state
     };
     assert!(full(&keeps_the_snapshot("snapshot-level-6", make)));
+}
+
+#[test]
+fn alarms_and_the_lean_history_keep_their_bytes() {
+    let (alarm, is_raised) = (Alarm { kind: AlarmKind::Corrupt, member: 300 }, true);
+    let raise = Command::Keys(KeysCommand::SetAlarm { alarm, is_raised });
+    let batch = [codec::encode_batch(&[request(raise.clone())])];
+    assert_eq!(golden("commands-keys-level-7", &batch), batch);
+    let event = Event::Keys(KeysEvent::AlarmChanged { alarm, is_raised });
+    keeps_its_bytes("record-keys-level-7", vec![event]);
+    let kept = keeps_the_snapshot("snapshot-keys-level-7", || {
+        let (mut state, mut dice) = (State::new(1), Dice::new(7));
+        accept(&mut state, 0, Command::SetLevel { level: level::WHOLE_ETCD });
+        for second in 0..90 {
+            let command = Command::Keys(command(&state, &mut dice));
+            state.apply(&at(1, second * 1_000), &request(command));
+        }
+        accept(&mut state, 0, raise.clone());
+        state
+    });
+    assert!(kept.keys().has_alarm(AlarmKind::Corrupt) && kept.keys().history_size().0 > 5);
 }

@@ -1,12 +1,14 @@
 //! Bounds of the key space.
 
-use crate::build::{accept, apply};
+use crate::build::{accept, apply, text};
+use crate::properties::sections;
 use state::State;
 use state::check;
 use state::command::Command;
-use state::keys::command::{KeyRange, KeysCommand, Operation, Put, RangeQuery, Transaction};
-use state::keys::record::KeyRevision;
+use state::keys::command::{KeyRange, KeysCommand, Operation, Part, Put, RangeQuery, Transaction};
+use state::keys::record::{KeyRevision, LeaseId};
 use state::keys::reject::KeysRejection;
+use state::keys::{Alarm, AlarmKind};
 use state::level;
 use state::limits;
 use state::octets::Octets;
@@ -75,4 +77,130 @@ fn one_write_is_bounded() {
     let Outcome::Rejected(Rejection::Keys(KeysRejection::TooLarge { .. })) = outcome else {
         panic!("{outcome}");
     };
+}
+
+fn set(name: &str, value: u64) -> Command {
+    Command::SetPolicy { values: [(text(name), text(&value.to_string()))].into() }
+}
+
+fn raised(mut state: State) -> State {
+    accept(&mut state, 0, Command::SetLevel { level: level::WHOLE_ETCD });
+    state
+}
+
+fn delete(key: &str) -> Operation {
+    Operation::Delete { keys: KeyRange::one(key.as_bytes()) }
+}
+
+fn all_of(success: Vec<Operation>) -> Command {
+    let parts = vec![Part { success, ..Part::default() }];
+    Command::Keys(KeysCommand::Transact(Transaction { parts }))
+}
+
+fn refusal(state: &mut State, command: Command) -> &'static str {
+    match apply(state, 0, command) {
+        Outcome::Rejected(rejection) => rejection.reason(),
+        Outcome::Accepted(_) | Outcome::NoChange(_) => "",
+    }
+}
+
+#[test]
+fn young_changes_stay_until_the_cap_and_each_value_counts_and_is_stored_once() {
+    let mut state = raised(state());
+    let large = put("k", vec![7; 1 << 20]);
+    for second in 0..80 {
+        accept(&mut state, second * 1_000, large.clone());
+    }
+    assert_eq!((state.keys().kept_from().0, state.keys().history_size().1 >> 20), (0, 79));
+    assert_eq!(sections(&state).iter().map(|it| it.1.len()).sum::<usize>() >> 20, 80);
+    accept(&mut state, 299_000, put("small", Vec::new()));
+    assert_eq!(state.keys().kept_from().0, 0);
+    accept(&mut state, 400_000, put("small", Vec::new()));
+    assert_eq!(state.keys().history_size().1 >> 20, 63, "so much stays however old it is");
+    accept(&mut state, 400_000, set("etcd_history_max_bytes", 4 << 20));
+    for _ in 0..10 {
+        accept(&mut state, 400_000, large.clone());
+    }
+    reads_back_to(&state, KeyRevision(state.keys().revision().0 - 2));
+    assert_eq!(check(&state), []);
+}
+
+#[test]
+fn a_compaction_frees_what_the_last_write_deleted_even_beyond_the_cap() {
+    let mut state = raised(state());
+    accept(&mut state, 0, set("etcd_history_max_bytes", 1 << 20));
+    accept(&mut state, 0, put("k", vec![7; 2 << 20]));
+    accept(&mut state, 0, all_of(vec![delete("k")]));
+    let compact = Command::Keys(KeysCommand::Compact { revision: KeyRevision(3) });
+    accept(&mut state, 0, compact.clone());
+    assert!(state.keys().history_size().1 < 1_000 && check(&state).is_empty());
+    assert_eq!(refusal(&mut state, compact), "COMPACTED");
+}
+
+#[test]
+fn a_new_group_has_4_gib_and_an_upgraded_one_keeps_2() {
+    assert_eq!(raised(state()).key_quota(), 4 << 30);
+    let mut old = state();
+    accept(&mut old, 0, put("k", Vec::new()));
+    assert_eq!(refusal(&mut old, set("etcd_txn_max_ops", 128)), "LEVEL_TOO_LOW");
+    assert_eq!((old.key_quota(), raised(old).key_quota()), (2 << 30, 2 << 30));
+}
+
+#[test]
+fn the_quota_counts_net_growth_and_has_a_reserve_for_overwrites() {
+    let mut state = raised(state());
+    accept(&mut state, 0, set("etcd_quota_bytes", 1 << 20));
+    let full = (1 << 20) - 129;
+    for (key, bytes, refused) in [
+        ("a", full, ""),
+        ("b", 0, "KEYS_FULL"),
+        ("a", full, ""),
+        ("a", full + 30_000, ""),
+        ("a", full + 40_000, "KEYS_FULL"),
+    ] {
+        assert_eq!(refusal(&mut state, put(key, vec![0; bytes])), refused, "{key} {bytes}");
+        assert!(state.is_key_quota_used_up());
+    }
+    let new =
+        |key: u8| Put { key: vec![key].into(), value: Some(Octets::default()), ..Put::default() };
+    accept(
+        &mut state,
+        0,
+        all_of(vec![Operation::Put(new(1)), Operation::Put(new(2)), delete("a")]),
+    );
+    assert!(!state.is_key_quota_used_up() && check(&state).is_empty());
+}
+
+#[test]
+fn an_alarm_stops_its_writes_until_it_is_cleared_and_outlasts_a_restore() {
+    for (kind, of_others) in [(AlarmKind::NoSpace, ""), (AlarmKind::Corrupt, "ALARM")] {
+        let alarm = Alarm { kind, member: 9 };
+        let set = |is_raised| Command::Keys(KeysCommand::SetAlarm { alarm, is_raised });
+        assert!(state().admits(&set(true)).is_err());
+        let mut state = raised(state());
+        accept(&mut state, 0, set(true));
+        let mut state = crate::properties::restore(&sections(&state)).unwrap();
+        let grant = Command::Keys(KeysCommand::Grant { lease: LeaseId(1), ttl_s: 5 });
+        let refusals = [put("k", Vec::new()), grant, all_of(vec![delete("k")]), all_of(Vec::new())];
+        assert_eq!(refusals.map(|it| refusal(&mut state, it)), ["ALARM", "ALARM", of_others, ""]);
+        accept(&mut state, 0, set(false));
+        accept(&mut state, 0, put("k", Vec::new()));
+    }
+}
+
+/// Against the plain rule, since members of released versions have to refuse the same.
+#[test]
+fn a_put_conflicts_with_exactly_the_deletes_that_contain_it() {
+    let (state, mut dice) = (state(), crate::dice::Dice::new(1));
+    let mut word = |least| -> Octets {
+        let length = least + dice.below(3 - least);
+        (0..length).map(|_| dice.pick(&[0, 1, 2]).unwrap()).collect::<Vec<u8>>().into()
+    };
+    for _ in 0..20_000 {
+        let (ranges, key) = ([(); 4].map(|()| KeyRange { key: word(1), end: word(0) }), word(1));
+        let conflicts = ranges.iter().any(|keys| keys.contains(&key));
+        let mut transaction = Transaction::only(Operation::Put(Put { key, ..Put::default() }));
+        transaction.parts[0].success.extend(ranges.map(|keys| Operation::Delete { keys }));
+        assert_eq!(transaction.check_form(&state).is_err(), conflicts, "{transaction:?}");
+    }
 }

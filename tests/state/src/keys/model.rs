@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::Mutex;
 
 use super::generate::{command, query};
-use crate::build::{accept, at, request};
+use crate::build::{accept, apply, at, request};
 use crate::coverage::Coverage;
 use crate::dice::Dice;
 use crate::properties::{histories, restore, same, sections};
@@ -15,8 +15,8 @@ use state::State;
 use state::check;
 use state::command::Command;
 use state::keys::command::{
-    Compare, Field, KeysCommand, Operand, Operation, Order, PutLease, RangeQuery, Relation,
-    Transaction,
+    Compare, Field, KeyRange, KeysCommand, Operand, Operation, Order, Part, Put, PutLease,
+    RangeQuery, Relation, Transaction,
 };
 use state::keys::record::{Entry, KeyRevision, LeaseId};
 use state::keys::{Answer, Keys, KeysAnswer, Pair, RangeAnswer, TransactionAnswer};
@@ -78,15 +78,16 @@ impl Model {
                 Operation::Put(put) => {
                     *written = true;
                     let before = now.get(&put.key).cloned();
+                    let kept = || before.as_ref().unwrap_or_else(|| &self.now()[&put.key]);
                     let entry = Entry {
-                        value: put.value.clone().unwrap_or_else(|| now[&put.key].value.clone()),
+                        value: put.value.clone().unwrap_or_else(|| kept().value.clone()),
                         created: before.as_ref().map_or(next, |before| before.created),
                         modified: next,
                         version: before.as_ref().map_or(0, |before| before.version) + 1,
                         lease: match put.lease {
                             PutLease::None => None,
                             PutLease::With(lease) => Some(lease),
-                            PutLease::Keep => now[&put.key].lease,
+                            PutLease::Keep => kept().lease,
                         },
                         held: false,
                     };
@@ -99,7 +100,7 @@ impl Model {
                     let gone: Vec<Pair> = pairs(now.iter().filter(meant)).collect();
                     gone.iter().for_each(|pair| drop(now.remove(&pair.key)));
                     *written |= !gone.is_empty();
-                    Answer::Deleted(gone)
+                    Answer::Deleted(gone.into())
                 }
                 Operation::Part(inner) => {
                     let inner = usize::from(*inner);
@@ -208,6 +209,16 @@ fn answer(outcome: &Outcome) -> Option<&KeysAnswer> {
     }
 }
 
+/// With every scan walked.
+fn collected(answer: &TransactionAnswer) -> TransactionAnswer {
+    let answers = answer.answers.iter().map(|answer| match answer {
+        Answer::Scan(scan) => Answer::Range(scan.collect()),
+        Answer::Part(part) => Answer::Part(collected(part)),
+        other => other.clone(),
+    });
+    TransactionAnswer { answers: answers.collect(), ..*answer }
+}
+
 fn run(seeds: &[u64], coverage: &Mutex<Coverage>) {
     let mut state = State::new(1);
     accept(&mut state, 0, Command::SetLevel { level: level::KEYS });
@@ -216,6 +227,9 @@ fn run(seeds: &[u64], coverage: &Mutex<Coverage>) {
     let mut model = Model(Vec::from([All::new()]));
     for seed in seeds {
         let mut dice = Dice::new(*seed);
+        if state.level() < level::WHOLE_ETCD && seed % 40 == 0 {
+            accept(&mut state, 0, Command::SetLevel { level: level::WHOLE_ETCD });
+        }
         let asked = command(&state, &mut dice);
         let before = state.clone();
         let command = Command::Keys(asked.clone());
@@ -224,7 +238,7 @@ fn run(seeds: &[u64], coverage: &Mutex<Coverage>) {
         assert!(check(&state).is_empty(), "after {command}: {:?}", check(&state));
         match (&asked, answer(&outcome)) {
             (KeysCommand::Transact(transaction), Some(KeysAnswer::Transaction(answer))) => {
-                assert_eq!(*answer, model.transact(transaction), "{command}");
+                assert_eq!(collected(answer), model.transact(transaction), "{command}");
             }
             // Of the rest it takes over what happened, after it was looked at.
             _ => {
@@ -264,6 +278,55 @@ fn it_answers_as_a_naive_key_space_does() {
     let coverage = Mutex::new(Coverage::default());
     histories(400, |seeds| run(seeds, &coverage));
     coverage.lock().unwrap().require(&super::show::MUST_REACH);
+}
+
+/// Enough keys and changes for trees of three levels, which split, merge and lose whole ranges.
+#[test]
+fn it_does_so_with_thousands_of_keys_and_after_every_restore() {
+    let (mut state, mut dice) = (State::new(1), Dice::new(28));
+    accept(&mut state, 0, Command::SetLevel { level: level::WHOLE_ETCD });
+    let mut model = Model(Vec::from([All::new()]));
+    let key = |number: u64| Octets::from(format!("{number:05}").into_bytes());
+    let range = |dice: &mut Dice| {
+        let (first, most) = (dice.below(4_000), if dice.once_in(8) { 3_000 } else { 90 });
+        KeyRange { key: key(first), end: key(first + dice.below(most)) }
+    };
+    for round in 0..400 {
+        let (first, step) = (dice.below(4_000), 1 + dice.below(30));
+        let put = |at| Put {
+            key: key((first + at * step) % 4_000),
+            value: Some(key(round)),
+            ..Put::default()
+        };
+        let success = match dice.below(3) {
+            0 => vec![Operation::Delete { keys: range(&mut dice) }],
+            _ => (0..dice.below(128)).map(put).map(Operation::Put).collect(),
+        };
+        let transaction = Transaction { parts: vec![Part { success, ..Part::default() }] };
+        let expected = KeysAnswer::Transaction(model.transact(&transaction));
+        let outcome = apply(&mut state, 0, Command::Keys(KeysCommand::Transact(transaction)));
+        assert_eq!(answer(&outcome), Some(&expected));
+        let (keys, kept) = (state.keys(), state.keys().kept_from().0.max(1));
+        let revision = dice.pick(&Vec::from_iter(kept..=keys.revision().0)).unwrap();
+        let (limit, other) = (i64::from(dice.once_in(2)) * 30, query(keys.revision(), &mut dice));
+        let query = RangeQuery { keys: range(&mut dice), revision, limit, ..other };
+        let mut scan = keys.scan(&query).unwrap();
+        assert_eq!(scan.collect(), model.read(&query), "{query:?}");
+        scan.narrow();
+        assert_eq!(scan.collect(), model.read(&query), "{query:?}");
+        let revision = KeyRevision(revision);
+        let walked = keys.changes().since(revision).filter(|it| query.keys.contains(&it.1.key));
+        assert!(walked.eq(keys.changes_of(&query.keys, revision, usize::MAX).unwrap().iter()));
+        if dice.once_in(25) {
+            apply(&mut state, 0, Command::Keys(KeysCommand::Compact { revision }));
+            assert_eq!(check(&state), []);
+        }
+        if dice.once_in(80) {
+            state = restore(&sections(&state)).unwrap();
+        }
+    }
+    assert!(model.0.iter().any(|all| all.len() > 2_000));
+    assert_eq!((check(&state), &present(state.keys())), (vec![], model.now()));
 }
 
 /// Numbers of leases that clients choose and those that the state chooses do not meet.

@@ -8,7 +8,7 @@ use crate::keys::command::{
     Compare, KeyRange, KeysCommand, Operand, Operation, Put, PutLease, Relation, Transaction,
 };
 use crate::keys::record::ChangeId;
-use crate::keys::{KeysEvent, LeaseEnd};
+use crate::keys::{Alarm, AlarmKind, KeysEvent, LeaseEnd};
 
 /// What a line names at most of a list.
 const SHOWN_MAX: usize = 3;
@@ -20,6 +20,25 @@ impl fmt::Display for LeaseEnd {
             Self::Expired => "expired",
         })
     }
+}
+
+impl fmt::Display for AlarmKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoSpace => "NOSPACE",
+            Self::Corrupt => "CORRUPT",
+        })
+    }
+}
+
+impl fmt::Display for Alarm {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of member {}", self.kind, self.member)
+    }
+}
+
+const fn raised(is_raised: bool) -> &'static str {
+    if is_raised { "raised" } else { "cleared" }
 }
 
 impl fmt::Display for ChangeId {
@@ -140,6 +159,9 @@ impl fmt::Display for KeysCommand {
                 write!(f, "Hold {key} {} bytes{}", value.len(), Tail(" unless ", unless))
             }
             Self::GiveUp { key } => write!(f, "GiveUp {key}"),
+            Self::SetAlarm { alarm, is_raised } => {
+                write!(f, "SetAlarm {alarm} {}", raised(*is_raised))
+            }
         }
     }
 }
@@ -164,6 +186,7 @@ impl fmt::Display for KeysEvent {
                 first.into_iter().try_for_each(|(lease, silent)| write!(f, " {lease} {silent} ms"))
             }
             Self::LeaseSilenceReported { term, seq } => write!(f, "term {term} seq {seq}"),
+            Self::AlarmChanged { alarm, is_raised } => write!(f, "{alarm} {}", raised(*is_raised)),
         }
     }
 }

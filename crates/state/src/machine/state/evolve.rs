@@ -19,6 +19,7 @@ use crate::level;
 use crate::limits;
 use crate::node::{Node, NodeRef, NodeStatus, Registration};
 use crate::serving::Writer;
+use crate::settings::Setting;
 
 impl State {
     pub(crate) fn evolve(&mut self, event: &Event) {
@@ -74,10 +75,13 @@ impl State {
             Event::Access(AccessEvent::UserPut { name, user }) => self.put_user(name, *user),
             Event::Access(AccessEvent::UserRemoved { name }) => self.take_user(name),
             Event::Access(AccessEvent::Attempted(_)) => {}
-            Event::Keys(event) => {
-                keys::Writer { keys: &mut self.keys, sum: &mut self.sum }.evolve(event);
-            }
+            Event::Keys(event) => self.keys_writer().evolve(event),
         }
+    }
+
+    pub(super) fn keys_writer(&mut self) -> keys::Writer<'_> {
+        let retention = keys::Retention::of(self);
+        keys::Writer { keys: &mut self.keys, sum: &mut self.sum, retention }
     }
 
     fn evolve_query(&mut self, change: impl FnOnce(&mut Writer<'_>)) {
@@ -91,6 +95,14 @@ impl State {
     }
 
     fn level_raised(&mut self, level: u32) {
+        if self.level() < level::WHOLE_ETCD && level >= level::WHOLE_ETCD {
+            self.keys_writer().make_history_lean();
+            // Its machines were sized for the quota that it has had.
+            if !self.is_untouched() {
+                let quota = Setting::EtcdQuotaBytes;
+                self.put_choice(&Text::cut(quota.name()), &Text::cut(self.setting(quota)));
+            }
+        }
         let scalars = self.scalars_mut();
         if scalars.level < level::SHORT_COOLDOWN && level >= level::SHORT_COOLDOWN {
             scalars.policy.shorten_cooldown();

@@ -6,7 +6,6 @@ use super::{State, keep_former};
 use crate::channel::{Channel, Phase};
 use crate::epoch::{ChannelTerm, Op, Revision, Term, Timestamp};
 use crate::items::ShardView;
-use crate::keys;
 use crate::node::Node;
 
 /// Revisions of the key space, and terms of leaders, that are left out for each generation.
@@ -41,7 +40,7 @@ impl State {
         // At every level: the lost group may have been raised since. Versions without keys cannot
         // read such a state, so none of them ever applies the log of a restored group.
         let revisions = i64::from(steps).saturating_mul(GAP.into());
-        keys::Writer { keys: &mut self.keys, sum: &mut self.sum }.skip(revisions);
+        self.keys_writer().skip(revisions);
         Some(self)
     }
 

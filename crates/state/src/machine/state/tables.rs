@@ -90,6 +90,7 @@ impl State {
         sum: Sum,
     ) -> Self {
         let mut state = Self {
+            keys: Keys::from_records(tables.keys, scalars.level),
             scalars,
             witness,
             nodes: shared(tables.nodes),
@@ -101,7 +102,6 @@ impl State {
             cleaners: tables.cleaners.into_iter().collect::<OrdMap<_, _>>(),
             marks: tables.marks.into_iter().collect::<OrdMap<_, _>>(),
             query: Serving::from_records(tables.query),
-            keys: Keys::from_records(tables.keys),
             users: tables.users.into_iter().collect::<OrdMap<_, _>>(),
             index: Index::default(),
             sum,

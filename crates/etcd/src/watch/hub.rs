@@ -1,0 +1,242 @@
+//! Walks each applied change once, and wakes only the streams that it concerns. It also keeps those
+//! changes for a while, so that no compaction takes them from a watch that keeps up.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use coordinator::view::{Applied, Views};
+use parking_lot::Mutex;
+use state::keys::ChangeLog;
+use state::keys::command::KeyRange;
+use state::keys::record::{Change, ChangeId, KeyRevision};
+use state::outcome::Outcome;
+use tokio::sync::{Notify, broadcast, watch};
+use tokio::time::{Instant, interval};
+use tokio_util::sync::CancellationToken;
+
+use super::index::Index;
+use crate::wire::SLICE;
+
+/// Recent changes are kept for the longer time, or for the shorter while they are too large. Nearly
+/// always the history has them too, and they share its memory.
+const KEPT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(30));
+const KEPT_BYTES: usize = 128 << 20;
+
+#[derive(Debug)]
+pub(crate) struct Hub {
+    shared: Mutex<Shared>,
+    /// Up to where the streams have been told; it changes under the lock.
+    announced: watch::Sender<KeyRevision>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    /// Of streams and their watches.
+    index: Index<(u64, i64)>,
+    inboxes: BTreeMap<u64, Inbox>,
+    streams: u64,
+    /// From this revision on `recent` has what concerned a watch that was there at the time.
+    recent_from: KeyRevision,
+    recent: ChangeLog,
+}
+
+#[derive(Debug)]
+struct Inbox {
+    /// Watches, each with a revision before which nothing new concerns it.
+    concerned: BTreeMap<i64, KeyRevision>,
+    wake: Arc<Notify>,
+}
+
+/// The watches of one stream, for as long as this lives.
+pub(crate) struct Subscription {
+    hub: Arc<Hub>,
+    stream: u64,
+    ranges: BTreeMap<i64, KeyRange>,
+    pub(crate) wake: Arc<Notify>,
+}
+
+impl Hub {
+    pub(crate) fn start(views: &Views, stop: CancellationToken) -> Arc<Self> {
+        let applied = views.follow();
+        let revision = views.now().state.keys().revision();
+        let (index, inboxes, recent) = Default::default();
+        let shared = Shared { index, inboxes, streams: 0, recent_from: revision.next(), recent };
+        let hub = Arc::new(Self { shared: shared.into(), announced: watch::Sender::new(revision) });
+        net::host::spawn(stop.run_until_cancelled_owned(Arc::clone(&hub).run(applied)));
+        hub
+    }
+
+    pub(crate) fn subscribe(self: &Arc<Self>) -> Subscription {
+        let (mut shared, wake) = (self.shared.lock(), Arc::new(Notify::new()));
+        shared.streams += 1;
+        let stream = shared.streams;
+        shared
+            .inboxes
+            .insert(stream, Inbox { concerned: BTreeMap::new(), wake: Arc::clone(&wake) });
+        Subscription { hub: Arc::clone(self), stream, ranges: BTreeMap::new(), wake }
+    }
+
+    /// Waits until the streams have been told of all up to a revision that some view has had.
+    pub(super) async fn reach(&self, revision: KeyRevision) {
+        drop(self.announced.subscribe().wait_for(|announced| *announced >= revision).await);
+    }
+
+    /// See [`Shared::recent_from`].
+    pub(super) fn recent(&self, from: KeyRevision) -> Option<ChangeLog> {
+        let shared = self.shared.lock();
+        (from >= shared.recent_from).then(|| shared.recent.clone())
+    }
+
+    async fn run(self: Arc<Self>, mut all: broadcast::Receiver<Arc<Applied>>) {
+        let (mut ages, mut bytes, mut has_gap) = (VecDeque::new(), 0, false);
+        let mut look = interval(KEPT.0 / 2);
+        loop {
+            tokio::select! {
+                biased;
+                _ = look.tick(), if !ages.is_empty() => {}
+                applied = all.recv() => match applied {
+                    Ok(applied) => {
+                        let has_gap = std::mem::take(&mut has_gap) || applied.entries.is_empty();
+                        let kept = self.announce(&applied, has_gap).await;
+                        ages.extend((kept > 0).then(|| (Instant::now(), applied.key_revision, kept)));
+                        bytes += kept;
+                        continue;
+                    }
+                    Err(broadcast::error::RecvError::Lagged(_)) => has_gap = true,
+                    Err(broadcast::error::RecvError::Closed) => return,
+                }
+            }
+            look.reset();
+            let mut last = None;
+            while let Some(&(at, revision, kept)) = ages.front()
+                && at.elapsed() > if bytes > KEPT_BYTES { KEPT.0 } else { KEPT.1 }
+            {
+                ages.pop_front();
+                (last, bytes) = (Some(revision), bytes - kept);
+            }
+            last.inspect(|last| self.forget_before(last.next()));
+        }
+    }
+
+    /// Returns how many bytes it has kept. `has_gap`: it has not seen all that came before.
+    async fn announce(&self, applied: &Applied, has_gap: bool) -> usize {
+        let first = self.announced.borrow().next();
+        if applied.key_revision < first {
+            return 0;
+        }
+        let (mut concerned, mut bytes) = (BTreeSet::new(), 0);
+        let mut changes = Vec::new();
+        if has_gap {
+            self.forget_before(applied.key_revision.next());
+            concerned.extend(self.shared.lock().index.all());
+        } else if !self.shared.lock().inboxes.is_empty() {
+            changes.extend(changes_of(applied).filter(|(at, _)| at.revision >= first));
+        }
+        for slice in changes.chunks(SLICE) {
+            let mut keys: Vec<&[u8]> = slice.iter().map(|(_, change)| &*change.key).collect();
+            keys.sort_unstable();
+            let mut found = BTreeSet::new();
+            {
+                let mut shared = self.shared.lock();
+                shared.index.find(&keys, &mut found);
+                for (at, change) in slice.iter().take_while(|_| !found.is_empty()) {
+                    bytes += super::events::size(change, true);
+                    shared.recent.push(*at, Arc::clone(change));
+                }
+            }
+            concerned.append(&mut found);
+            if slice.len() == SLICE {
+                tokio::task::yield_now().await;
+            }
+        }
+        let mut shared = self.shared.lock();
+        for (stream, watch) in concerned {
+            let Some(inbox) = shared.inboxes.get_mut(&stream) else { continue };
+            inbox.concerned.entry(watch).or_insert(first);
+            inbox.wake.notify_one();
+        }
+        self.announced.send_replace(applied.key_revision);
+        bytes
+    }
+
+    fn forget_before(&self, revision: KeyRevision) {
+        let _freed_outside_the_lock = self.shared.lock().recent.clone();
+        let mut shared = self.shared.lock();
+        shared.recent.forget_before(revision);
+        shared.recent_from = shared.recent_from.max(revision);
+    }
+}
+
+impl Subscription {
+    /// It is told of every change that no view has yet.
+    pub(crate) fn add(&mut self, watch: i64, keys: &KeyRange) {
+        self.hub.shared.lock().index.insert((self.stream, watch), keys);
+        self.ranges.insert(watch, keys.clone());
+    }
+
+    pub(super) fn remove(&mut self, watch: i64) {
+        if let Some(keys) = self.ranges.remove(&watch) {
+            self.hub.shared.lock().index.remove((self.stream, watch), &keys);
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.ranges.len()
+    }
+
+    /// A revision, and the watches that something up to it concerns: see [`Inbox::concerned`].
+    pub(super) fn take(&self) -> (KeyRevision, BTreeMap<i64, KeyRevision>) {
+        let mut shared = self.hub.shared.lock();
+        let inbox = shared.inboxes.get_mut(&self.stream);
+        let concerned = inbox.map(|inbox| std::mem::take(&mut inbox.concerned));
+        (*self.hub.announced.borrow(), concerned.unwrap_or_default())
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        self.hub.shared.lock().inboxes.remove(&self.stream);
+        while let Some((&watch, _)) = self.ranges.first_key_value() {
+            self.remove(watch);
+        }
+    }
+}
+
+fn changes_of(applied: &Applied) -> impl Iterator<Item = &(ChangeId, Arc<Change>)> {
+    let outcomes = applied.entries.iter().flat_map(|(_, outcomes)| &outcomes.0);
+    outcomes.flat_map(|outcome| match outcome {
+        Outcome::Accepted(receipt) => &*receipt.key_changes,
+        Outcome::NoChange(_) | Outcome::Rejected(_) => &[],
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use coordinator::machine::Outcomes;
+    use coordinator::view::Publisher;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn after_a_snapshot_or_a_lag_every_watch_has_to_ask_the_history() {
+        let (_publisher, views) = Publisher::new(state::State::new(0));
+        let hub = Hub::start(&views, CancellationToken::new());
+        let (applied, followed) = broadcast::channel(1);
+        tokio::spawn(Arc::clone(&hub).run(followed));
+        let mut subscription = hub.subscribe();
+        subscription.add(7, &KeyRange::one(b"k"));
+        for (revisions, entries, is_gap) in [(2..=2, 1, false), (3..=3, 0, true), (4..=5, 1, true)]
+        {
+            let [first, last] = [*revisions.start(), *revisions.end()].map(KeyRevision);
+            for key_revision in revisions.map(KeyRevision) {
+                let entries =
+                    Vec::from_iter((0..entries).map(|it| (it, Outcomes(Vec::new()).into())));
+                applied.send(Applied { entries, key_revision }.into()).unwrap();
+            }
+            hub.reach(last).await;
+            assert_eq!(subscription.take().1.get(&7), is_gap.then_some(&first));
+            assert_eq!(hub.recent(first).is_none(), is_gap);
+        }
+    }
+}

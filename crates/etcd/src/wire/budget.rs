@@ -1,0 +1,139 @@
+//! Bytes of answers that are made and not yet sent, for each caller and for the member. Each
+//! connection has a little besides, so that those who do not read cannot stop those who do.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock, Weak};
+
+use coordinator::access::caller;
+use net::Remote;
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tonic::codegen::http::Extensions;
+
+const MEMBER_BYTES: usize = 192 << 20;
+const CALLER_BYTES: usize = 48 << 20;
+/// What is sent at a time, and what a connection can always have under way.
+pub(super) const CHUNK_BYTES: usize = 64 << 10;
+
+/// What the watches of one caller may take, and what each takes beside its keys.
+const WATCHES_BYTES: usize = 384 << 20;
+const WATCH_BYTES: usize = 1_024;
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Owner {
+    Caller(IpAddr, Option<String>),
+    Connection(IpAddr, u16),
+    Watcher(IpAddr, Option<String>),
+}
+
+#[derive(Debug)]
+pub(crate) struct Budgets {
+    member: Arc<Semaphore>,
+    /// With how many were left by the last sweep.
+    owners: Mutex<(BTreeMap<Owner, Weak<Semaphore>>, usize)>,
+}
+
+/// What one call draws on.
+#[derive(Debug)]
+pub(crate) struct Budget {
+    budgets: Arc<Budgets>,
+    address: IpAddr,
+    port: u16,
+    user: Option<String>,
+    /// Of the caller and of the connection. Most calls never need them.
+    own: OnceLock<[Arc<Semaphore>; 2]>,
+}
+
+/// Bytes that count until this is dropped.
+pub(crate) type Held = [Option<OwnedSemaphorePermit>; 2];
+
+impl Default for Budgets {
+    fn default() -> Self {
+        Self { member: Semaphore::new(MEMBER_BYTES).into(), owners: Mutex::default() }
+    }
+}
+
+impl Budgets {
+    /// For the current caller.
+    pub(crate) fn of(self: &Arc<Self>, request: &Extensions) -> Budget {
+        let Remote { address, port, .. } = *request.get().unwrap_or(&Remote::UNKNOWN);
+        let (budgets, user) = (Arc::clone(self), caller::name());
+        Budget { budgets, address, port, user, own: OnceLock::new() }
+    }
+
+    fn open(&self, owner: Owner, bytes: usize) -> Arc<Semaphore> {
+        let (owners, swept) = &mut *self.owners.lock();
+        if owners.len() > *swept * 2 {
+            owners.retain(|_, it| it.strong_count() > 0);
+            *swept = owners.len();
+        }
+        let known = owners.entry(owner).or_default();
+        let open = known.upgrade().unwrap_or_else(|| Semaphore::new(bytes).into());
+        *known = Arc::downgrade(&open);
+        open
+    }
+}
+
+impl Budget {
+    /// Waits for room for bytes that are about to be sent.
+    pub(super) async fn for_chunk(&self, bytes: usize) -> Held {
+        let bytes = bytes.min(CHUNK_BYTES);
+        tokio::select! {
+            biased;
+            held = self.shared(bytes) => held,
+            held = take(&self.own()[1], bytes) => [held, None],
+        }
+    }
+
+    /// The same for what is kept while chunks are sent. It leaves the connection's own bytes to
+    /// those, or it could wait for itself.
+    pub(super) async fn shared(&self, bytes: usize) -> Held {
+        let bytes = bytes.min(CALLER_BYTES / 2);
+        [take(&self.own()[0], bytes).await, take(&self.budgets.member, bytes).await]
+    }
+
+    /// Room for a watch whose keys have so many bytes. Watches stay, so a wait would not help.
+    pub(crate) fn for_watch(&self, bytes: usize) -> Option<Held> {
+        let all = self.budgets.open(Owner::Watcher(self.address, self.user.clone()), WATCHES_BYTES);
+        Some([Some(all.try_acquire_many_owned((bytes + WATCH_BYTES).try_into().ok()?).ok()?), None])
+    }
+
+    fn own(&self) -> &[Arc<Semaphore>; 2] {
+        self.own.get_or_init(|| {
+            [
+                self.budgets.open(Owner::Caller(self.address, self.user.clone()), CALLER_BYTES),
+                self.budgets.open(Owner::Connection(self.address, self.port), CHUNK_BYTES),
+            ]
+        })
+    }
+}
+
+async fn take(from: &Arc<Semaphore>, bytes: usize) -> Option<OwnedSemaphorePermit> {
+    Arc::clone(from).acquire_many_owned(u32::try_from(bytes).ok()?).await.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn those_who_do_not_read_are_bounded_and_leave_every_connection_a_chunk() {
+        let (budgets, mut held) = (Arc::new(Budgets::default()), Vec::new());
+        let mut hoard = |host: u32, port| {
+            let mut request = Extensions::new();
+            request.insert(Remote { address: IpAddr::V4(host.into()), port, ..Remote::UNKNOWN });
+            let (budget, before) = (budgets.of(&request), held.len());
+            held.extend(std::iter::from_fn(|| budget.for_chunk(CHUNK_BYTES).now_or_never()));
+            (held.len() - before) * CHUNK_BYTES
+        };
+        assert_eq!(hoard(1, 1), CALLER_BYTES + CHUNK_BYTES);
+        assert_eq!([hoard(1, 1), hoard(1, 2)], [0, CHUNK_BYTES]);
+        let others: usize = (2..12).map(|host| hoard(host, 1)).sum();
+        assert_eq!(others, MEMBER_BYTES - CALLER_BYTES + 10 * CHUNK_BYTES);
+        held.clear();
+        assert_eq!(budgets.member.available_permits(), MEMBER_BYTES);
+    }
+}

@@ -1,0 +1,71 @@
+//! gRPC for the calls whose messages can be large. Generated servers hold a message whole, twice
+//! over; here a request is counted before it is decoded, and an answer is encoded as it is sent.
+
+mod budget;
+mod incoming;
+mod message;
+mod outgoing;
+mod pace;
+
+use std::convert::Infallible;
+use std::marker::PhantomData;
+use std::task::{Context, Poll};
+
+use futures::future::BoxFuture;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::Service;
+use tonic::codegen::http::{Request, Response};
+use tonic::server::NamedService;
+
+pub(crate) use self::budget::{Budget, Budgets, Held};
+pub(crate) use self::incoming::{Incoming, decode};
+pub(crate) use self::message::{Element, List, Message, Piece, Record};
+pub(crate) use self::outgoing::{Outgoing, SMALL_BYTES};
+pub(crate) use self::pace::{Pace, SLICE, Turns};
+use crate::Etcd;
+
+pub(crate) type Served = Result<Response<Body>, Status>;
+
+/// The calls of one service.
+pub(crate) trait Methods: Clone + Send + Sync + 'static {
+    const NAME: &str;
+
+    fn call(
+        etcd: Etcd,
+        method: &str,
+        request: Request<Body>,
+    ) -> impl Future<Output = Served> + Send;
+}
+
+/// Stands where a generated server would.
+#[derive(Clone)]
+pub(crate) struct Server<M>(Etcd, PhantomData<M>);
+
+impl<M> Server<M> {
+    pub(crate) fn new(etcd: &Etcd) -> Self {
+        Self(etcd.clone(), PhantomData)
+    }
+}
+
+impl<M: Methods> NamedService for Server<M> {
+    const NAME: &'static str = M::NAME;
+}
+
+impl<M: Methods> Service<Request<Body>> for Server<M> {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let (etcd, uri) = (self.0.clone(), request.uri().clone());
+        Box::pin(async move {
+            let method = uri.path().rsplit('/').next().unwrap_or_default();
+            Ok(M::call(etcd, method, request).await.unwrap_or_else(Status::into_http))
+        })
+    }
+}

@@ -1,0 +1,190 @@
+//! The body of an answer, which is written in chunks as its client reads it.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body::Frame;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::{HeaderMap, HeaderValue, Response, header};
+
+use super::budget::{CHUNK_BYTES, Held};
+use super::{Budget, Message, Pace, Served};
+use crate::{Etcd, errors};
+
+/// So much is made without asking the budget: the answers of puts and of small reads.
+pub(crate) const SMALL_BYTES: usize = 4_096;
+/// A read keeps its keys in memory, even deleted ones, so it cannot wait for its client forever.
+const STALL_MAX: Duration = Duration::from_secs(60);
+
+type Sent = Result<Bytes, Status>;
+
+pub(crate) struct Outgoing {
+    pub(crate) pace: Pace,
+    pub(crate) budget: Budget,
+    pub(super) buffer: Vec<u8>,
+    held: Option<Held>,
+    /// None: all stays in the buffer.
+    sender: Option<mpsc::Sender<Sent>>,
+    pub(crate) stall_max: Duration,
+}
+
+/// Counts for the budget until the connection has written it.
+struct Chunk {
+    bytes: Vec<u8>,
+    _held: Held,
+}
+
+enum Answer {
+    Whole(Option<Bytes>),
+    Streamed(mpsc::Receiver<Sent>),
+    Ended,
+}
+
+impl Outgoing {
+    pub(crate) const fn new(pace: Pace, budget: Budget) -> Self {
+        Self { pace, budget, buffer: Vec::new(), held: None, sender: None, stall_max: STALL_MAX }
+    }
+
+    /// Answers with one message.
+    pub(crate) async fn reply(mut self, etcd: &Etcd, mut message: Message) -> Served {
+        if message.measure(&mut self, Message::BYTES_MAX).await? <= SMALL_BYTES {
+            message.write(&mut self).await?;
+            return Ok(Answer::Whole(Some(self.buffer.into())).into());
+        }
+        Ok(self.stream(etcd, async move |mut out| {
+            message.write(&mut out).await?;
+            out.flush().await
+        }))
+    }
+
+    /// Answers with what this writes, until it ends, the client goes or the port closes.
+    pub(crate) fn stream<F>(mut self, etcd: &Etcd, write: impl FnOnce(Self) -> F) -> Response<Body>
+    where
+        F: Future<Output = Result<(), Status>> + Send + 'static,
+    {
+        let ((sender, receiver), stop) = (mpsc::channel(1), etcd.stop.clone());
+        self.sender = Some(sender.clone());
+        let writing = Box::pin(write(self));
+        net::host::spawn(async move {
+            let ended = tokio::select! {
+                biased;
+                () = sender.closed() => return,
+                () = stop.cancelled() => errors::stopped(),
+                ended = writing => ended.err().unwrap_or_else(|| Status::ok("")),
+            };
+            let _gone = sender.send(Err(ended)).await;
+        });
+        Answer::Streamed(receiver).into()
+    }
+
+    /// Adds a message; the last part of it waits for [`Self::flush`].
+    pub(crate) async fn send(&mut self, mut message: Message) -> Result<(), Status> {
+        message.measure(self, Message::BYTES_MAX).await?;
+        message.write(self).await
+    }
+
+    /// Sends small messages at once, outside the budget.
+    pub(crate) async fn send_urgent(
+        &self,
+        messages: impl Iterator<Item = impl prost::Message>,
+    ) -> Result<(), Status> {
+        let mut bytes = Vec::new();
+        for message in messages {
+            bytes.extend(prefix(message.encoded_len()));
+            message.encode_raw(&mut bytes);
+        }
+        let sender = self.sender.as_ref().ok_or_else(errors::stopped)?;
+        sender.send(Ok(bytes.into())).await.map_err(|_| errors::stopped())
+    }
+
+    /// How many bytes the buffer takes without a wait.
+    pub(super) fn room(&self) -> usize {
+        let size = if self.held.is_some() { CHUNK_BYTES } else { SMALL_BYTES };
+        self.sender.as_ref().map_or(usize::MAX, |_| size.saturating_sub(self.buffer.len()))
+    }
+
+    pub(super) async fn write(&mut self, mut bytes: &[u8]) -> Result<(), Status> {
+        while let Some((fitting, rest @ [_, ..])) = bytes.split_at_checked(self.room()) {
+            self.buffer.extend_from_slice(fitting);
+            bytes = rest;
+            if self.held.is_some() {
+                self.flush().await?;
+            }
+            self.held = Some(self.patiently(self.budget.for_chunk(CHUNK_BYTES)).await?);
+            self.buffer.reserve_exact(self.room());
+            self.pace.step(super::SLICE / 4).await;
+        }
+        self.buffer.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    pub(crate) async fn flush(&mut self) -> Result<(), Status> {
+        let Some(sender) = self.sender.as_ref().filter(|_| !self.buffer.is_empty()) else {
+            return Ok(());
+        };
+        let bytes = std::mem::take(&mut self.buffer);
+        let held = match self.held.take() {
+            Some(held) => held,
+            None => self.patiently(self.budget.for_chunk(bytes.capacity())).await?,
+        };
+        let chunk = Bytes::from_owner(Chunk { bytes, _held: held });
+        self.patiently(sender.send(Ok(chunk))).await?.map_err(|_| errors::stopped())
+    }
+
+    async fn patiently<T>(&self, wait: impl Future<Output = T>) -> Result<T, Status> {
+        timeout(self.stall_max, wait).await.map_err(|_| errors::timed_out())
+    }
+}
+
+/// What stands before a message of so many bytes.
+pub(super) fn prefix(bytes: usize) -> [u8; 5] {
+    let [a, b, c, d] = u32::try_from(bytes).unwrap_or(u32::MAX).to_be_bytes();
+    [0, a, b, c, d]
+}
+
+impl AsRef<[u8]> for Chunk {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl From<Answer> for Response<Body> {
+    fn from(answer: Answer) -> Self {
+        let mut response = Self::new(Body::new(answer));
+        let grpc = HeaderValue::from_static("application/grpc");
+        response.headers_mut().insert(header::CONTENT_TYPE, grpc);
+        response
+    }
+}
+
+impl http_body::Body for Answer {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let next = match &mut *self {
+            Self::Whole(bytes) => bytes.take().ok_or_else(|| Status::ok("")),
+            Self::Streamed(all) => {
+                ready!(all.poll_recv(cx)).unwrap_or_else(|| Err(errors::stopped()))
+            }
+            Self::Ended => return Poll::Ready(None),
+        };
+        Poll::Ready(Some(next.map(Frame::data).or_else(|status| {
+            *self = Self::Ended;
+            let mut trailers = HeaderMap::new();
+            status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))
+        })))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        matches!(self, Self::Ended)
+    }
+}

@@ -1,0 +1,68 @@
+//! Keeps long work for clients from holding up Raft and short calls, which share its threads.
+//! Yielding alone would not do: a heartbeat would still queue behind thousands of busy tasks.
+
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+
+use tokio::sync::Semaphore;
+use tonic::Status;
+
+use crate::errors;
+
+/// Records that are looked at without a break.
+pub(crate) const SLICE: usize = 1_024;
+
+/// Long work waits here, so that it is runnable on half of the processors at most.
+#[derive(Debug, Clone)]
+pub(crate) struct Turns {
+    sliced: Arc<Semaphore>,
+    blocking: Arc<Semaphore>,
+}
+
+/// The work of one call since its last break.
+#[derive(Debug)]
+pub(crate) struct Pace {
+    turns: Turns,
+    records: usize,
+}
+
+impl Default for Turns {
+    fn default() -> Self {
+        let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        let count = if net::host::is_simulated() { 1 } else { processors.div_ceil(2) };
+        Self { sliced: Semaphore::new(count).into(), blocking: Semaphore::new(count).into() }
+    }
+}
+
+impl Turns {
+    pub(crate) fn pace(&self) -> Pace {
+        Pace { turns: self.clone(), records: 0 }
+    }
+}
+
+impl Pace {
+    /// To be called before so many records are looked at.
+    pub(crate) async fn step(&mut self, records: usize) {
+        self.records = self.records.saturating_add(records);
+        if self.records > SLICE {
+            self.records = 0;
+            let _turn = self.turns.sliced.acquire().await;
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Work that cannot be sliced; it gets a thread of its own if it is long.
+    pub(crate) async fn whole<T: Send + 'static>(
+        &mut self,
+        records: usize,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Status> {
+        if records <= SLICE * 8 {
+            self.step(records).await;
+            return Ok(work());
+        }
+        let turn = Arc::clone(&self.turns.blocking).acquire_owned().await;
+        let done = net::host::spawn_blocking(move || (work(), turn).0).await;
+        done.map_err(|_| errors::stopped())
+    }
+}

@@ -1,0 +1,144 @@
+//! Changes of keys in two orders: as they happened, for watches, and by key, for reads of the past
+//! and for watches that few of them concern.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use super::command::KeyRange;
+use super::record::{Change, ChangeId, KeyRevision};
+use super::tree::{Marks, Record, Tree};
+use crate::digest::Hashed;
+use crate::octets::Octets;
+
+pub(super) type Logged = (ChangeId, Hashed<Arc<Change>>);
+
+/// Changes in the order in which they happened. A clone shares them.
+#[derive(Debug, Clone, Default)]
+pub struct ChangeLog(pub(super) Tree<Logged>);
+
+/// The same changes by key, and then in order.
+#[derive(Debug, Clone, Default)]
+pub(super) struct ChangeIndex(pub(super) Tree<Indexed>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Indexed {
+    pub(super) place: (Octets, ChangeId),
+    pub(super) change: Arc<Change>,
+    /// By how much it has raised the number of keys; here so that counting follows no pointer.
+    pub(super) growth: i8,
+}
+
+impl Record for Logged {
+    type Key = ChangeId;
+
+    fn key(&self) -> &ChangeId {
+        &self.0
+    }
+}
+
+impl Record for Indexed {
+    type Key = (Octets, ChangeId);
+
+    fn key(&self) -> &Self::Key {
+        &self.place
+    }
+
+    /// Its revision, and the same again if it has created or deleted its key.
+    fn marks(&self) -> Marks {
+        let revision = self.place.1.revision.0;
+        [revision, if self.growth == 0 { 0 } else { revision }]
+    }
+}
+
+impl Indexed {
+    pub(super) fn new(at: ChangeId, change: Arc<Change>) -> Self {
+        let growth = i8::from(change.after.is_some()).wrapping_sub(change.before.is_some().into());
+        Self { place: (change.key.clone(), at), change, growth }
+    }
+}
+
+/// From changes that are in order.
+impl FromIterator<(ChangeId, Arc<Change>)> for ChangeLog {
+    fn from_iter<I: IntoIterator<Item = (ChangeId, Arc<Change>)>>(changes: I) -> Self {
+        Self(changes.into_iter().map(|(at, change)| (at, change.into())).collect())
+    }
+}
+
+impl ChangeLog {
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&ChangeId, &Arc<Change>)> {
+        self.range(0..self.0.len())
+    }
+
+    /// Those at these positions.
+    pub fn range(
+        &self,
+        positions: Range<usize>,
+    ) -> impl DoubleEndedIterator<Item = (&ChangeId, &Arc<Change>)> {
+        self.0.range(positions).map(|(at, change)| (at, &change.value))
+    }
+
+    /// Those of this revision and of later ones.
+    pub fn since(
+        &self,
+        revision: KeyRevision,
+    ) -> impl DoubleEndedIterator<Item = (&ChangeId, &Arc<Change>)> {
+        self.range(self.position(revision)..self.0.len())
+    }
+
+    pub(crate) fn last(&self, count: usize) -> impl Iterator<Item = (ChangeId, Arc<Change>)> {
+        let last = self.0.range(self.0.len().saturating_sub(count)..self.0.len());
+        last.map(|(at, change)| (*at, Arc::clone(&change.value)))
+    }
+
+    /// How many [`Self::since`] gives.
+    #[must_use]
+    pub fn count_since(&self, revision: KeyRevision) -> usize {
+        self.0.len().saturating_sub(self.position(revision))
+    }
+
+    /// One write, without keeping the others alive.
+    #[must_use]
+    pub fn only(&self, revision: KeyRevision) -> Self {
+        Self(self.0.slice(self.position(revision)..self.position(revision.next())))
+    }
+
+    /// Adds a change that is later than all others.
+    pub fn push(&mut self, at: ChangeId, change: Arc<Change>) {
+        self.0.insert(self.0.len(), (at, change.into()));
+    }
+
+    pub fn forget_before(&mut self, revision: KeyRevision) {
+        self.0.remove(0..self.position(revision));
+    }
+
+    pub(super) fn position(&self, revision: KeyRevision) -> usize {
+        self.0.seek(|at| at.revision < revision).0
+    }
+}
+
+impl ChangeIndex {
+    pub(super) fn of(log: &ChangeLog) -> Self {
+        let index = |(at, change): (&ChangeId, &Arc<Change>)| Indexed::new(*at, Arc::clone(change));
+        let mut all: Vec<Indexed> = log.iter().map(index).collect();
+        all.sort_by(|one, other| one.place.cmp(&other.place));
+        Self(all.into_iter().collect())
+    }
+
+    pub(super) fn positions(&self, keys: &KeyRange) -> Range<usize> {
+        let start = self.0.seek(|(key, _)| *key < keys.key).0;
+        start..self.0.seek(|(key, _)| keys.reaches(key)).0.max(start)
+    }
+
+    /// Where this change is, or belongs.
+    pub(super) fn position(&self, key: &Octets, at: ChangeId) -> usize {
+        self.0.seek(|place| (&place.0, place.1) < (key, at)).0
+    }
+
+    /// The first change of a key after a revision.
+    pub(super) fn first_after(&self, key: &Octets, revision: KeyRevision) -> Option<&Change> {
+        let start = self.position(key, ChangeId { revision: revision.next(), order: 0 });
+        let found = self.0.range(start..self.0.len()).next()?;
+        (found.place.0 == *key).then_some(&*found.change)
+    }
+}

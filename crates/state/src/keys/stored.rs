@@ -1,0 +1,165 @@
+//! The key space as records: for snapshots, the digest and the invariants.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::changes::ChangeIndex;
+use super::history::{History, LeanChange};
+use super::range::Found;
+use super::record::{Change, ChangeId, Entry, Lease, LeaseId};
+use super::tables::{Counter, Derived, Keys};
+use crate::codec::CodecError;
+use crate::digest::{Sum, Table};
+use crate::level;
+use crate::octets::Octets;
+use crate::snapshot::{self, LEAN_CHANGES, Out};
+
+/// Entries by key.
+const ENTRIES: u16 = 32;
+/// What writes did, as far back as it is kept; only below the level that has [`LEAN_CHANGES`].
+const CHANGES: u16 = 33;
+/// Leases by number.
+const LEASES: u16 = 34;
+/// Counters.
+const COUNTERS: u16 = 35;
+
+/// Records of the key space of a whole state, each table ascending by key.
+#[derive(Debug, Default)]
+pub struct Records {
+    pub entries: Vec<(Octets, Arc<Entry>)>,
+    pub changes: Vec<(ChangeId, Change)>,
+    pub lean_changes: Vec<LeanChange>,
+    pub leases: Vec<(LeaseId, Lease)>,
+    pub counters: Vec<(Counter, u64)>,
+}
+
+impl Keys {
+    /// A key space of these records, in a state of this level.
+    pub(crate) fn from_records(records: Records, level: u32) -> Self {
+        let history = if records.lean_changes.is_empty() {
+            History::of(records.changes, level >= level::WHOLE_ETCD)
+        } else {
+            History::of_lean(records.lean_changes, &records.entries)
+        };
+        let mut keys = Self {
+            entries: records.entries.into_iter().map(|(key, entry)| (key, entry.into())).collect(),
+            history,
+            leases: crate::maps::from_sorted(records.leases),
+            counters: records.counters.into_iter().collect(),
+            derived: Derived::default(),
+        };
+        keys.derived = keys.derived_of_records();
+        keys
+    }
+
+    /// Whether what is derived is as it must be.
+    pub(crate) fn is_derived(&self) -> bool {
+        let history = &self.history;
+        self.derived == self.derived_of_records()
+            && history.bytes == history.clone().counted().bytes
+            && history.index.0.iter().eq(ChangeIndex::of(&history.log).0.iter())
+    }
+
+    fn derived_of_records(&self) -> Derived {
+        let mut derived = Derived::default();
+        self.entries().for_each(|(key, entry)| derived.entry(key, entry, true));
+        derived
+    }
+
+    #[cfg(feature = "internals")]
+    pub(crate) const fn derived(&self) -> (&Derived, u64) {
+        (&self.derived, self.history.bytes)
+    }
+
+    pub(super) fn entries(&self) -> impl Iterator<Item = Found<'_>> {
+        self.entries.iter().map(|(key, entry)| (key, &entry.value))
+    }
+
+    fn counters(&self) -> impl Iterator<Item = (Counter, u64)> {
+        self.counters.iter().map(|(counter, count)| (*counter, count.value))
+    }
+
+    /// Adds all records to a sum.
+    pub(crate) fn sum(&self, sum: &mut Sum) {
+        sum.add_all(Table::KeyEntries, self.entries());
+        sum.add_all(Table::KeyChanges, self.history.full_records());
+        sum.add_all(Table::KeyChanges, self.history.lean_records());
+        sum.add_all(Table::Leases, self.leases.iter());
+        sum.add_all(Table::KeyCounters, self.counters());
+    }
+
+    /// Every record with all its fields, behind the name of its table.
+    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
+        let entries = self.entries().map(|(key, entry)| format!("keys {key:?}: {entry:?}"));
+        let changes = self.changes().iter().map(|(at, it)| format!("key_changes {at}: {it:?}"));
+        let leases = self.leases().map(|(lease, found)| format!("{lease}: {found:?}"));
+        let counters = self.counters().map(|(name, it)| format!("key_counters {name:?}: {it}"));
+        entries.chain(changes).chain(leases).chain(counters)
+    }
+
+    /// Hands out the tables in order, but for [`Self::write_lean`].
+    pub(crate) fn write<E>(&self, out: &mut Out<'_, E>, sum: &mut Sum) -> Result<(), E> {
+        snapshot::table(out, ENTRIES, sum, Table::KeyEntries, self.entries())?;
+        snapshot::table(out, CHANGES, sum, Table::KeyChanges, self.history.full_records())?;
+        snapshot::table(out, LEASES, sum, Table::Leases, self.leases.iter())?;
+        snapshot::table(out, COUNTERS, sum, Table::KeyCounters, self.counters()).map(drop)
+    }
+
+    /// Sections ascend by kind, and this one is behind the users.
+    pub(crate) fn write_lean<E>(&self, out: &mut Out<'_, E>, sum: &mut Sum) -> Result<u64, E> {
+        snapshot::table(out, LEAN_CHANGES, sum, Table::KeyChanges, self.history.lean_records())
+    }
+
+    /// All records, to build another state from.
+    #[cfg(feature = "internals")]
+    pub fn to_records(&self) -> Records {
+        Records {
+            entries: self.entries().map(|(key, entry)| (key.clone(), Arc::clone(entry))).collect(),
+            changes: self.changes().iter().map(|(at, it)| (*at, Change::clone(it))).collect(),
+            lean_changes: Vec::new(),
+            leases: self.leases.iter().map(|(id, lease)| (*id, *lease)).collect(),
+            counters: self.counters().collect(),
+        }
+    }
+}
+
+impl Records {
+    /// Takes a section and adds its records to the sum; false: it is of another kind.
+    pub(crate) fn section(
+        &mut self,
+        kind: u16,
+        payload: &[u8],
+        sum: &mut Sum,
+    ) -> Result<bool, CodecError> {
+        match kind {
+            ENTRIES => snapshot::records(payload, sum, Table::KeyEntries, &mut self.entries)?,
+            CHANGES => snapshot::records(payload, sum, Table::KeyChanges, &mut self.changes)?,
+            LEASES => snapshot::records(payload, sum, Table::Leases, &mut self.leases)?,
+            COUNTERS => snapshot::records(payload, sum, Table::KeyCounters, &mut self.counters)?,
+            LEAN_CHANGES => {
+                snapshot::records(payload, sum, Table::KeyChanges, &mut self.lean_changes)?;
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// Whether the history has the format of this level, and the result of every put is there.
+    pub(crate) fn fit(&self, level: u32) -> bool {
+        if level < level::WHOLE_ETCD {
+            return self.lean_changes.is_empty();
+        }
+        let mut entries = self.entries.iter().map(|(key, _)| key).peekable();
+        let mut by_key = self.lean_changes.chunk_by(|(one, _), (other, _)| one.0 == other.0);
+        self.changes.is_empty()
+            && by_key.all(|changes| {
+                let Some(((key, _), _)) = changes.first() else { return true };
+                while entries.next_if(|other| *other < key).is_some() {}
+                let results = changes.iter().skip(1).map(|(_, (before, _))| before.is_some());
+                let results = results.chain([entries.peek() == Some(&key)]);
+                results.eq(changes.iter().map(|(_, (_, exists))| *exists))
+            })
+    }
+}

@@ -1,0 +1,344 @@
+//! A persistent B-tree that is addressed by position. Unlike the other maps of the state it counts
+//! a range without walking it, cuts one out whole, and skips subtrees in which nothing is recent.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::ops::Range;
+use core::{mem, slice};
+
+/// Records in a leaf, and children of a branch. A write after a clone copies a node of each level.
+const WIDTH: usize = 24;
+/// What is appended to splits here, and neighbours that have no more together are merged.
+const FILL: usize = WIDTH - 4;
+
+/// Two revisions of a record; a subtree knows an upper bound of each.
+pub(super) type Marks = [i64; 2];
+
+pub(super) trait Record: Clone {
+    type Key: Clone + core::fmt::Debug;
+
+    fn key(&self) -> &Self::Key;
+
+    fn marks(&self) -> Marks {
+        [0; 2]
+    }
+}
+
+/// Whoever inserts keeps the records in the order of their keys. A clone shares all nodes.
+#[derive(Debug, Clone)]
+pub(super) struct Tree<T: Record>(Option<Subtree<T>>);
+
+/// Never empty.
+#[derive(Debug, Clone)]
+struct Subtree<T: Record> {
+    first: T::Key,
+    len: usize,
+    marks: Marks,
+    node: Arc<Node<T>>,
+}
+
+#[derive(Debug, Clone)]
+enum Node<T: Record> {
+    Leaf(Vec<T>),
+    Branch(Vec<Subtree<T>>),
+}
+
+/// Records of a range of positions.
+pub(super) struct Iter<'a, T: Record> {
+    root: Option<&'a Subtree<T>>,
+    /// What lies between `front` and `back`.
+    rest: Range<usize>,
+    above: Marks,
+    front: slice::Iter<'a, T>,
+    back: slice::Iter<'a, T>,
+}
+
+impl<T: Record> Default for Tree<T> {
+    fn default() -> Self {
+        Self(None)
+    }
+}
+
+impl<T: Record> FromIterator<T> for Tree<T> {
+    fn from_iter<I: IntoIterator<Item = T>>(sorted: I) -> Self {
+        let mut level = packed(sorted.into_iter(), Node::Leaf);
+        while level.len() > 1 {
+            level = packed(level.into_iter(), Node::Branch);
+        }
+        Self(level.pop())
+    }
+}
+
+impl<T: Record> Tree<T> {
+    pub(super) fn len(&self) -> usize {
+        self.0.as_ref().map_or(0, |root| root.len)
+    }
+
+    /// How many records lie before a point in the order of the keys, and the last of them.
+    pub(super) fn seek(&self, is_before: impl Fn(&T::Key) -> bool) -> (usize, Option<&T>) {
+        let (mut next, mut position) = (self.0.as_ref(), 0_usize);
+        while let Some(subtree) = next {
+            match &*subtree.node {
+                Node::Leaf(records) => {
+                    let count = records.partition_point(|record| is_before(record.key()));
+                    return (position.saturating_add(count), records.get(count.wrapping_sub(1)));
+                }
+                Node::Branch(children) => {
+                    let at = children.partition_point(|it| is_before(&it.first)).saturating_sub(1);
+                    let passed = children.iter().take(at).map(|child| child.len);
+                    position = passed.fold(position, usize::wrapping_add);
+                    next = children.get(at);
+                }
+            }
+        }
+        (0, None)
+    }
+
+    pub(super) fn iter(&self) -> Iter<'_, T> {
+        self.range(0..self.len())
+    }
+
+    pub(super) fn range(&self, positions: Range<usize>) -> Iter<'_, T> {
+        self.marked(positions, [i64::MIN; 2])
+    }
+
+    /// Only the records both of whose marks are above these.
+    pub(super) fn marked(&self, rest: Range<usize>, above: Marks) -> Iter<'_, T> {
+        Iter { root: self.0.as_ref(), rest, above, front: [].iter(), back: [].iter() }
+    }
+
+    pub(super) fn insert(&mut self, position: usize, record: T) {
+        let Some(root) = &mut self.0 else {
+            self.0 = Subtree::of(Node::Leaf(Vec::from([record])));
+            return;
+        };
+        if let Some(right) = root.insert(position.min(root.len), record) {
+            self.0 = Subtree::of(Node::Branch(self.0.take().into_iter().chain([right]).collect()));
+        }
+    }
+
+    /// The new record has the key and the marks of the old one, which is returned.
+    pub(super) fn replace(&mut self, mut position: usize, record: T) -> Option<T> {
+        let mut subtree = self.0.as_mut()?;
+        loop {
+            match Arc::make_mut(&mut subtree.node) {
+                Node::Leaf(records) => {
+                    return Some(mem::replace(records.get_mut(position)?, record));
+                }
+                Node::Branch(children) => {
+                    let at = locate(children, &mut position);
+                    subtree = children.get_mut(at)?;
+                }
+            }
+        }
+    }
+
+    pub(super) fn remove(&mut self, positions: Range<usize>) {
+        self.0.take_if(|root| !root.remove(&positions));
+        while let Some(Node::Branch(children)) = self.0.as_ref().map(|root| &*root.node)
+            && let [only] = children.as_slice()
+        {
+            self.0 = Some(only.clone());
+        }
+    }
+
+    /// A tree that keeps only these records alive.
+    pub(super) fn slice(&self, positions: Range<usize>) -> Self {
+        let mut slice = self.clone();
+        slice.remove(positions.end..self.len());
+        slice.remove(0..positions.start);
+        slice
+    }
+}
+
+impl<T: Record> Node<T> {
+    fn first(&self) -> Option<&T::Key> {
+        match self {
+            Self::Leaf(records) => records.first().map(T::key),
+            Self::Branch(children) => children.first().map(|child| &child.first),
+        }
+    }
+
+    const fn width(&self) -> usize {
+        match self {
+            Self::Leaf(records) => records.len(),
+            Self::Branch(children) => children.len(),
+        }
+    }
+
+    fn summary(&self) -> (usize, Marks) {
+        let add = |(len, marks): (usize, Marks), (more, others): (usize, Marks)| {
+            (len.saturating_add(more), highest(marks, others))
+        };
+        match self {
+            Self::Leaf(all) => all.iter().map(|it| (1, it.marks())).fold((0, [0; 2]), add),
+            Self::Branch(all) => all.iter().map(|it| (it.len, it.marks)).fold((0, [0; 2]), add),
+        }
+    }
+}
+
+impl<T: Record> Subtree<T> {
+    fn of(node: Node<T>) -> Option<Self> {
+        let (len, marks) = node.summary();
+        Some(Self { first: node.first()?.clone(), len, marks, node: Arc::new(node) })
+    }
+
+    /// Returns its new right neighbour, if it had to split.
+    fn insert(&mut self, mut position: usize, record: T) -> Option<Self> {
+        if position == 0 {
+            self.first = record.key().clone();
+        }
+        (self.len, self.marks) = (self.len.saturating_add(1), highest(self.marks, record.marks()));
+        let right = match Arc::make_mut(&mut self.node) {
+            Node::Leaf(records) => Node::Leaf(insert_or_split(records, position, record)?),
+            Node::Branch(children) => {
+                let at = locate(children, &mut position);
+                let new = children.get_mut(at)?.insert(position, record)?;
+                Node::Branch(insert_or_split(children, at.saturating_add(1), new)?)
+            }
+        };
+        (self.len, self.marks) = self.node.summary();
+        Self::of(right)
+    }
+
+    /// False: nothing would be left, so it is to be dropped as it is.
+    fn remove(&mut self, positions: &Range<usize>) -> bool {
+        let mut positions = positions.start..positions.end.min(self.len);
+        if positions.is_empty() || positions.len() == self.len {
+            return positions.is_empty();
+        }
+        let loses_first = positions.start == 0;
+        self.len = self.len.saturating_sub(positions.len());
+        match Arc::make_mut(&mut self.node) {
+            Node::Leaf(records) => drop(records.drain(positions)),
+            Node::Branch(children) => {
+                let at = locate(children, &mut positions.start.clone());
+                children.retain_mut(|child| {
+                    let behind = shifted(&positions, child.len);
+                    child.remove(&mem::replace(&mut positions, behind))
+                });
+                merge(children, at);
+                merge(children, at.saturating_sub(1));
+            }
+        }
+        if let Some(first) = self.node.first().filter(|_| loses_first) {
+            self.first = first.clone();
+        }
+        true
+    }
+
+    /// The part within `rest` of the first or last leaf that may have marks above these, and its
+    /// position. This subtree begins at `start`.
+    fn leaf(
+        &self,
+        start: usize,
+        rest: &Range<usize>,
+        above: Marks,
+        is_last: bool,
+    ) -> Option<(usize, &[T])> {
+        let end = start.saturating_add(self.len);
+        let wanted = rest.start.max(start)..rest.end.min(end);
+        if wanted.is_empty() || !is_above(self.marks, above) {
+            return None;
+        }
+        let mut edge = if is_last { end } else { start };
+        match &*self.node {
+            Node::Leaf(records) => Some((wanted.start, records.get(shifted(&wanted, start))?)),
+            Node::Branch(children) if is_last => children.iter().rev().find_map(|child| {
+                edge = edge.saturating_sub(child.len);
+                (edge < rest.end).then(|| child.leaf(edge, rest, above, true))?
+            }),
+            Node::Branch(children) => children.iter().find_map(|child| {
+                let start = edge;
+                edge = edge.saturating_add(child.len);
+                (edge > rest.start).then(|| child.leaf(start, rest, above, false))?
+            }),
+        }
+    }
+}
+
+impl<'a, T: Record> Iterator for Iter<'a, T> {
+    type Item = &'a T;
+
+    fn next(&mut self) -> Option<&'a T> {
+        let is_wanted = |record: &&T| is_above(record.marks(), self.above);
+        loop {
+            if let Some(record) = self.front.find(is_wanted) {
+                return Some(record);
+            }
+            let Some((at, leaf)) = self.root?.leaf(0, &self.rest, self.above, false) else {
+                return self.back.find(is_wanted);
+            };
+            (self.rest.start, self.front) = (at.saturating_add(leaf.len()), leaf.iter());
+        }
+    }
+}
+
+impl<'a, T: Record> DoubleEndedIterator for Iter<'a, T> {
+    fn next_back(&mut self) -> Option<&'a T> {
+        let is_wanted = |record: &&T| is_above(record.marks(), self.above);
+        loop {
+            if let Some(record) = self.back.rfind(is_wanted) {
+                return Some(record);
+            }
+            let Some((at, leaf)) = self.root?.leaf(0, &self.rest, self.above, true) else {
+                return self.front.rfind(is_wanted);
+            };
+            (self.rest.end, self.back) = (at, leaf.iter());
+        }
+    }
+}
+
+fn packed<T: Record, U>(
+    mut parts: impl Iterator<Item = U>,
+    node: fn(Vec<U>) -> Node<T>,
+) -> Vec<Subtree<T>> {
+    core::iter::from_fn(|| Subtree::of(node(parts.by_ref().take(WIDTH).collect()))).collect()
+}
+
+/// The child that has this position, or else the last; the position becomes one within it.
+fn locate<T: Record>(children: &[Subtree<T>], position: &mut usize) -> usize {
+    let last = children.len().saturating_sub(1);
+    for (at, child) in children.iter().enumerate().take(last) {
+        let Some(behind) = position.checked_sub(child.len) else { return at };
+        *position = behind;
+    }
+    last
+}
+
+fn insert_or_split<U>(parts: &mut Vec<U>, at: usize, part: U) -> Option<Vec<U>> {
+    let split = if at >= FILL { FILL } else { WIDTH / 2 };
+    let mut right = (parts.len() >= WIDTH).then(|| parts.split_off(split));
+    let (into, at) = right.as_mut().zip(at.checked_sub(split)).unwrap_or((parts, at));
+    into.reserve_exact(WIDTH.saturating_sub(into.len()));
+    into.insert(at, part);
+    right
+}
+
+/// Joins a child and the next one if both are small.
+fn merge<T: Record>(children: &mut Vec<Subtree<T>>, at: usize) {
+    let Some([left, right, ..]) = children.get_mut(at..) else { return };
+    if left.node.width().saturating_add(right.node.width()) > FILL {
+        return;
+    }
+    match (Arc::make_mut(&mut left.node), &*right.node) {
+        (Node::Leaf(records), Node::Leaf(more)) => records.extend_from_slice(more),
+        (Node::Branch(own), Node::Branch(more)) => own.extend_from_slice(more),
+        // All leaves are equally deep.
+        (Node::Leaf(_) | Node::Branch(_), _) => return,
+    }
+    (left.len, left.marks) = left.node.summary();
+    children.remove(at.saturating_add(1));
+}
+
+const fn shifted(positions: &Range<usize>, by: usize) -> Range<usize> {
+    positions.start.saturating_sub(by)..positions.end.saturating_sub(by)
+}
+
+fn highest([a, b]: Marks, [c, d]: Marks) -> Marks {
+    [a.max(c), b.max(d)]
+}
+
+const fn is_above([a, b]: Marks, [c, d]: Marks) -> bool {
+    a > c && b > d
+}
