@@ -47,6 +47,24 @@ impl Latencies {
     }
 }
 
+/// How the probes of one other member went.
+#[derive(Debug, Clone, Default)]
+pub struct Link {
+    /// Of those that were answered.
+    pub round_trips: Latencies,
+    /// How many were not.
+    pub failures: u64,
+}
+
+impl Link {
+    pub(crate) fn note(&mut self, round_trip: Option<Duration>) {
+        match round_trip {
+            Some(took) => self.round_trips.observe(took),
+            None => self.failures += 1,
+        }
+    }
+}
+
 /// All counters.
 #[derive(Debug, Default)]
 pub(crate) struct Meters {

@@ -363,8 +363,13 @@ impl Handle {
         self.replica.peers.strangers()
     }
 
-    /// Where the members serve what has this name, by member. One that does not answer at once is
-    /// left out.
+    /// How the probes of the other members went, by member.
+    pub fn links(&self) -> BTreeMap<u64, crate::Link> {
+        self.replica.probes.links.lock().clone()
+    }
+
+    /// Where the members serve what has this name, as each last said. One that has never answered
+    /// is left out.
     pub async fn service_addresses(&self, name: &str) -> BTreeMap<u64, String> {
         operate::service_addresses(&self.replica, name).await
     }

@@ -24,9 +24,11 @@ const WITNESS_DEADLINE: Duration = Duration::from_millis(400);
 pub(crate) async fn service_addresses(replica: &Replica, name: &str) -> BTreeMap<u64, String> {
     let (others, _) = replica.others();
     let asked = others.iter().map(|other| async move {
-        let told = replica.peers.probe(other, None, ADDRESS_DEADLINE).await.ok()?;
-        let found = told.services.into_iter().find(|service| service.name == name)?;
-        Some((other.member, found.address))
+        let addresses = &replica.probes.addresses;
+        if addresses.of(other).is_none() {
+            addresses.note(other, &replica.peers.probe(other, None, ADDRESS_DEADLINE).await.ok()?);
+        }
+        Some((other.member, addresses.of(other)?.remove(name)?))
     });
     let own = replica.options.service_addresses.get(name);
     let own = own.map(|address| (replica.me.member, address.clone()));

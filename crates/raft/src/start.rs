@@ -230,7 +230,7 @@ impl Parts {
             me,
             lineage: Mutex::new(Lineage::of_directory(dir.path())),
             visitors: Mutex::default(),
-            probes: Probes::new(self.peers.fence.borrow().clone()),
+            probes: Probes::new(self.peers.fence.borrow().clone(), dir.path()),
             throttle: Throttle::default(),
             current_as_of: Mutex::default(),
             dir,

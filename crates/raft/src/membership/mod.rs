@@ -1,6 +1,7 @@
 //! Changes the members of a running group, on its leader: a new one is a learner until it has
 //! caught up, and voters change by joint consensus. Whether a step is safe is asked of `checks`.
 
+pub(crate) mod addresses;
 pub(crate) mod bootstrap;
 mod checks;
 pub(crate) mod probing;

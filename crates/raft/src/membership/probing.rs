@@ -2,6 +2,7 @@
 //! successor there in time: followers do not call each other.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -11,6 +12,8 @@ use parking_lot::Mutex;
 use proto::raft::v1::{OldMember, ProbeResponse, Prober};
 use tokio::time::{Instant, sleep_until};
 
+use super::addresses::Addresses;
+use crate::counters::Link;
 use crate::election::evidence::lease;
 use crate::member::Member;
 use crate::replica::Replica;
@@ -42,11 +45,18 @@ pub(crate) struct Probes {
     /// Held for a whole round, so that no late answer fences again. Has the fence that is on disk.
     pub(crate) round: tokio::sync::Mutex<Option<Successor>>,
     others: Mutex<Probed>,
+    pub(crate) addresses: Arc<Addresses>,
+    pub(crate) links: Mutex<BTreeMap<u64, Link>>,
 }
 
 impl Probes {
-    pub(crate) fn new(fence: Option<Successor>) -> Self {
-        Self { round: tokio::sync::Mutex::new(fence), others: Mutex::default() }
+    pub(crate) fn new(fence: Option<Successor>, dir: &Path) -> Self {
+        Self {
+            round: tokio::sync::Mutex::new(fence),
+            others: Mutex::default(),
+            addresses: Addresses::read(dir),
+            links: Mutex::default(),
+        }
     }
 }
 
@@ -106,8 +116,10 @@ pub(crate) async fn ask_all(replica: &Replica) -> Vec<(Member, ProbeResponse)> {
     };
     let asked = others.into_iter().map(|other| async move {
         let told = replica.peers.introduce(&other, prober.clone(), lease(&replica.options.timers));
-        let told = told.await.ok()?;
-        Some((other, told))
+        let (began, told) = (Instant::now(), told.await.ok());
+        let took = told.as_ref().map(|_| began.elapsed());
+        replica.probes.links.lock().entry(other.member).or_default().note(took);
+        Some((other, told?))
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
@@ -123,6 +135,7 @@ async fn round(replica: &Replica) {
         if !replica.peers.is_ours(&asked, &told) {
             continue;
         }
+        replica.probes.addresses.note(&asked, &told);
         replica.learn_lineage(&told.lineage).await;
         let member = asked.member;
         probed.fenced.extend(told.fenced.then_some(member));
