@@ -45,6 +45,8 @@ pub enum Protocol {
     Grpc,
     /// The same for HTTP/1.1.
     Http,
+    /// The same for whichever of the two the client offers.
+    Both,
 }
 
 /// What a member's TLS is made from.
@@ -73,6 +75,7 @@ pub struct MemberTls {
 
 struct Configs {
     grpc: Arc<ServerConfig>,
+    both: Arc<ServerConfig>,
     http: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
     ends_s: u64,
@@ -157,7 +160,11 @@ impl MemberTls {
         }
         let stream = if first == [HANDSHAKE_BYTE] {
             let configs = self.configs.get();
-            let config = if protocol == Protocol::Http { &configs.http } else { &configs.grpc };
+            let config = match protocol {
+                Protocol::Raft | Protocol::Grpc => &configs.grpc,
+                Protocol::Http => &configs.http,
+                Protocol::Both => &configs.both,
+            };
             let accepted = TlsAcceptor::from(Arc::clone(config)).accept(socket).await?;
             Stream::Right(Box::new(accepted.into()))
         } else {
@@ -235,7 +242,9 @@ impl Configs {
         // Without any protocol on offer, clients speak HTTP/1.1.
         let (http, mut grpc) = (Arc::new(server.clone()), server);
         grpc.alpn_protocols = vec![b"h2".to_vec()];
+        let mut both = grpc.clone();
+        both.alpn_protocols.push(b"http/1.1".to_vec());
         let client = Arc::new(client_config(&authorities, Some(own)).map_err(unfit)?);
-        Ok(Self { grpc: Arc::new(grpc), http, client, ends_s })
+        Ok(Self { grpc: Arc::new(grpc), both: Arc::new(both), http, client, ends_s })
     }
 }
