@@ -79,6 +79,12 @@ pub(crate) struct KeyFlags {
     /// A worker's session belongs to its user.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     auth_bind_sessions: Option<String>,
+    /// Callers need a user, even without TLS.
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    auth_require_login: Option<String>,
+    /// Only administrators compact keys.
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    auth_restrict_compaction: Option<String>,
     /// Calls of one caller in a second.
     #[arg(long, value_name = "N")]
     limits_requests_per_second: Option<String>,
@@ -171,6 +177,8 @@ impl KeyFlags {
             ("auth.public_paths", &self.auth_public_paths),
             ("auth.hide_users", &self.auth_hide_users),
             ("auth.bind_sessions", &self.auth_bind_sessions),
+            ("auth.require_login", &self.auth_require_login),
+            ("auth.restrict_compaction", &self.auth_restrict_compaction),
             ("limits.requests_per_second", &self.limits_requests_per_second),
             ("limits.streams", &self.limits_streams),
             ("limits.connections", &self.limits_connections),

@@ -18,6 +18,8 @@ pub struct AccessConfig {
     pub public_paths: Vec<String>,
     pub hides_users: bool,
     pub binds_sessions: bool,
+    pub requires_login: bool,
+    pub restricts_compaction: bool,
     pub milvus_networks: Vec<IpNet>,
     pub limits: CallerLimits,
     /// Of one IP address.

@@ -163,12 +163,13 @@ impl Gate {
                 identified => {
                     let is_bare = config.require_client_cert && remote.identity.is_none();
                     lacks = is_bare.then_some(Refusal::NoCertificate).or(identified.err());
-                    let refusal = lacks.clone().filter(|_| self.is_strict);
+                    let is_refused = lacks.is_some() && self.demands_login().await;
+                    let refusal = lacks.clone().filter(|_| is_refused);
                     refusal.map_or_else(|| check_role(&caller, needs), Err)
                 }
             },
         };
-        let ticket = judged.and_then(|()| self.ticket(&caller, rule.is_renewal));
+        let ticket = judged.and_then(|()| self.ticket(&caller, Some(rule)));
         let ticket = ticket.map_err(|refusal| self.refuse(&caller, refusal))?;
         if let (Some(tls), Some(shown)) = (&self.tls, &remote.identity)
             && Expiry::of(shown.ends_s, config.warn_days) != Expiry::Far
@@ -183,6 +184,22 @@ impl Gate {
         let pass = Pass { caller, rule, is_insecure, ticket };
         self.count_if_insecure(&pass);
         Ok(pass)
+    }
+
+    /// Whether callers without a name are refused. Without TLS nobody could add the first user
+    /// then, so `auth.require_login` holds unless this member is sure that there is none.
+    pub async fn demands_login(&self) -> bool {
+        if self.is_known_to_demand_login() {
+            return true;
+        }
+        let may_have_users = self.config().requires_login
+            && self.raft.place().cluster_id.is_some()
+            && !self.raft.caught_up();
+        may_have_users && (!Box::pin(self.catch_up()).await || self.is_known_to_demand_login())
+    }
+
+    fn is_known_to_demand_login(&self) -> bool {
+        self.is_strict || (self.config().requires_login && self.views.now().state.users().len() > 0)
     }
 
     /// Counts failed handshakes as refusals: most clients show no more than a timeout.
@@ -212,9 +229,10 @@ impl Gate {
     /// Whether the caller of a stream may still have it.
     pub(crate) fn check_again(&self, pass: &Pass) -> Result<(), Refusal> {
         self.count_if_insecure(pass);
-        let (Some(_), Needs::Role(needs)) = (pass.caller.proof.user(), pass.rule.needs) else {
+        let Needs::Role(needs) = pass.rule.needs else { return Ok(()) };
+        if pass.caller.name().is_none() && !self.is_known_to_demand_login() {
             return Ok(());
-        };
+        }
         let checked = match pass.caller.proof.role(&self.views.now().state) {
             Some(role) => check_role(&Caller { role, ..pass.caller.clone() }, needs),
             None => Err(unproven(&pass.caller.proof)),
@@ -274,7 +292,7 @@ impl Gate {
         // Milvus and proxies have uses of their own for the header, so one that is no token matters
         // only if nothing else names the caller. etcd clients then log in again.
         let of_token = token.and_then(Proof::of_token);
-        let is_malformed = self.is_strict && token.is_some() && of_token.is_none();
+        let is_malformed = token.is_some() && of_token.is_none() && self.is_known_to_demand_login();
         let unnamed = |refusal| if is_malformed { Refusal::Malformed } else { refusal };
         let proof = match (of_token, &remote.identity) {
             // A token that is lost or revoked, and still set, must not bar a member's way in.
@@ -286,8 +304,8 @@ impl Gate {
             }
             (None, None) => return Err(unnamed(Refusal::Anonymous)),
         };
-        if self.is_strict
-            && proof.user().is_some()
+        if proof.user().is_some()
+            && self.is_known_to_demand_login()
             && let Some(removed @ raft::Trouble::Removed { .. }) = self.raft.trouble()
         {
             return Err(Refusal::Removed(removed.to_string()));
@@ -298,7 +316,7 @@ impl Gate {
                 return Err(Refusal::NoGroup(self.raft.trouble().map(|it| it.to_string())));
             }
             // The user may have been added a moment ago. Asking costs, so it counts for the limits.
-            let _ticket = self.ticket(caller, false)?;
+            let _ticket = self.ticket(caller, None)?;
             if !Box::pin(self.catch_up()).await {
                 return Err(Refusal::Undecided);
             }
@@ -318,12 +336,11 @@ impl Gate {
         matches!(tokio::time::timeout(CATCH_UP_WAIT, fresh).await, Ok(Some(_)))
     }
 
-    fn ticket(&self, caller: &Caller, is_renewal: bool) -> Result<Ticket, Refusal> {
-        self.quotas.lock().open(Key {
-            address: caller.address,
-            user: caller.proof.user().cloned(),
-            is_renewal,
-        })
+    fn ticket(&self, caller: &Caller, rule: Option<Rule>) -> Result<Ticket, Refusal> {
+        let (is_renewal, waits) = rule.map(|it| (it.is_renewal, it.waits)).unwrap_or_default();
+        let key = Key { address: caller.address, user: caller.proof.user().cloned(), is_renewal };
+        let mut quotas = self.quotas.lock();
+        if waits { quotas.open_unpaid(key) } else { quotas.open(key) }
     }
 
     /// False: it is not the caller's fault, and does not count.

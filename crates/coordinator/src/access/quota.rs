@@ -1,11 +1,12 @@
 //! How much each caller has asked lately. The size of an answer is known only afterwards, so bytes
-//! may be overdrawn; the caller's next calls are refused until that is paid off.
+//! may be overdrawn; the caller's next calls are refused, or wait, until that is paid off.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{BoxFuture, FutureExt};
 use parking_lot::Mutex;
 use state::ids::UserName;
 use tokio::time::{Instant, sleep_until};
@@ -17,6 +18,8 @@ use super::refusal::Refusal;
 const BURST: Duration = Duration::from_secs(1);
 /// Idle callers are not looked for while there are fewer.
 const SWEEP_FROM: usize = 1_024;
+/// Up to this size, a message does not queue behind the large ones of its caller.
+const SMALL_BYTES_MAX: usize = 16 * 1024;
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key {
@@ -41,6 +44,10 @@ struct Account {
     open: u64,
     requests_paid: Instant,
     bytes_paid: Instant,
+    /// Small messages count for `bytes_paid` too, but wait only for each other.
+    small_paid: Instant,
+    /// Of those who wait with a small message, and with a large one.
+    queues: [Arc<tokio::sync::Mutex<()>>; 2],
 }
 
 /// One open call.
@@ -72,12 +79,23 @@ impl Quotas {
         let now = Instant::now();
         for account in self.accounts.values() {
             let mut account = account.lock();
-            *account = Account { open: account.open, ..Account::new(limits, now) };
+            *account = Account {
+                open: account.open,
+                queues: account.queues.clone(),
+                ..Account::new(limits, now)
+            };
         }
     }
 
     /// A call that is refused costs nothing, so a caller that keeps asking still gets its share.
     pub(super) fn open(&mut self, key: Key) -> Result<Ticket, Refusal> {
+        let ticket = self.open_unpaid(key)?;
+        ticket.account.lock().pay_or_refuse()?;
+        Ok(ticket)
+    }
+
+    /// For a call that pays through [`Ticket::turn`].
+    pub(super) fn open_unpaid(&mut self, key: Key) -> Result<Ticket, Refusal> {
         let (now, limits) = (Instant::now(), self.limits);
         if self.accounts.len() > SWEEP_FROM.max(self.swept * 2) {
             self.accounts.retain(|_, account| {
@@ -90,29 +108,71 @@ impl Quotas {
         let fresh = || Mutex::new(Account::new(limits, now)).into();
         let shared = self.accounts.entry(key).or_insert_with(fresh);
         let mut account = shared.lock();
-        let over = |name, max| Err(Refusal::Limit { name, max });
         if account.open >= limits.streams {
-            return over("limits.streams", limits.streams);
-        }
-        if account.requests_paid >= now + BURST {
-            return over("limits.requests_per_second", limits.requests_per_second);
-        }
-        if account.bytes_paid >= now + BURST {
-            return over("limits.bytes_per_second", limits.bytes_per_second);
+            return Err(Refusal::Limit { name: "limits.streams", max: limits.streams });
         }
         account.open += 1;
-        charge(&mut account.requests_paid, now, 1, limits.requests_per_second);
         Ok(Ticket { own_bytes, account: Arc::clone(shared) })
     }
 }
 
 impl Account {
-    const fn new(limits: CallerLimits, now: Instant) -> Self {
-        Self { limits, open: 0, requests_paid: now, bytes_paid: now }
+    fn new(limits: CallerLimits, now: Instant) -> Self {
+        let queues = Default::default();
+        Self { limits, open: 0, requests_paid: now, bytes_paid: now, small_paid: now, queues }
+    }
+
+    fn pay_or_refuse(&mut self) -> Result<(), Refusal> {
+        let (now, limits) = (Instant::now(), self.limits);
+        let over = |name, max| Err(Refusal::Limit { name, max });
+        if self.requests_paid >= now + BURST {
+            return over("limits.requests_per_second", limits.requests_per_second);
+        }
+        if self.bytes_paid >= now + BURST {
+            return over("limits.bytes_per_second", limits.bytes_per_second);
+        }
+        charge(&mut self.requests_paid, now, 1, limits.requests_per_second);
+        Ok(())
+    }
+
+    /// Pays, or says when to try again; that is soon, since the limits may change.
+    fn pay_or_wait(&mut self, requests: usize, bytes: usize) -> Option<Instant> {
+        let (now, is_small) = (Instant::now(), bytes <= SMALL_BYTES_MAX);
+        let paid = if is_small { self.small_paid } else { self.bytes_paid };
+        let paid = if requests > 0 { paid.max(self.requests_paid) } else { paid };
+        if paid > now + BURST / 2 {
+            return Some((paid - BURST / 2).min(now + BURST));
+        }
+        charge(&mut self.requests_paid, now, requests, self.limits.requests_per_second);
+        charge(&mut self.bytes_paid, now, bytes, self.limits.bytes_per_second);
+        if is_small {
+            charge(&mut self.small_paid, now, bytes, self.limits.bytes_per_second);
+        }
+        None
     }
 }
 
 impl Ticket {
+    /// Pays at once, or returns what pays when it is this call's turn. So a call that gives up
+    /// leaves no debt, and a client that times out and tries again does not fall ever further back.
+    pub fn turn(&self, requests: usize, bytes: usize) -> Option<BoxFuture<'static, ()>> {
+        let (mut account, is_large) = (self.account.lock(), bytes > SMALL_BYTES_MAX);
+        let queue = Arc::clone(&account.queues[usize::from(is_large)]);
+        // The small answer to a request that has had its turn does not queue again.
+        if queue.try_lock().is_ok() || (requests == 0 && !is_large) {
+            account.pay_or_wait(requests, bytes)?;
+        }
+        let account = Arc::clone(&self.account);
+        let turn = async move {
+            let _first = queue.lock().await;
+            let pay = || account.lock().pay_or_wait(requests, bytes);
+            while let Some(again) = pay() {
+                sleep_until(again).await;
+            }
+        };
+        Some(turn.boxed())
+    }
+
     /// Returns the wait of a stream, if it has to wait. Streams leave half of the burst unused: a
     /// backup at full speed must not get the other calls of its caller refused.
     pub fn charge(&self, requests: usize, bytes: usize) -> Option<Wait> {
@@ -199,6 +259,17 @@ mod tests {
         assert!(quotas.open(key(1)).is_err());
         tokio::time::advance(wait).await;
         assert!(quotas.open(key(1)).is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn those_who_wait_get_the_rate_and_those_who_give_up_cost_nothing() {
+        let (ticket, began) = (Quotas::new(LIMITS).open_unpaid(key(1)).unwrap(), Instant::now());
+        assert!(ticket.turn(0, 1 << 20).is_none());
+        let mut large = ticket.turn(0, 1 << 20).unwrap();
+        assert_eq!((&mut large).now_or_never(), None);
+        assert_eq!((0..1_000).filter(|_| ticket.turn(1, 1).is_none()).count(), 6);
+        futures::future::join_all((0..20).filter_map(|_| ticket.turn(1, 1))).await;
+        assert_eq!(began.elapsed(), Duration::from_secs(2));
     }
 
     #[tokio::test(start_paused = true)]

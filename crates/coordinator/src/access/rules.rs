@@ -27,6 +27,8 @@ pub struct Rule {
     pub is_audited: bool,
     /// A lease or session depends on it, so it never waits for bytes that other calls used.
     pub is_renewal: bool,
+    /// A caller over its rate waits, and is not refused.
+    pub waits: bool,
     /// Where a token is looked for, in this order.
     pub token_headers: [&'static str; 2],
 }
@@ -39,6 +41,7 @@ impl Rule {
             is_stream: false,
             is_audited: false,
             is_renewal: false,
+            waits: false,
             token_headers: ["authorization", "token"],
         }
     }
@@ -81,7 +84,8 @@ impl Rules {
         Self::ByPath(rules)
     }
 
-    pub(crate) fn of(&self, path: &str) -> Option<Rule> {
+    #[must_use]
+    pub fn of(&self, path: &str) -> Option<Rule> {
         match self {
             Self::ByPath(rules) => rules.get(path).copied(),
             Self::Always(rule) => Some(*rule),

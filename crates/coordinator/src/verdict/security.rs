@@ -44,7 +44,11 @@ pub(super) fn judge(gate: &Gate, state: &State, answers: &Answers, verdict: &mut
         verdict.add(Reason::CertificateEnds, || (text, remedy));
     }
     if state.users().len() > 0 && gate.tls.is_none() {
-        let text = "there are users, but this member has no certificate and lets everybody in";
+        let text = if config.requires_login {
+            "this member has no certificate: logins are unencrypted, and its peer port is open"
+        } else {
+            "there are users, but this member has no certificate and lets everybody in"
+        };
         verdict.add(Reason::Insecure, || (text, "set tls.ca, tls.cert and tls.key"));
     }
     if let Some(text) = gate.turned_away() {

@@ -73,6 +73,8 @@ impl Layers {
             public_paths: items(&self.text("auth.public_paths")?).map(str::to_lowercase).collect(),
             hides_users: self.switch("auth.hide_users")?,
             binds_sessions: self.switch("auth.bind_sessions")?,
+            requires_login: self.switch("auth.require_login")?,
+            restricts_compaction: self.switch("auth.restrict_compaction")?,
             milvus_networks: items(&self.text("milvus.allow")?).filter_map(network).collect(),
             connections: self.number("limits.connections")?,
             limits: CallerLimits {
