@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use client::proto::admin_service_client::AdminServiceClient;
 use client::proto::{PutUserRequest, put_user_request::Credential};
 use client::{AuthorizedChannel, Credentials};
 use futures::future::join_all;
@@ -114,6 +115,7 @@ fn leases_and_sessions_are_renewed_while_their_caller_is_over_its_bytes() {
     let group = Group::secured(&[1], |_| {});
     let app = group.user("app", "worker");
     let channel = etcd(&group, &app);
+    let mut native = AdminServiceClient::new(group.channel(&group.coordinators(), &app));
     group.reconfigure("limits.bytes_per_second = 2000");
     group.runtime.block_on(async {
         let (mut leases, mut keys) = (LeaseClient::new(channel.clone()), KvClient::new(channel));
@@ -124,8 +126,8 @@ fn leases_and_sessions_are_renewed_while_their_caller_is_over_its_bytes() {
             ..Default::default()
         };
         keys.put(put).await.unwrap();
-        let refused = keys.put(pb::PutRequest::default()).await.unwrap_err();
-        assert_eq!(refused.code(), Code::ResourceExhausted);
+        let refused = native.get_version(client::proto::GetVersionRequest::default()).await;
+        assert_eq!(refused.unwrap_err().code(), Code::ResourceExhausted);
         let renewals = tokio_stream::iter([pb::LeaseKeepAliveRequest { id: 7 }]);
         let mut renewed = leases.lease_keep_alive(renewals).await.unwrap().into_inner();
         assert_eq!(renewed.message().await.unwrap().unwrap().ttl, 600);

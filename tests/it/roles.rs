@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use client::Credentials;
+use proto::etcdserverpb::DeleteRangeRequest;
+use proto::etcdserverpb::kv_client::KvClient;
 use tests::members::Group;
 use tonic::{Code, Status};
 
@@ -93,6 +95,7 @@ fn every_call_needs_the_role_that_the_table_names() {
     ]);
     group.must("user remove revoked");
     let milvus = group.channel(&for_milvus(&at.client), &Credentials::default());
+    let mut keys = KvClient::new(group.channel(&at.etcd, &group.token("root")));
     for (caller, credentials) in &callers {
         let [client, etcd, peer] =
             [&at.client, &at.etcd, &at.peer].map(|address| group.channel(address, credentials));
@@ -103,7 +106,7 @@ fn every_call_needs_the_role_that_the_table_names() {
             let found = match *needs {
                 "network" => call(&milvus),
                 "member" => call(&peer),
-                _ if path.starts_with("/etcd") => call(&etcd),
+                _ if path.starts_with("/etcd") || path.starts_with("/v3") => call(&etcd),
                 _ if path.contains('.') => call(&client),
                 _ => match group.get(1, path, credentials) {
                     (200, _) => "served",
@@ -111,6 +114,12 @@ fn every_call_needs_the_role_that_the_table_names() {
                     (_, page) => panic!("{page}"),
                 },
             };
+            if path.ends_with("/Lock") || path.ends_with("/Campaign") {
+                // Otherwise the next caller would wait for this one.
+                let (key, range_end) = ("/".into(), "0".into());
+                let queue = DeleteRangeRequest { key, range_end, prev_kv: false };
+                group.runtime.block_on(keys.delete_range(queue)).unwrap();
+            }
             assert_eq!(found, expected(caller, needs), "{caller} calls {path}");
         }
     }

@@ -1,4 +1,4 @@
-//! Makes crates/proto/src/gen from proto/: Rust types, services, and the descriptor set.
+//! Makes crates/proto/src/gen from proto/: Rust types, services, and the descriptor sets.
 //! Needs no protoc: protox compiles the files. The result is committed.
 //! Called by `cargo xtask codegen`, and with `--check` by the gate.
 
@@ -11,8 +11,6 @@ use anyhow::{Context, bail};
 use prost::Message;
 
 use crate::workspace::{Workspace, run};
-
-const DESCRIPTOR_FILE: &str = "quorate.v1.bin";
 
 /// Writes the generated files; removes those that are generated no more.
 pub(crate) fn write(workspace: &Workspace) -> anyhow::Result<()> {
@@ -86,11 +84,13 @@ fn generate(workspace: &Workspace) -> anyhow::Result<BTreeMap<String, Vec<u8>>> 
     run(&mut rustfmt)?;
 
     // Reflection is served beside the client API only, so the peers' service stays out of it.
-    let mut reflected = protox::compile(client_api, [&include])?;
-    for file in &mut reflected.file {
-        file.source_code_info = None;
+    for (name, files) in [("quorate.v1.bin", client_api), ("etcd.bin", etcd)] {
+        let mut described = protox::compile(files, [&include])?;
+        for file in &mut described.file {
+            file.source_code_info = None;
+        }
+        fs::write(scratch.join(name), described.encode_to_vec())?;
     }
-    fs::write(scratch.join(DESCRIPTOR_FILE), reflected.encode_to_vec())?;
     read_folder(&scratch)
 }
 

@@ -15,6 +15,7 @@ pub mod admin;
 pub mod channels;
 pub mod collections;
 pub mod convert;
+mod elements;
 pub mod events;
 mod health;
 pub mod issued;

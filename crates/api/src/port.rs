@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use coordinator::port::{self, Port};
+use coordinator::port::{self, Front, Port};
 use net::host::Listener;
 use proto::v1::admin_service_server::AdminServiceServer;
 use proto::v1::channel_service_server::ChannelServiceServer;
@@ -19,8 +19,7 @@ use super::placement::{self, resource_groups};
 use super::{
     ApiContext, admin, channels, collections, events, maintenance, nodes, roles, status, users,
 };
-use crate::health;
-use crate::limits;
+use crate::{elements, health, limits};
 
 /// What an operator needs to look at a fenced member, save its data and lift the fence.
 const WHILE_FENCED: &str = "Identify GetVersion GetCaller GetStatus ListMembers GetWitness
@@ -64,8 +63,10 @@ pub async fn serve(listener: Listener, api: Arc<ApiContext>) {
         .add_service(reflection)
         .add_service(former);
     let (rules, not_admitted) = (roles::rules(), status::not_admitted);
-    let port = Port { name: "client", rules, not_admitted, fenced, has_tls: true };
-    port::serve(&core, port, listener, services, stop).await;
+    let port =
+        Port { name: "client", rules, not_admitted, fenced, has_tls: true, is_lenient: false };
+    let front: Front = Arc::new(|guard, request| guard.call(elements::counted(request)));
+    port::serve(&core, port, listener, services, front, stop).await;
     follow.abort();
 }
 

@@ -48,7 +48,7 @@ impl Etcd {
         if !changes {
             return Ok(pb::AlarmResponse { header, alarms: Vec::new() });
         }
-        self.core.gate.require(UserRole::Administer).map_err(|it| errors::not_admitted(&it))?;
+        self.require(UserRole::Administer)?;
         level::need(&state, "an alarm", level::WHOLE_ETCD).map_err(|rejection| {
             Status::failed_precondition(format!("{rejection}: run `quorate member raise-level`"))
         })?;

@@ -5,14 +5,12 @@ use proto::etcdserverpb::cluster_server::Cluster;
 use proto::etcdserverpb::maintenance_server::Maintenance;
 use tonic::{Request, Response, Status};
 
-use super::{Etcd, response};
+use crate::Etcd;
+use crate::response::{self, count};
 
 /// The version of etcd whose protocol this is: tools look at it to know what they may ask.
-const VERSION: &str = "3.5.0";
-
-fn count(bytes: u64) -> i64 {
-    i64::try_from(bytes).unwrap_or(i64::MAX)
-}
+/// Kubernetes trusts progress requests from 3.5.13 on.
+pub(crate) const VERSION: &str = "3.5.30";
 
 #[tonic::async_trait]
 impl Cluster for Etcd {
@@ -35,7 +33,7 @@ impl Cluster for Etcd {
                 id: member,
                 name: format!("member-{member}"),
                 peer_ur_ls: vec![url(&seat.member.peer_address)],
-                client_ur_ls: addresses.get(&member).map(url).into_iter().collect(),
+                client_ur_ls: vec![url(&self.address_of(&seat.member, &addresses))],
                 is_learner: !seat.voter,
             }
         });
@@ -47,6 +45,14 @@ impl Cluster for Etcd {
 
 #[tonic::async_trait]
 impl Maintenance for Etcd {
+    async fn move_leader(
+        &self,
+        request: Request<pb::MoveLeaderRequest>,
+    ) -> Result<Response<pb::MoveLeaderResponse>, Status> {
+        self.hand_over(request.get_ref().target_id).await?;
+        Ok(Response::new(pb::MoveLeaderResponse::default()))
+    }
+
     async fn alarm(
         &self,
         request: Request<pb::AlarmRequest>,

@@ -2,7 +2,6 @@
 //! anew. What has no text there gets one of ours.
 
 use coordinator::access::refusal::Refusal;
-use coordinator::limits;
 use raft::{AskError, ProposeError, ReadError};
 use state::keys::AlarmKind;
 use state::keys::reject::KeysRejection;
@@ -34,7 +33,7 @@ pub(crate) fn too_large() -> Status {
     Status::invalid_argument("etcdserver: request is too large")
 }
 
-pub(crate) fn message_too_large(bytes: usize, max: usize) -> Status {
+pub(crate) fn message_above(bytes: usize, max: usize) -> Status {
     Status::resource_exhausted(format!(
         "grpc: received message larger than max ({bytes} vs. {max})"
     ))
@@ -48,6 +47,10 @@ pub(crate) fn answer_too_large(bytes: usize, max: usize) -> Status {
 
 pub(crate) fn empty_key() -> Status {
     keys(&KeysRejection::EmptyKey)
+}
+
+pub(crate) fn too_many_requests() -> Status {
+    Status::resource_exhausted("etcdserver: too many requests")
 }
 
 pub(crate) fn key_not_found() -> Status {
@@ -92,9 +95,7 @@ pub(crate) fn rejected(rejection: &Rejection) -> Status {
     match rejection {
         Rejection::Keys(rejection) => keys(rejection),
         Rejection::LevelTooLow { present, .. } => level_too_low(*present),
-        Rejection::Limit { .. } => {
-            Status::resource_exhausted(format!("etcdserver: too many requests: {rejection}"))
-        }
+        Rejection::Limit { .. } => too_many_requests(),
         other => Status::failed_precondition(other.to_string()),
     }
 }
@@ -135,9 +136,9 @@ pub(crate) fn keys(rejection: &KeysRejection) -> Status {
 pub(crate) fn asked(error: &AskError) -> Status {
     match error {
         AskError::NoLeader(_) => no_leader(),
-        AskError::OldLeader => Status::unavailable(format!("etcdserver: not capable: {error}")),
+        AskError::OldLeader => Status::unavailable("etcdserver: not capable"),
         AskError::Refused(detail) => Status::unavailable(detail.clone()),
-        AskError::Overloaded => Status::resource_exhausted("etcdserver: too many requests"),
+        AskError::Overloaded => too_many_requests(),
         AskError::TooLarge { .. } => too_large(),
         AskError::Stopped => stopped(),
         AskError::Unknown(_) => leader_failed(),
@@ -149,10 +150,7 @@ pub(crate) fn proposed(error: &ProposeError) -> Status {
     match error {
         ProposeError::NotLeader { .. } => no_leader(),
         ProposeError::Unknown => timed_out(),
-        ProposeError::Overloaded => Status::resource_exhausted(format!(
-            "etcdserver: too many requests: {} are waiting",
-            limits::SUBMISSIONS_MAX
-        )),
+        ProposeError::Overloaded => too_many_requests(),
         ProposeError::DiskLow => {
             Status::resource_exhausted("etcdserver: mvcc: database space exceeded")
         }
@@ -184,9 +182,7 @@ pub(crate) fn not_admitted(refusal: &Refusal) -> Status {
             Status::unauthenticated("etcdserver: invalid auth token")
         }
         Refusal::Role { .. } => Status::permission_denied("etcdserver: permission denied"),
-        Refusal::Limit { .. } => {
-            Status::resource_exhausted(format!("etcdserver: too many requests: {refusal}"))
-        }
+        Refusal::Limit { .. } => too_many_requests(),
         Refusal::Undecided | Refusal::Removed(_) | Refusal::NoGroup(_) => no_leader(),
         Refusal::Unencrypted => Status::unauthenticated("this port needs TLS"),
         _ => Status::new(refusal.code(), refusal.to_string()),

@@ -17,10 +17,8 @@ use crate::response::Header;
 use crate::wire::{Incoming, Message, Methods, Outgoing, Piece, Record, Served, decode};
 use crate::{Etcd, errors, request, response};
 
-/// What etcd reads beyond the largest write.
-const OVERHEAD_BYTES: usize = 512 << 10;
-/// Released versions answer a read of this size.
-const READ_BYTES_MAX: usize = 8 << 20;
+/// What a step of a transaction takes once it is decoded and answered, about.
+const ELEMENT_BYTES: usize = 1_024;
 /// A message of `RangeStream` is sent once it has so many bytes.
 const PIECE_BYTES_AIM: usize = 256 << 10;
 
@@ -32,10 +30,14 @@ impl Methods for Kv {
 
     async fn call(etcd: Etcd, method: &str, request: Request<Body>) -> Served {
         let mut out = etcd.outgoing(request.extensions());
-        let least = if method == "Range" { READ_BYTES_MAX } else { 0 };
-        let max_bytes = least.max(etcd.request_bytes_max() + OVERHEAD_BYTES);
-        let mut incoming = Incoming::new(request.into_body(), max_bytes);
-        let (asked, pace) = (incoming.only().await?, &mut out.pace);
+        let asked = Incoming(request.into_body()).only().await?;
+        let mut elements = 1;
+        if method == "Txn" {
+            out.pace.step(asked.len() / 64).await;
+            elements = request::count_encoded(&asked)?;
+        }
+        out.keep(asked.len() + elements * ELEMENT_BYTES).await;
+        let pace = &mut out.pace;
         let answer = match method {
             "Range" => {
                 let (header, scan) = etcd.scan(&decode(asked, pace).await?).await?;
@@ -49,18 +51,8 @@ impl Methods for Kv {
             }
             "Put" => etcd.put(decode(asked, pace).await?).await?,
             "DeleteRange" => etcd.step(Op::RequestDeleteRange(decode(asked, pace).await?)).await?,
-            "Txn" => {
-                pace.step(asked.len() / 64).await;
-                request::check_encoded(&asked)?;
-                etcd.transaction(decode(asked, pace).await?).await?
-            }
-            "Compact" => match ask(&etcd.core, Call::Compaction(decode(asked, pace).await?)).await?
-            {
-                Answer::Compaction(done) => {
-                    Message::of(&pb::CompactionResponse { header: etcd.header(done.header) })
-                }
-                _ => return Err(errors::timed_out()),
-            },
+            "Txn" => etcd.transaction(decode(asked, pace).await?).await?,
+            "Compact" => etcd.compact(decode(asked, pace).await?).await?,
             _ => return Err(Status::unimplemented("")),
         };
         out.reply(&etcd, answer).await
@@ -73,6 +65,14 @@ impl Etcd {
         let view = if asked.serializable { self.present()? } else { self.fresh().await? };
         let scan = view.state.keys().scan(&query).map_err(|error| errors::keys(&error))?;
         Ok((self.header(response::header(scan.revision())), scan))
+    }
+
+    async fn compact(&self, asked: pb::CompactionRequest) -> Result<Message, Status> {
+        self.may_compact()?;
+        let Answer::Compaction(done) = ask(&self.core, Call::Compaction(asked)).await? else {
+            return Err(errors::timed_out());
+        };
+        Ok(Message::of(&pb::CompactionResponse { header: self.header(done.header) }))
     }
 
     async fn put(&self, asked: pb::PutRequest) -> Result<Message, Status> {

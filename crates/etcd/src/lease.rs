@@ -21,7 +21,6 @@ use crate::{Etcd, errors, response};
 
 /// Renewals passed on together: what a client sends at once goes as one call.
 const TOGETHER_MAX: usize = 1_024;
-const REQUEST_BYTES_MAX: usize = 2 << 20;
 /// etcd lists leases without a quorum, so one is waited for no longer than this.
 const LIST_WAIT: Duration = Duration::from_secs(1);
 
@@ -42,7 +41,7 @@ impl Methods for Lease {
 
     async fn call(etcd: Etcd, method: &str, request: Request<Body>) -> Served {
         let mut out = etcd.outgoing(request.extensions());
-        let mut incoming = Incoming::new(request.into_body(), REQUEST_BYTES_MAX);
+        let incoming = Incoming(request.into_body());
         if method == "LeaseKeepAlive" {
             let attended = Attended { etcd: etcd.clone(), leases: BTreeSet::new() };
             return Ok(out.stream(&etcd, |out| attended.keep_alive(incoming, out)));

@@ -11,17 +11,21 @@ pub mod fuzz;
 mod hash;
 mod kv;
 mod lease;
+mod members;
+mod port;
+mod queue;
 mod request;
 mod response;
 mod roles;
+mod sizes;
 mod space;
 mod transaction;
+mod unserved;
 mod watch;
 mod wire;
 
 use std::sync::Arc;
 
-use coordinator::port::{self, Port};
 use coordinator::view::View;
 use coordinator::{Core, limits};
 use net::host::Listener;
@@ -33,6 +37,8 @@ use tonic::service::Routes;
 use tracing::{info, warn};
 
 pub use self::forwarded::EtcdDoor;
+pub use self::port::Metrics;
+pub use self::port::traffic::{Calls, Traffic};
 
 /// Under this name the members tell each other where their clients of etcd connect.
 pub const SERVICE: &str = "etcd";
@@ -57,12 +63,6 @@ impl Etcd {
     /// For the answer to a request of the current caller.
     fn outgoing(&self, request: &tonic::Extensions) -> wire::Outgoing {
         wire::Outgoing::new(self.turns.pace(), self.budgets.of(request))
-    }
-
-    /// Of a write.
-    fn request_bytes_max(&self) -> usize {
-        let max = self.core.views.now().state.number(state::settings::Setting::EtcdRequestMaxBytes);
-        usize::try_from(max).unwrap_or_default()
     }
 
     /// The head of an answer: who gives it, and where the key space was.
@@ -111,7 +111,7 @@ fn check_level(state: &State) -> Result<(), Status> {
 }
 
 /// Serves the etcd port until `stop`.
-pub async fn serve(listener: Listener, core: Arc<Core>, stop: CancellationToken) {
+pub async fn serve(listener: Listener, core: Arc<Core>, metrics: Metrics, stop: CancellationToken) {
     let told = net::host::spawn(tell_level(Arc::clone(&core)));
     let etcd = Etcd::new(Arc::clone(&core), stop.clone());
     let services = Routes::new(wire::Server::<kv::Kv>::new(&etcd))
@@ -119,16 +119,8 @@ pub async fn serve(listener: Listener, core: Arc<Core>, stop: CancellationToken)
         .add_service(wire::Server::<watch::Watch>::new(&etcd))
         .add_service(wire::Server::<lease::Lease>::new(&etcd))
         .add_service(pb::cluster_server::ClusterServer::new(etcd.clone()))
-        .add_service(pb::maintenance_server::MaintenanceServer::new(etcd));
-    let (rules, not_admitted) = (roles::rules(), errors::not_admitted);
-    let port = Port {
-        name: "etcd",
-        rules,
-        not_admitted,
-        fenced: |_, _| Some(errors::no_leader()),
-        has_tls: true,
-    };
-    port::serve(&core, port, listener, services, stop).await;
+        .add_service(pb::maintenance_server::MaintenanceServer::new(etcd.clone()));
+    port::serve(etcd, listener, services, metrics).await;
     told.abort();
 }
 

@@ -140,9 +140,9 @@ fn first_fault(request: &pb::TxnRequest, max: usize) -> Result<(), Status> {
     })
 }
 
-/// Refuses an encoded `TxnRequest` that has too many elements: one of two bytes takes more than a
+/// The elements of an encoded `TxnRequest`, unless too many: one of two bytes takes more than a
 /// hundred once it is decoded. What cannot be read is left to the decoder, which stops there too.
-pub(crate) fn check_encoded(request: &[u8]) -> Result<(), Status> {
+pub(crate) fn count_encoded(request: &[u8]) -> Result<usize, Status> {
     let (mut open, mut elements) = (vec![(request, 0)], 0);
     while let Some((transaction, depth)) = open.pop() {
         for (field, element) in inner_messages(transaction) {
@@ -157,7 +157,7 @@ pub(crate) fn check_encoded(request: &[u8]) -> Result<(), Status> {
             }
         }
     }
-    Ok(())
+    Ok(elements)
 }
 
 /// The fields that have a length, with their numbers.
@@ -254,7 +254,7 @@ mod tests {
             let checked = |count: usize| {
                 let failure = vec![pb::RequestOp::default(); count - depth];
                 let inner = pb::TxnRequest { failure, ..Default::default() };
-                check_encoded(&around(inner, depth).encode_to_vec())
+                count_encoded(&around(inner, depth).encode_to_vec())
             };
             assert!(checked(limits::KEY_OPERATIONS_NESTED_MAX).is_ok());
             assert!(checked(limits::KEY_OPERATIONS_NESTED_MAX + 1).is_err());

@@ -83,7 +83,8 @@ impl Etcd {
             return self.read(transaction, request::is_serializable(asked)).await.map(Done::Here);
         }
         drop(transaction);
-        if asked.encoded_len() > self.request_bytes_max() {
+        self.require(state::access::UserRole::Worker)?;
+        if asked.encoded_len() > crate::sizes::request_bytes(&self.core.views.now().state) {
             return Err(errors::too_large());
         }
         let follows = request::steps(asked).any(request::returns_keys)

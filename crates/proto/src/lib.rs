@@ -36,6 +36,14 @@ pub mod etcdserverpb;
 #[path = "gen/mvccpb.rs"]
 pub mod mvccpb;
 
+/// Its elections.
+#[path = "gen/v3electionpb.rs"]
+pub mod v3electionpb;
+
+/// Its locks.
+#[path = "gen/v3lockpb.rs"]
+pub mod v3lockpb;
+
 /// What a member asks of the leader for its own clients.
 #[path = "gen/members.rs"]
 pub mod members;
@@ -60,3 +68,6 @@ pub mod milvus {
 
 /// The encoded `google.protobuf.FileDescriptorSet` of the package `quorate.v1`, for reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("gen/quorate.v1.bin");
+
+/// The same of etcd's protocol, for the JSON gateway.
+pub const ETCD_DESCRIPTOR_SET: &[u8] = include_bytes!("gen/etcd.bin");

@@ -30,6 +30,7 @@ use tracing::{info, warn};
 
 use crate::config::{AccessConfig, Backend, Config};
 use crate::error::Error;
+use crate::telemetry::etcd_names;
 use crate::{descriptors, http, shutdown};
 
 /// How long the calls on a port that closes may take to end.
@@ -312,7 +313,7 @@ async fn serve_etcd(taken: Taken, core: Arc<Core>) {
         };
         tokio::select! {
             biased;
-            () = etcd::serve(listener, Arc::clone(&core), stop.clone()) => {}
+            () = etcd::serve(listener, Arc::clone(&core), etcd_names::render, stop.clone()) => {}
             () = close => {}
         }
     }

@@ -13,6 +13,7 @@ use state::node::NodeStatus;
 use self::page::{Page, Series};
 use crate::descriptors;
 
+pub(crate) mod etcd_names;
 mod page;
 mod query;
 
@@ -194,6 +195,12 @@ fn keys(page: &mut Page, api: &ApiContext) {
     let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
     page.gauge("quorate_keys", "Keys kept for etcd clients", number(keys.len()));
     page.gauge("quorate_key_bytes", "Bytes that these keys and their values take", keys.bytes());
+    page.gauge("quorate_key_quota_bytes", "Bytes that they may take", state.key_quota());
+    page.gauge(
+        "quorate_key_history_bytes",
+        "Bytes of their history",
+        state.keys().history_size().1,
+    );
     let revision = u64::try_from(keys.revision().0).unwrap_or_default();
     page.gauge("quorate_key_revision", "Revision of the key space", revision);
     page.gauge("quorate_leases", "Leases of etcd clients", number(keys.lease_count()));

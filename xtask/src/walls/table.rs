@@ -41,8 +41,11 @@ const BESIDE: [(&str, Option<&str>); 10] = [
 
 /// The protocols of the doors, by folder of `crates`. All are in the one crate `proto`, where the
 /// compiler cannot keep them apart.
-const PROTOCOLS: [(&str, &[&str]); 3] =
-    [("api", &["v1"]), ("etcd", &["etcdserverpb", "mvccpb"]), ("milvus", &["milvus"])];
+const PROTOCOLS: [(&str, &[&str]); 3] = [
+    ("api", &["v1"]),
+    ("etcd", &["etcdserverpb", "mvccpb", "v3electionpb", "v3lockpb"]),
+    ("milvus", &["milvus"]),
+];
 
 /// Everything else that the deterministic crates may name.
 const ALLOWED: [(&str, &[&str]); 3] = [

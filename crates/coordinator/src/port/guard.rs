@@ -1,6 +1,5 @@
 //! Puts the gate before the services of a gRPC port, and counts what flows through each call.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -14,87 +13,66 @@ use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Request, Response};
 use tonic::service::Routes;
 use tonic::{Code, Status};
-use tower::{Layer, Service};
+use tower::Service;
 
-use super::{CallTimes, Port};
+use super::{CallTimes, Port, unserved};
 use crate::access::refusal::Refusal;
 use crate::access::rules::Needs;
 use crate::access::{Gate, Pass};
 
 /// Of a request that anybody may send.
-const PUBLIC_BYTES_MAX: usize = 4_096;
+pub const PUBLIC_BYTES_MAX: usize = 4_096;
+/// An answer that waits for its caller's rate does so in pieces, to take turns with the others.
+const PIECE_BYTES: usize = 64 * 1024;
 
-/// The layer.
-#[derive(Debug, Clone)]
-pub(super) struct Guard {
+/// The services of a port, behind the gate.
+#[derive(Debug)]
+pub struct Guard {
+    pub(super) routes: Routes,
     pub(super) gate: Arc<Gate>,
-    pub(super) port: Arc<Port>,
+    pub(super) port: Port,
     pub(super) raft: raft::Handle,
     pub(super) times: Arc<CallTimes>,
 }
 
-#[derive(Debug, Clone)]
-pub(super) struct Guarded(Guard, Routes);
-
-impl Layer<Routes> for Guard {
-    type Service = Guarded;
-
-    fn layer(&self, routes: Routes) -> Guarded {
-        Guarded(self.clone(), routes)
-    }
-}
-
 impl Guard {
+    /// Answers a gRPC request.
+    pub fn call(self: Arc<Self>, request: Request<Body>) -> BoxFuture<'static, Response<Body>> {
+        self.admit(request).map(unserved::plainly).boxed()
+    }
+
+    async fn admit(self: Arc<Self>, request: Request<Body>) -> Response<Body> {
+        let (head, body) = request.into_parts();
+        let (arrived, uri) = (Instant::now(), head.uri.clone());
+        let rule = self.port.rules.of(uri.path());
+        let Some(rule) = rule else { return Status::unimplemented("").into_http() };
+        let remote = head.extensions.get().unwrap_or(&Remote::UNKNOWN);
+        let pass = match self.gate.admit(rule, remote, &head.headers).await {
+            Ok(pass) => pass,
+            Err(refusal) => return self.status(&refusal).into_http(),
+        };
+        if self.raft.is_fenced()
+            && let Some(status) = (self.port.fenced)(&self.raft, uri.path())
+        {
+            return status.into_http();
+        }
+        let (caller, call) = (pass.caller.clone(), Arc::new((Arc::clone(&self), pass)));
+        let metered = |body, is_answer| {
+            let (call, rest) = (Arc::clone(&call), Bytes::new());
+            Body::new(Metered { body, call, is_answer, pause: None, held: None, rest, seen: 0 })
+        };
+        let request = Request::from_parts(head, metered(body, false));
+        // Routes are always ready.
+        let Ok(response) = caller.serve(self.routes.clone().call(request)).await;
+        if !rule.is_stream && is_served(&response) {
+            let method = uri.path().rsplit('/').next().unwrap_or_default();
+            self.times.observe(self.port.name, method, arrived.elapsed());
+        }
+        response.map(|body| metered(body, true))
+    }
+
     fn status(&self, refusal: &Refusal) -> Status {
         (self.port.not_admitted)(refusal)
-    }
-}
-
-impl Service<Request<Body>> for Guarded {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
-
-    /// Routes are always ready.
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let Self(guard, mut routes) = self.clone();
-        let (head, body) = request.into_parts();
-        Box::pin(async move {
-            let (arrived, uri) = (Instant::now(), head.uri.clone());
-            let rule = guard.port.rules.of(uri.path());
-            let Some(rule) = rule else { return Ok(Status::unimplemented("").into_http()) };
-            let remote = head.extensions.get().unwrap_or(&Remote::UNKNOWN);
-            let pass = match guard.gate.admit(rule, remote, &head.headers).await {
-                Ok(pass) => pass,
-                Err(refusal) => return Ok(guard.status(&refusal).into_http()),
-            };
-            if guard.raft.is_fenced()
-                && let Some(status) = (guard.port.fenced)(&guard.raft, uri.path())
-            {
-                return Ok(status.into_http());
-            }
-            let (caller, call) = (pass.caller.clone(), Arc::new((guard, pass)));
-            let metered = |body, is_answer| {
-                Body::new(Metered {
-                    body,
-                    call: Arc::clone(&call),
-                    is_answer,
-                    pause: None,
-                    seen: 0,
-                })
-            };
-            let request = Request::from_parts(head, metered(body, false));
-            let response = caller.serve(routes.call(request)).await?;
-            if !rule.is_stream && is_served(&response) {
-                let (guard, method) = (&call.0, uri.path().rsplit('/').next().unwrap_or_default());
-                guard.times.observe(guard.port.name, method, arrived.elapsed());
-            }
-            Ok(response.map(|body| metered(body, true)))
-        })
     }
 }
 
@@ -107,10 +85,55 @@ fn is_served(response: &Response<Body>) -> bool {
 /// One direction of a call. The call counts as open until both are dropped.
 struct Metered {
     body: Body,
-    call: Arc<(Guard, Pass)>,
+    call: Arc<(Arc<Guard>, Pass)>,
     is_answer: bool,
     pause: Option<BoxFuture<'static, ()>>,
+    /// Is passed on after the pause.
+    held: Option<Bytes>,
+    /// Read from the body, and not paid for yet.
+    rest: Bytes,
     seen: usize,
+}
+
+impl Metered {
+    /// Pays for the next piece. Returns it, unless it is held.
+    fn pay(&mut self) -> Option<Bytes> {
+        let Pass { rule, ticket, .. } = &self.call.1;
+        let mut piece = std::mem::take(&mut self.rest);
+        let requests = usize::from((rule.is_stream || rule.waits) && !self.is_answer);
+        if !rule.waits || (rule.is_renewal && rule.is_stream) {
+            let wait = ticket.charge(requests, piece.len()).filter(|_| rule.is_stream);
+            self.pause = wait.map(|wait| wait.pass().boxed());
+            return Some(piece);
+        }
+        if self.is_answer && piece.len() >= 2 * PIECE_BYTES {
+            self.rest = piece.split_off(PIECE_BYTES);
+        }
+        self.pause = ticket.turn(requests, if rule.is_renewal { 0 } else { piece.len() });
+        self.held = Some(piece);
+        None
+    }
+
+    fn pass_on(&mut self, piece: Bytes) -> Result<Frame<Bytes>, Status> {
+        let (guard, pass) = &*self.call;
+        self.seen = self.seen.saturating_add(piece.len());
+        if pass.rule.needs == Needs::Nothing && !self.is_answer && self.seen > PUBLIC_BYTES_MAX {
+            return Err(Status::out_of_range("this call takes at most 4 KiB"));
+        }
+        let checked = if pass.rule.is_stream { guard.gate.check_again(pass) } else { Ok(()) };
+        let Err(refusal) = checked else { return Ok(Frame::data(piece)) };
+        (self.body, self.rest) = Default::default();
+        let (status, mut trailers) = (guard.status(&refusal), HeaderMap::new());
+        if self.is_answer {
+            status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))
+        } else {
+            Err(status)
+        }
+    }
+
+    fn is_drained(&self) -> bool {
+        self.held.is_none() && self.rest.is_empty()
+    }
 }
 
 impl http_body::Body for Metered {
@@ -118,42 +141,32 @@ impl http_body::Body for Metered {
     type Error = Status;
 
     fn poll_frame(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let Self { body, call, is_answer, pause, seen } = self.get_mut();
-        if let Some(waiting) = pause {
-            ready!(waiting.as_mut().poll(cx));
-            *pause = None;
+        loop {
+            if let Some(waiting) = &mut self.pause {
+                ready!(waiting.as_mut().poll(cx));
+                self.pause = None;
+            }
+            if self.is_drained() {
+                match ready!(Pin::new(&mut self.body).poll_frame(cx)?).map(Frame::into_data) {
+                    Some(Ok(data)) => self.rest = data,
+                    Some(Err(trailers)) => return Poll::Ready(Some(Ok(trailers))),
+                    None => return Poll::Ready(None),
+                }
+            }
+            if let Some(piece) = self.held.take().or_else(|| self.pay()) {
+                return Poll::Ready(Some(self.pass_on(piece)));
+            }
         }
-        let frame = ready!(Pin::new(&mut *body).poll_frame(cx));
-        let data = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref());
-        let Some(bytes) = data.map(Bytes::len) else { return Poll::Ready(frame) };
-        let (guard, pass) = &**call;
-        *seen = seen.saturating_add(bytes);
-        if pass.rule.needs == Needs::Nothing && !*is_answer && *seen > PUBLIC_BYTES_MAX {
-            return Poll::Ready(Some(Err(Status::out_of_range("this call takes at most 4 KiB"))));
-        }
-        let wait = pass.ticket.charge(usize::from(pass.rule.is_stream && !*is_answer), bytes);
-        if !pass.rule.is_stream {
-            return Poll::Ready(frame);
-        }
-        *pause = wait.map(|wait| wait.pass().boxed());
-        let Err(refusal) = guard.gate.check_again(pass) else { return Poll::Ready(frame) };
-        *body = Body::empty();
-        let (status, mut trailers) = (guard.status(&refusal), HeaderMap::new());
-        Poll::Ready(Some(if *is_answer {
-            status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))
-        } else {
-            Err(status)
-        }))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        self.is_drained() && self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        if self.is_drained() { self.body.size_hint() } else { SizeHint::default() }
     }
 }

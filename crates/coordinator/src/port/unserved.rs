@@ -4,7 +4,6 @@
 use tonic::Code;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderValue, Response};
-use tower::util::MapResponseLayer;
 
 const STATUS: &str = "grpc-status";
 const MESSAGE: &str = "grpc-message";
@@ -13,15 +12,7 @@ const UNREADABLE: &[u8] = b"failed%20to%20decode%20Protobuf";
 const UNKNOWN: &str = "this port does not serve that call: it is of a newer version, or of another \
                        service";
 
-/// To be put around all services of a port.
-pub(crate) type Plainly = MapResponseLayer<fn(Response<Body>) -> Response<Body>>;
-
-/// See the head of the file.
-pub(crate) fn plainly() -> Plainly {
-    MapResponseLayer::new(tell)
-}
-
-fn tell(mut response: Response<Body>) -> Response<Body> {
+pub(super) fn plainly(mut response: Response<Body>) -> Response<Body> {
     let headers = response.headers_mut();
     let Some(code) = headers.get(STATUS).map(|status| Code::from_bytes(status.as_bytes())) else {
         return response;

@@ -1,6 +1,7 @@
 //! Watches: one stream of a client carries any number. The hub says which of them have news, and
 //! they read it from the history, so a watch goes on at any member from the revision it saw last.
 
+mod changed;
 mod events;
 mod hub;
 mod index;
@@ -27,7 +28,6 @@ use self::hub::Subscription;
 use crate::wire::{Incoming, Message, Methods, Outgoing, Piece, Served, decode};
 use crate::{Etcd, response};
 
-const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// Watches of one stream.
 const WATCHES_MAX: usize = 100_000;
 /// Requests that are taken before events are sent again.
@@ -76,7 +76,7 @@ impl Methods for Watch {
         etcd.present()?;
         let mut out = etcd.outgoing(request.extensions());
         out.stall_max = Duration::MAX;
-        let incoming = Incoming::new(request.into_body(), REQUEST_BYTES_MAX);
+        let incoming = Incoming(request.into_body());
         Ok(out.stream(&etcd.clone(), |out| {
             let subscription = etcd.hub.subscribe();
             let (watches, due, future, notified) = Default::default();
@@ -250,7 +250,8 @@ impl Stream {
                     compact_revision,
                     ..Default::default()
                 };
-                return self.send(until, ended).await;
+                // It has heard of no revision, and must not resume behind one.
+                return self.send(KeyRevision(0), ended).await;
             }
         };
         let (changes, last) = watched.wanted.gather(source, watched.next..=until, pace).await;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 
 use coordinator::access::caller;
 use net::Remote;
@@ -11,25 +11,37 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::codegen::http::Extensions;
 
-const MEMBER_BYTES: usize = 192 << 20;
-const CALLER_BYTES: usize = 48 << 20;
+/// For each purpose.
+const MEMBER_BYTES: usize = 128 << 20;
+const CALLER_BYTES: usize = 32 << 20;
 /// What is sent at a time, and what a connection can always have under way.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
 
+/// So much a call may keep beside its chunks without asking.
+const FREE_BYTES: usize = 16 << 10;
 /// What the watches of one caller may take, and what each takes beside its keys.
 const WATCHES_BYTES: usize = 384 << 20;
 const WATCH_BYTES: usize = 1_024;
 
+/// Each has a budget of its own, and a call takes from them in this order, so that none waits for
+/// itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Purpose {
+    Requests,
+    Sorting,
+    Chunks,
+}
+
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Owner {
-    Caller(IpAddr, Option<String>),
+    Member(Purpose),
+    Caller(Purpose, IpAddr, Option<String>),
     Connection(IpAddr, u16),
     Watcher(IpAddr, Option<String>),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Budgets {
-    member: Arc<Semaphore>,
     /// With how many were left by the last sweep.
     owners: Mutex<(BTreeMap<Owner, Weak<Semaphore>>, usize)>,
 }
@@ -41,30 +53,22 @@ pub(crate) struct Budget {
     address: IpAddr,
     port: u16,
     user: Option<String>,
-    /// Of the caller and of the connection. Most calls never need them.
-    own: OnceLock<[Arc<Semaphore>; 2]>,
 }
 
 /// Bytes that count until this is dropped.
 pub(crate) type Held = [Option<OwnedSemaphorePermit>; 2];
-
-impl Default for Budgets {
-    fn default() -> Self {
-        Self { member: Semaphore::new(MEMBER_BYTES).into(), owners: Mutex::default() }
-    }
-}
 
 impl Budgets {
     /// For the current caller.
     pub(crate) fn of(self: &Arc<Self>, request: &Extensions) -> Budget {
         let Remote { address, port, .. } = *request.get().unwrap_or(&Remote::UNKNOWN);
         let (budgets, user) = (Arc::clone(self), caller::name());
-        Budget { budgets, address, port, user, own: OnceLock::new() }
+        Budget { budgets, address, port, user }
     }
 
     fn open(&self, owner: Owner, bytes: usize) -> Arc<Semaphore> {
         let (owners, swept) = &mut *self.owners.lock();
-        if owners.len() > *swept * 2 {
+        if owners.len() > *swept * 2 + 64 {
             owners.retain(|_, it| it.strong_count() > 0);
             *swept = owners.len();
         }
@@ -81,16 +85,14 @@ impl Budget {
         let bytes = bytes.min(CHUNK_BYTES);
         tokio::select! {
             biased;
-            held = self.shared(bytes) => held,
-            held = take(&self.own()[1], bytes) => [held, None],
+            held = self.shared(Purpose::Chunks, bytes) => held,
+            held = self.take(Owner::Connection(self.address, self.port), CHUNK_BYTES, bytes) => [held, None],
         }
     }
 
-    /// The same for what is kept while chunks are sent. It leaves the connection's own bytes to
-    /// those, or it could wait for itself.
-    pub(super) async fn shared(&self, bytes: usize) -> Held {
-        let bytes = bytes.min(CALLER_BYTES / 2);
-        [take(&self.own()[0], bytes).await, take(&self.budgets.member, bytes).await]
+    /// The same for what is kept while chunks are sent.
+    pub(super) async fn beside_chunks(&self, purpose: Purpose, bytes: usize) -> Held {
+        if bytes <= FREE_BYTES { [None, None] } else { Box::pin(self.shared(purpose, bytes)).await }
     }
 
     /// Room for a watch whose keys have so many bytes. Watches stay, so a wait would not help.
@@ -99,18 +101,18 @@ impl Budget {
         Some([Some(all.try_acquire_many_owned((bytes + WATCH_BYTES).try_into().ok()?).ok()?), None])
     }
 
-    fn own(&self) -> &[Arc<Semaphore>; 2] {
-        self.own.get_or_init(|| {
-            [
-                self.budgets.open(Owner::Caller(self.address, self.user.clone()), CALLER_BYTES),
-                self.budgets.open(Owner::Connection(self.address, self.port), CHUNK_BYTES),
-            ]
-        })
+    async fn shared(&self, purpose: Purpose, bytes: usize) -> Held {
+        let bytes = bytes.min(CALLER_BYTES / 2);
+        let caller = Owner::Caller(purpose, self.address, self.user.clone());
+        [
+            self.take(caller, CALLER_BYTES, bytes).await,
+            self.take(Owner::Member(purpose), MEMBER_BYTES, bytes).await,
+        ]
     }
-}
 
-async fn take(from: &Arc<Semaphore>, bytes: usize) -> Option<OwnedSemaphorePermit> {
-    Arc::clone(from).acquire_many_owned(u32::try_from(bytes).ok()?).await.ok()
+    async fn take(&self, owner: Owner, size: usize, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        self.budgets.open(owner, size).acquire_many_owned(bytes.try_into().ok()?).await.ok()
+    }
 }
 
 #[cfg(test)]
@@ -134,6 +136,6 @@ mod tests {
         let others: usize = (2..12).map(|host| hoard(host, 1)).sum();
         assert_eq!(others, MEMBER_BYTES - CALLER_BYTES + 10 * CHUNK_BYTES);
         held.clear();
-        assert_eq!(budgets.member.available_permits(), MEMBER_BYTES);
+        assert_eq!(budgets.open(Owner::Member(Purpose::Chunks), 7).available_permits(), 7);
     }
 }

@@ -11,6 +11,7 @@ use state::keys::record::Entry;
 use state::keys::{Found, Pair, Scan};
 use tonic::Status;
 
+use super::budget::Purpose;
 use super::incoming::PREFIX_BYTES;
 use super::{Outgoing, SMALL_BYTES};
 
@@ -207,8 +208,7 @@ impl Walk<'_> {
             }
         } else {
             let bytes = scan.cost().min(scan.limit()) * size_of::<Pair>();
-            let _held =
-                if bytes > SMALL_BYTES { Some(self.out.budget.shared(bytes).await) } else { None };
+            let _held = self.out.budget.beside_chunks(Purpose::Sorting, bytes).await;
             let own = scan.clone();
             let sorted = self.out.pace.whole(scan.cost(), move || own.collect()).await?;
             more = sorted.more;

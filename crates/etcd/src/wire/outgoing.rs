@@ -12,7 +12,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, HeaderValue, Response, header};
 
-use super::budget::{CHUNK_BYTES, Held};
+use super::budget::{CHUNK_BYTES, Held, Purpose};
 use super::{Budget, Message, Pace, Served};
 use crate::{Etcd, errors};
 
@@ -28,6 +28,8 @@ pub(crate) struct Outgoing {
     pub(crate) budget: Budget,
     pub(super) buffer: Vec<u8>,
     held: Option<Held>,
+    /// For the request, and all that is made of it.
+    kept: Held,
     /// None: all stays in the buffer.
     sender: Option<mpsc::Sender<Sent>>,
     pub(crate) stall_max: Duration,
@@ -47,7 +49,20 @@ enum Answer {
 
 impl Outgoing {
     pub(crate) const fn new(pace: Pace, budget: Budget) -> Self {
-        Self { pace, budget, buffer: Vec::new(), held: None, sender: None, stall_max: STALL_MAX }
+        Self {
+            pace,
+            budget,
+            buffer: Vec::new(),
+            held: None,
+            kept: [None, None],
+            sender: None,
+            stall_max: STALL_MAX,
+        }
+    }
+
+    /// Waits for room for so many bytes, which count until the answer is sent.
+    pub(crate) async fn keep(&mut self, bytes: usize) {
+        self.kept = self.budget.beside_chunks(Purpose::Requests, bytes).await;
     }
 
     /// Answers with one message.

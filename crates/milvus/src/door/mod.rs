@@ -94,7 +94,9 @@ pub async fn serve(listener: Listener, core: Arc<Core>, root: String) {
         not_admitted: |refusal| Status::new(refusal.code(), refusal.to_string()),
         fenced: |_, _| Some(Status::unavailable("this coordinator is fenced")),
         has_tls: false,
+        is_lenient: false,
     };
     let services = Routes::new(QueryCoordServer::new(service));
-    port::serve(&core, port, listener, services, core.stop.clone()).await;
+    let front = Arc::new(port::Guard::call);
+    port::serve(&core, port, listener, services, front, core.stop.clone()).await;
 }

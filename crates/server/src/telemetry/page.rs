@@ -16,7 +16,7 @@ pub(super) struct Page(Registry);
 
 impl Page {
     pub(super) fn gauge(&mut self, name: &str, help: &str, value: u64) {
-        self.add(name, help, ConstGauge::new(value));
+        self.0.register(name, help, ConstGauge::new(value));
     }
 
     pub(super) fn counter(&mut self, name: &str, help: &str, value: u64) {

@@ -1,0 +1,147 @@
+//! The etcd port: gRPC, the JSON gateway and the pages for probes. The gateway makes gRPC requests,
+//! so both pass the same checks.
+
+mod gateway;
+mod intake;
+mod leader;
+mod pages;
+pub(crate) mod traffic;
+
+use std::sync::{Arc, LazyLock};
+
+use coordinator::Core;
+use coordinator::access::rules::{Needs, Rules};
+use coordinator::port::schema::{Framing, Method, Schema};
+use coordinator::port::{self, Front, Guard, PUBLIC_BYTES_MAX, Port};
+use futures::FutureExt;
+use net::Remote;
+use net::host::Listener;
+use proto::v3electionpb::election_server::ElectionServer;
+use proto::v3lockpb::lock_server::LockServer;
+use tonic::body::Body;
+use tonic::codegen::http::request::Parts;
+use tonic::codegen::http::{Request, Response, header};
+use tonic::service::Routes;
+use tonic_health::ServingStatus;
+
+use self::intake::{Budget, Format, Intake};
+use self::leader::LeaderWatch;
+use self::traffic::Traffic;
+use crate::{Etcd, errors, roles, sizes, unserved};
+
+/// Writes the page `/metrics`.
+pub type Metrics = fn(&Core, &Traffic) -> Result<String, std::fmt::Error>;
+
+static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
+    Schema::new(&[proto::ETCD_DESCRIPTOR_SET, tonic_health::pb::FILE_DESCRIPTOR_SET])
+});
+
+/// What the requests of this port share.
+struct Shared {
+    etcd: Etcd,
+    rules: Rules,
+    budget: Arc<Budget>,
+    leader: LeaderWatch,
+    traffic: Arc<Traffic>,
+    metrics: Metrics,
+}
+
+/// Serves these services, and all that is built on them, until the port is to close.
+pub(crate) async fn serve(etcd: Etcd, listener: Listener, services: Routes, metrics: Metrics) {
+    // As in etcd, it says only that the process serves: liveness probes rely on that.
+    let (mut health, health_service) = tonic_health::server::health_reporter();
+    let services = services
+        .add_service(LockServer::new(etcd.clone()))
+        .add_service(ElectionServer::new(etcd.clone()))
+        .add_service(health_service);
+    let port = Port {
+        name: "etcd",
+        rules: roles::rules(),
+        not_admitted: errors::not_admitted,
+        fenced: |_, _| Some(errors::no_leader()),
+        has_tls: true,
+        is_lenient: true,
+    };
+    let (budget, traffic) = Default::default();
+    let (leader, rules) = (LeaderWatch::new(etcd.core.raft.clone()), roles::rules());
+    let shared = Arc::new(Shared { etcd: etcd.clone(), rules, budget, leader, traffic, metrics });
+    let answering = Arc::clone(&shared);
+    let front: Front =
+        Arc::new(move |guard, request| Arc::clone(&answering).answer(guard, request).boxed());
+    let follow = async {
+        etcd.stop.run_until_cancelled(shared.leader.follow(&shared.traffic)).await;
+        // An open stream would hold up the stop.
+        health.set_service_status("", ServingStatus::NotServing).await;
+        health.clear_service_status("").await;
+    };
+    let stop = etcd.stop.clone();
+    tokio::join!(port::serve(&etcd.core, port, listener, services, front, stop), follow);
+}
+
+impl Shared {
+    async fn answer(self: Arc<Self>, guard: Arc<Guard>, request: Request<Body>) -> Response<Body> {
+        let (head, body) = request.into_parts();
+        let (path, kind) = (head.uri.path(), head.headers.get(header::CONTENT_TYPE));
+        // Any web page could otherwise write to a member on its reader's machine.
+        if head.headers.contains_key(header::ORIGIN) && !head.method.is_safe() {
+            return gateway::from_browser();
+        }
+        if let Some((path, method)) = SCHEMA.methods.get_key_value(path) {
+            let intake = self.intake(&head, body, method, Format::Grpc(Framing::default()));
+            let request = Request::from_parts(head, intake::body(intake.messages()));
+            self.call(guard, path, request).await
+        } else if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
+            match unserved::refusal(path) {
+                Some(status) => status.into_http(),
+                None => guard.call(Request::from_parts(head, body)).await,
+            }
+        } else if path.starts_with("/v3/") || path.starts_with("/v3beta/") {
+            gateway::answer(&self, guard, head, body).boxed().await
+        } else {
+            pages::answer(&self, &head).boxed().await
+        }
+    }
+
+    async fn call(
+        &self,
+        guard: Arc<Guard>,
+        path: &'static str,
+        request: Request<Body>,
+    ) -> Response<Body> {
+        let counted = self.traffic.start(path);
+        let is_stream = self.rules.of(path).is_some_and(|rule| rule.is_stream);
+        counted.until_end(if request.headers().get("hasleader").is_some_and(|it| it == "true") {
+            self.leader.require(guard.call(request), is_stream).await
+        } else {
+            guard.call(request).await
+        })
+    }
+
+    /// It reads nothing until the gate has let the caller in.
+    fn intake(&self, head: &Parts, body: Body, method: &Method, format: Format) -> Intake {
+        let stated = sizes::message_bytes(&self.etcd.core.views.now().state);
+        let needs = self.rules.of(head.uri.path()).map(|rule| rule.needs);
+        let bytes_max = match (needs, &format) {
+            (Some(Needs::Role(_)), Format::Grpc(_)) => match method.name() {
+                "Range" | "Watch" => stated.max(sizes::READ_BYTES_MAX),
+                _ => stated,
+            },
+            // Base64 takes a third more, and names take the rest.
+            (Some(Needs::Role(_)), Format::Json(_)) => 2 * stated,
+            _ => 4 * PUBLIC_BYTES_MAX,
+        };
+        let terms = intake::Terms {
+            bytes_max,
+            stated_max: stated.min(bytes_max),
+            is_stream: method.client_streaming(),
+            from: remote(head).address,
+            budget: Arc::clone(&self.budget),
+            traffic: Arc::clone(&self.traffic),
+        };
+        Intake::new(body, format, terms)
+    }
+}
+
+fn remote(head: &Parts) -> &Remote {
+    head.extensions.get().unwrap_or(&Remote::UNKNOWN)
+}
