@@ -49,6 +49,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full."
+      - alert: QuorateQuotaNearlyFull
+        expr: max by (job) (quorate_key_bytes / quorate_key_quota_bytes) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Keys take over 80 % of their quota. Once it is full, no more can be added.
       - alert: QuorateOpenFiles
         expr: quorate_open_files / quorate_open_files_max > 0.8
         for: 5m

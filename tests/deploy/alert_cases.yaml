@@ -96,6 +96,17 @@ tests:
       - expr: *firing
         eval_time: 1m
         exp_samples: [{labels: '{alertname="QuorateDiskLow"}', value: 1}]
+  - name: keys near their quota
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_key_bytes{job="quorate",instance="a"}', values: 79+1x9}
+      - {series: 'quorate_key_quota_bytes{job="quorate",instance="a"}', values: 100x9}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 6m}
+      - expr: *firing
+        eval_time: 7m
+        exp_samples: [{labels: '{alertname="QuorateQuotaNearlyFull"}', value: 1}]
   - name: connections pile up
     interval: 1m
     input_series:
