@@ -1,38 +1,16 @@
 """The command line: `cargo xtask milvus COMMAND`. Prints a summary in JSON."""
 
 import argparse
-import json
-import os
-import signal
-import sys
-import tempfile
-import time
+from functools import partial
 from pathlib import Path
-from types import FrameType
 
-from lab import network
+from lab.command import conclude, positive, seeds
 from lab.compare import PARTS
 from lab.living import CASES
-from lab.network import LEFT_OUT, LeftOut
 from lab.processes import Failed, Processes
 
 COORDINATORS = ["quorate", "milvus"]
 FAULTS = ["renewal", "node", "stop", "leader", "coordinators", "database", "all"]
-
-
-def positive(text: str) -> int:
-    if int(text) < 1:
-        raise ValueError(text)
-    return int(text)
-
-
-def seeds(text: str) -> list[int]:
-    """Such as `1-20` or `3,5,8-10`."""
-    ranges = [part.partition("-") for part in text.split(",")]
-    found = [n for first, _, last in ranges for n in range(int(first), int(last or first) + 1)]
-    if not found:
-        raise ValueError(text)
-    return list(dict.fromkeys(found))
 
 
 def story_flags(made: argparse.ArgumentParser) -> None:
@@ -193,45 +171,11 @@ def run(
             namesakes.check(group)
 
 
-class Interrupted(BaseException):
-    """Somebody wants us to end."""
-
-
-def interrupted(number: int, frame: FrameType | None) -> None:
-    """Ends as after an error, so that everything that was started ends too."""
-    del frame
-    raise Interrupted(f"interrupted by {signal.Signals(number).name}")
-
-
-def judged(options: argparse.Namespace) -> int:
-    """Runs it, and prints what was found."""
-    begin, found = time.monotonic(), dict[str, object]()
-    with tempfile.TemporaryDirectory(prefix="quorate-lab-") as folder:
-        data = (options.keep or Path(folder)).absolute()
-        try:
-            with Processes(data / "logs") as processes:
-                many = options.command in ("stories", "living", "compare", "fences")
-                (run_many if many else run)(options, processes, data, found)
-        except (Failed, Interrupted) as error:
-            found["failed"] = str(error)
-    found["seconds"] = round(time.monotonic() - begin, 1)
-    print(json.dumps(found, indent=2, ensure_ascii=False), flush=True)
-    return 1 if "failed" in found else 0
-
-
-def main() -> int:
+def main() -> None:
     options = arguments()
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, interrupted)
-    try:
-        network.enter()
-        return judged(options)
-    except LeftOut as reason:
-        print(f"LEFT OUT: {reason}", flush=True)
-        return LEFT_OUT
+    many = options.command in ("stories", "living", "compare", "fences")
+    conclude(partial(run_many if many else run, options), options.keep)
 
 
 if __name__ == "__main__":
-    code = main()
-    sys.stdout.flush()
-    os._exit(code)  # without waiting for calls that nobody answers any more
+    main()

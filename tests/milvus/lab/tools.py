@@ -13,13 +13,18 @@ from lab.network import LEFT_OUT, LeftOut, way_in
 Part = Callable[[Path], None]
 
 
-def run(*command: str | Path, cwd: Path | None = None) -> None:
+class NotInstalled(Exception):
+    """A step of an installation failed; the text says which."""
+
+
+def run(*command: str | Path, cwd: Path | None = None) -> str:
     if shutil.which(command[0]) is None:
-        sys.exit(f"error: there is no `{command[0]}`")
+        raise NotInstalled(f"there is no `{command[0]}`")
     done = subprocess.run(command, cwd=cwd, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         line = " ".join(map(str, command))
-        sys.exit(f"error: `{line}` failed:\n{done.stdout}{done.stderr}".rstrip())
+        raise NotInstalled(f"`{line}` failed:\n{done.stdout}{done.stderr}".rstrip())
+    return done.stdout
 
 
 def pip(interpreter: Path, *arguments: str | Path) -> None:
@@ -27,12 +32,17 @@ def pip(interpreter: Path, *arguments: str | Path) -> None:
     run(interpreter, "-m", "pip", arguments[0], *flags, *arguments[1:])
 
 
-def debian(folder: Path, *packages: str) -> None:
-    """Unpacked, not installed: needs no rights, and starts no service."""
+def debian(folder: Path, *packages: str, source: str = "") -> None:
+    """Unpacked, not installed: needs no rights, and starts no service. `source` is a line of a
+    sources.list, to be used instead of the system's."""
     lists = folder / "apt"
     (lists / "partial").mkdir(parents=True)
     own = ["-o", f"Dir::State::Lists={lists}", "-o", f"Dir::Cache={lists}"]
     own += ["-o", "APT::Sandbox::User=", "-o", "Debug::NoLocking=1"]
+    if source:
+        (folder / "sources.list").write_text(f"{source}\n")
+        own += ["-o", f"Dir::Etc::SourceList={folder}/sources.list"]
+        own += ["-o", "Dir::Etc::SourceParts=-"]
     run("apt-get", *own, "update")
     run("apt-get", *own, "download", *packages, cwd=folder)
     for package in folder.glob("*.deb"):
@@ -63,15 +73,17 @@ def install(script: Path, *parts: Part) -> None:
         pip(folder / "bin/python", "install", "--no-compile", "--requirement", requirements)
 
     os.umask(0o022)
+    target = Path(sys.argv[1]).absolute()
     try:
         way_in()
+        target.mkdir(parents=True, exist_ok=True)
+        with (target / "lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            for part in (python, *parts):
+                make(target / part.__name__, part, script.read_text() + requirements.read_text())
     except LeftOut as reason:
         print(f"LEFT OUT: {reason}", file=sys.stderr)
         sys.exit(LEFT_OUT)
-    target = Path(sys.argv[1]).absolute()
-    target.mkdir(parents=True, exist_ok=True)
-    with (target / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        for part in (python, *parts):
-            make(target / part.__name__, part, script.read_text() + requirements.read_text())
+    except NotInstalled as error:
+        sys.exit(f"error: {error}")
     print(target / "python/bin/python")

@@ -1,0 +1,72 @@
+"""What every command of a lab has: a network, a folder, a summary in JSON and an exit code."""
+
+import json
+import os
+import signal
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+from types import FrameType
+from typing import NoReturn
+
+from lab import network
+from lab.network import LEFT_OUT, LeftOut
+from lab.processes import Failed, Processes
+
+Test = Callable[[Processes, Path, dict[str, object]], None]
+
+
+def positive(text: str) -> int:
+    if int(text) < 1:
+        raise ValueError(text)
+    return int(text)
+
+
+def seeds(text: str) -> list[int]:
+    """Such as `1-20` or `3,5,8-10`."""
+    ranges = [part.partition("-") for part in text.split(",")]
+    found = [n for first, _, last in ranges for n in range(int(first), int(last or first) + 1)]
+    if not found:
+        raise ValueError(text)
+    return list(dict.fromkeys(found))
+
+
+class Interrupted(BaseException):
+    """Somebody wants us to end."""
+
+
+def interrupted(number: int, frame: FrameType | None) -> None:
+    """Ends as after an error, so that everything that was started ends too."""
+    del frame
+    raise Interrupted(f"interrupted by {signal.Signals(number).name}")
+
+
+def judged(test: Test, keep: Path | None, within: Path | None) -> int:
+    """Runs it, and prints what was found."""
+    begin, found = time.monotonic(), dict[str, object]()
+    with tempfile.TemporaryDirectory(prefix="quorate-lab-", dir=within) as folder:
+        data = (keep or Path(folder)).absolute()
+        try:
+            with Processes(data / "logs") as processes:
+                test(processes, data, found)
+        except (Failed, Interrupted) as error:
+            found["failed"] = str(error)
+    found["seconds"] = round(time.monotonic() - begin, 1)
+    print(json.dumps(found, indent=2, ensure_ascii=False), flush=True)
+    return 1 if "failed" in found else 0
+
+
+def conclude(test: Test, keep: Path | None, within: Path | None = None) -> NoReturn:
+    """Runs it and exits. Its data go to `keep`, or else to a temporary folder in `within`."""
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, interrupted)
+    try:
+        network.enter()
+        code = judged(test, keep, within)
+    except LeftOut as reason:
+        print(f"LEFT OUT: {reason}")
+        code = LEFT_OUT
+    sys.stdout.flush()
+    os._exit(code)  # without waiting for calls that nobody answers any more
