@@ -1,0 +1,59 @@
+"""The command line: `cargo xtask etcd TEST`. Prints a summary in JSON."""
+
+import argparse
+import importlib
+import shutil
+from pathlib import Path
+
+from lab.command import conclude, positive, seeds
+from lab.processes import Processes
+
+TMPFS = Path("/dev/shm")
+
+
+def arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="cargo xtask etcd")
+    tests = parser.add_subparsers(dest="test", required=True)
+
+    def test(name: str, text: str) -> argparse.ArgumentParser:
+        made = tests.add_parser(name, help=text, description=text)
+        made.add_argument("--keep", type=Path, metavar="FOLDER", help="keep the logs there")
+        if name != "compare":
+            made.add_argument("--only", choices=["quorate", "etcd"], help="leave the other out")
+        return made
+
+    flag = test("compare", "random calls get the same answers and events as from etcd").add_argument
+    flag("--seeds", type=seeds, default=[1], help="such as 1-100; 0 is the fixed cases alone")
+    flag("--calls", type=positive, default=2000, help="for each seed")
+    flag("--jobs", type=positive, default=3, help="seeds that run at the same time")
+    flag("--plant", action="store_true", help="also put in faults, all of which must be found")
+    flag = test("crowd", "heavy clients cost no election, little memory and no delay").add_argument
+    flag("--keys", type=positive, default=300_000, help="the loads shrink in proportion")
+    flag("--load", default="", help="only the loads with this in their name")
+    flag = test("scale", "memory and times at two sizes").add_argument
+    flag("--keys", type=positive, default=1_000_000, help="the larger size; the other is a tenth")
+    flag = test("sessions", "Milvus' leases and locks while members fail").add_argument
+    flag("--seconds", type=positive, default=600)
+    test("patroni", "Patroni and PostgreSQL go through a switchover")
+    test("kubernetes", "a Kubernetes API server streams a list")
+    options = parser.parse_args()
+    if options.keep and options.keep.exists():
+        parser.error(f"{options.keep} exists already")
+    return options
+
+
+def main() -> None:
+    options = arguments()
+
+    def test(processes: Processes, data: Path, found: dict[str, object]) -> None:
+        # Not at the top: gRPC is slow to load, and this process starts anew in its own network.
+        found["etcd version"] = importlib.import_module("stores").etcd_version()
+        importlib.import_module(options.test).run(options, processes, data, found)
+
+    # Answers do not depend on the disk, unlike what the other tests measure.
+    roomy = TMPFS.is_dir() and shutil.disk_usage(TMPFS).free > 4 << 30
+    conclude(test, options.keep, TMPFS if roomy and options.test == "compare" else None)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,88 @@
+"""Runs a test on a group of Quorate and on one of etcd, and looks at their members."""
+
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from contextlib import closing
+from pathlib import Path
+from typing import TypeVar
+
+from lab.groups import TOOLS, Etcd, Group, Quorate
+from lab.processes import Failed, Processes, wait_for
+from wire import Connection, Message, Refused
+
+T = TypeVar("T")
+ETCD = TOOLS / "etcd/usr/bin/etcd"
+STORES: dict[str, type[Quorate | Etcd]] = {"quorate": Quorate, "etcd": Etcd}
+
+
+def etcd_version() -> str:
+    said = subprocess.run([ETCD, "--version"], capture_output=True, text=True, check=True)
+    return said.stdout.splitlines()[0].split()[-1]
+
+
+def note(text: str) -> None:
+    """Progress, apart from the summary."""
+    print(text, file=sys.stderr, flush=True)
+
+
+def on_each(
+    only: str | None, processes: Processes, data: Path, test: Callable[[Group], T]
+) -> dict[str, T]:
+    """One after the other, so that neither takes processor time from the other."""
+    results = {}
+    for name in [only] if only else STORES:
+        note(f"on {name}")
+        group = STORES[name](processes, data / name, False)
+        try:
+            group.start()
+            for member in group.members:
+                group.caught_up(member)
+            results[name] = test(group)
+            group.check()
+        except Failed as error:
+            raise Failed(f"on {name}: {error}") from error
+        group.stop()
+        shutil.rmtree(group.data)
+    return results
+
+
+def answers(connection: Connection) -> bool:
+    try:
+        return connection.revision() > 0
+    except Refused:
+        return False
+
+
+def status(group: Group, member: int) -> Message:
+    with closing(Connection(group.endpoint(member))) as connection:
+        return connection.call("Status")
+
+
+def leader(group: Group, without: int = 0) -> int:
+    """Waits until the members agree on one; `without` is paused, and not asked."""
+
+    def agreed() -> int | None:
+        said = {member: status(group, member) for member in group.members if member != without}
+        named = {it.leader for it in said.values()}
+        return next((member for member, it in said.items() if named == {it.header.member_id}), None)
+
+    return wait_for("a leader", 60, agreed)
+
+
+def term(group: Group) -> int:
+    return max(int(status(group, member).raftTerm) for member in group.members)
+
+
+def memory_mib(group: Group, field: str = "VmRSS") -> list[int]:
+    """Resident memory of each member; `VmHWM` is its peak."""
+    group.check()
+    files = (Path(f"/proc/{it.popen.pid}/status") for _, it in sorted(group.members.items()))
+    return [int(file.read_text().partition(f"{field}:")[2].split()[0]) >> 10 for file in files]
+
+
+def reset_peaks(group: Group) -> None:
+    """The kernel's own peak misses no spike, as sampling would."""
+    for process in group.members.values():
+        Path(f"/proc/{process.popen.pid}/clear_refs").write_text("5")
