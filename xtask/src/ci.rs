@@ -9,7 +9,7 @@ use anyhow::{Context, bail};
 
 use crate::background::Background;
 use crate::workspace::{Workspace, run as run_command};
-use crate::{build, codegen, deploy, documented, milvus, settings_page, tests, tidy, walls};
+use crate::{build, codegen, deploy, documented, etcd, milvus, settings_page, tests, tidy, walls};
 
 #[derive(Clone, Copy)]
 enum Work {
@@ -32,6 +32,7 @@ const ALL: &[Step] = &[
     TIDY,
     ("installation of Milvus", Beside(|workspace| Ok(milvus::installer(workspace, "milvus")))),
     ("installation of promtool", Beside(|workspace| Ok(milvus::installer(workspace, "deploy")))),
+    ("installation of etcd", Beside(|workspace| Ok(milvus::installer(workspace, "etcd")))),
     ("python environment", Beside(|workspace| xtask(workspace, "python-env"))),
     ("lints of Python", Beside(|workspace| xtask(workspace, "python-lint"))),
     ("walls", Check(walls::check)),
@@ -46,6 +47,7 @@ const ALL: &[Step] = &[
     ("documented commands exist", Check(documented::check)),
     ("docs/settings.md is fresh", Check(settings_page::check)),
     ("samples for deployment", Check(|workspace| deploy::run(workspace, &[]))),
+    ("the answers of etcd 3.5", Check(etcd::check)),
     ("a real etcdctl and Milvus", Check(milvus::check)),
 ];
 

@@ -11,6 +11,7 @@ mod codegen;
 mod deploy;
 mod dist;
 mod documented;
+mod etcd;
 mod fuzz;
 mod milvus;
 mod python;
@@ -88,6 +89,13 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
     },
+    /// Runs a test of the etcd port beside a real etcd 3.5; `--help` lists them
+    #[command(disable_help_flag = true)]
+    Etcd {
+        /// The test and its flags
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
+        arguments: Vec<String>,
+    },
     /// Tests the manifests, units, alert rules and dashboard in docs/sample
     Deploy {
         /// For pytest, such as `-k outage`
@@ -152,6 +160,7 @@ fn run(command: &Command) -> anyhow::Result<()> {
             let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
             milvus::run(&workspace, &arguments)
         }
+        Command::Etcd { arguments } => etcd::run(&workspace, arguments),
         Command::Deploy { arguments } => deploy::run(&workspace, arguments),
         Command::Upgrade { folder } => upgrade::run(&workspace, folder),
         Command::Fuzz { minutes, targets } => fuzz::run(&workspace, *minutes, targets),

@@ -12,7 +12,7 @@ use anyhow::{Context, ensure};
 use crate::workspace::Workspace;
 
 const FOLDER: &str = "tests/milvus";
-const PROGRAM: &str = "LAB_QUORATE";
+pub(crate) const PROGRAM: &str = "LAB_QUORATE";
 /// Those of one line run at the same time: they mostly wait, and each has a network of its own.
 const GATE: [&[&str]; 2] = [
     &["etcdctl", "users", "story --coordinator milvus", "story --separate --tls"],
@@ -56,7 +56,7 @@ pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
             println!("{line}");
             io::stderr().write_all(&stderr)?;
             io::stdout().write_all(&stdout)?;
-            judge(line, status)?;
+            judge("milvus", line, status)?;
         }
     }
     Ok(())
@@ -65,18 +65,24 @@ pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
 /// Runs one command of the tests, such as `story`, against the program that `LAB_QUORATE` names, or
 /// else that of this workspace.
 pub(crate) fn run(workspace: &Workspace, arguments: &[&str]) -> anyhow::Result<()> {
-    let is_needed = !arguments.contains(&"--help") && std::env::var_os(PROGRAM).is_none();
-    let program = is_needed.then(|| workspace.quorate()).transpose()?;
+    let program = own_program(workspace, arguments.contains(&"--help"))?;
     let mut command = interpreter(workspace, "milvus")?;
     command.args(["-m", "lab"]).args(arguments).envs(program.map(|it| (PROGRAM, it)));
-    judge(&arguments.join(" "), command.status().context("cannot start the interpreter")?)
+    judge("milvus", &arguments.join(" "), command.status().context("cannot start the interpreter")?)
 }
 
-fn judge(line: &str, status: ExitStatus) -> anyhow::Result<()> {
+/// The program of this workspace, unless `LAB_QUORATE` names another or only help is wanted.
+pub(crate) fn own_program(workspace: &Workspace, is_help: bool) -> anyhow::Result<Option<PathBuf>> {
+    let is_needed = !is_help && std::env::var_os(PROGRAM).is_none();
+    is_needed.then(|| workspace.quorate()).transpose()
+}
+
+/// What it means that this command of a folder of tests/ ended so.
+pub(crate) fn judge(tests: &str, line: &str, status: ExitStatus) -> anyhow::Result<()> {
     if status.code() == Some(LEFT_OUT) {
         return Err(LeftOut.into());
     }
-    ensure!(status.success(), "`cargo xtask milvus {line}` failed: {status}");
+    ensure!(status.success(), "`cargo xtask {tests} {line}` failed: {status}");
     Ok(())
 }
 

@@ -12,7 +12,7 @@ use crate::workspace::{Workspace, run};
 
 const REQUIREMENTS: &str = "examples/python/requirements.txt";
 const LINTS: &str = "xtask/python-lints.txt";
-const LINTED: [&str; 3] = ["examples/python", "tests/milvus", "tests/deploy"];
+const LINTED: [&str; 4] = ["examples/python", "tests/milvus", "tests/deploy", "tests/etcd"];
 const STAMP: &str = "made-from";
 
 /// Where the interpreter and the generated modules are.

@@ -1,0 +1,41 @@
+//! Runs the tests of the etcd port beside a real etcd 3.5: tests/etcd, with what it needs.
+//! What is tested, and how, is written there.
+//! Called by `cargo xtask etcd` and by the gate.
+
+use std::path::PathBuf;
+use std::process::Stdio;
+
+use anyhow::Context;
+
+use crate::milvus::{PROGRAM, installer, interpreter, judge, own_program};
+use crate::workspace::Workspace;
+
+const GATE: [&str; 6] = ["compare", "--seeds", "1", "--calls", "1000", "--plant"];
+
+/// The part that belongs to the gate: a short comparison, which must also find planted faults.
+pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
+    start(workspace, &GATE.map(str::to_owned), Some(workspace.quorate()?))
+}
+
+/// Runs one command of the tests, such as `crowd`, against the program that `LAB_QUORATE` names, or
+/// else that of this workspace.
+pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> anyhow::Result<()> {
+    let is_help = arguments.iter().any(|it| it == "--help");
+    if !is_help {
+        // Patroni and Kubernetes are large, and installed only for the test of that name.
+        let installed =
+            installer(workspace, "etcd").args(arguments.first()).stdout(Stdio::null()).status();
+        judge("etcd", &arguments.join(" "), installed.context("cannot start `python3`")?)?;
+    }
+    start(workspace, arguments, own_program(workspace, is_help)?)
+}
+
+fn start(
+    workspace: &Workspace,
+    arguments: &[String],
+    program: Option<PathBuf>,
+) -> anyhow::Result<()> {
+    let mut command = interpreter(workspace, "etcd")?;
+    command.arg("tests/etcd/run.py").args(arguments).envs(program.map(|it| (PROGRAM, it)));
+    judge("etcd", &arguments.join(" "), command.status().context("cannot start the interpreter")?)
+}
