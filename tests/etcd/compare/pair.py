@@ -87,7 +87,8 @@ class Pair:
             member.revision()
         begin = time.monotonic()
         ours = self.tamper(ask(member, method, self.tamper(asked).SerializeToString()))
-        self.report.known[Known.SORT_WITHOUT_ORDER] += known.spell_out_order(method, asked)
+        if not isinstance(ours, Status):  # an error may quote the size of the request
+            self.report.known[Known.SORT_WITHOUT_ORDER] += known.spell_out_order(method, asked)
         if method == "LeaseGrant" and not asked.ID and not isinstance(ours, Status):
             asked.ID = ours.ID  # or each would choose another
         theirs = ask(self.etcd, method, asked.SerializeToString())
