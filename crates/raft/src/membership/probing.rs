@@ -99,11 +99,7 @@ pub(crate) async fn ask_all(replica: &Replica) -> Vec<(Member, ProbeResponse)> {
         others = replica.visiting_successors();
     }
     if !is_extended(replica) {
-        let asked = others.iter().cloned().map(|other| async move {
-            let told = replica.peers.probe(&other, None, lease(&replica.options.timers)).await;
-            Some((other, told.ok()?))
-        });
-        let answers: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+        let answers = ask(replica, &others, None).await;
         if answers.iter().all(|(asked, told)| replica.peers.is_ours(asked, told)) {
             return answers;
         }
@@ -114,12 +110,23 @@ pub(crate) async fn ask_all(replica: &Replica) -> Vec<(Member, ProbeResponse)> {
         has_leader: replica.place().leader.is_some(),
         lineage: replica.lineage_record(),
     };
-    let asked = others.into_iter().map(|other| async move {
-        let told = replica.peers.introduce(&other, prober.clone(), lease(&replica.options.timers));
-        let (began, told) = (Instant::now(), told.await.ok());
+    ask(replica, &others, Some(prober)).await
+}
+
+async fn ask(
+    replica: &Replica,
+    others: &[Member],
+    prober: Option<&Prober>,
+) -> Vec<(Member, ProbeResponse)> {
+    let asked = others.iter().map(|other| async move {
+        let (began, deadline) = (Instant::now(), lease(&replica.options.timers));
+        let told = match prober {
+            Some(prober) => replica.peers.introduce(other, prober.clone(), deadline).await.ok(),
+            None => replica.peers.probe(other, None, deadline).await.ok(),
+        };
         let took = told.as_ref().map(|_| began.elapsed());
         replica.probes.links.lock().entry(other.member).or_default().note(took);
-        Some((other, told?))
+        Some((other.clone(), told?))
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
