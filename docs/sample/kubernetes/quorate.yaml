@@ -102,7 +102,8 @@ spec:
             timeoutSeconds: 2
           # No limit on the CPU: a throttled leader misses its heartbeats.
           resources:
-            requests: {cpu: 500m, memory: 1Gi}
+            # For the default quota of 4 GiB. With etcd_quota_bytes=536870912, 3Gi are enough.
+            requests: {cpu: 500m, memory: 11Gi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -120,7 +121,7 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 10Gi}
+          requests: {storage: 25Gi}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
