@@ -213,6 +213,7 @@ fn logins_can_be_demanded_without_tls_and_roles_hold_in_the_gateway() {
         (&reader, &worker, "kv/txn", json!({"failure": [{"request_txn": write}]})),
         (&reader, &worker, "kv/txn", write),
         (&worker, &admin, "kv/compaction", json!({"revision": 2})),
+        (&worker, &admin, "maintenance/alarm", json!({"action": 1, "alarm": "NOSPACE"})),
         (&worker, &admin, "maintenance/alarm", json!({"action": 2, "alarm": "NOSPACE"})),
     ] {
         denied.refused(route, &body, 403, "etcdserver: permission denied");

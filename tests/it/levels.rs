@@ -2,6 +2,8 @@
 //! Method: fresh groups, restarts, and every level that is refused; the witness stays.
 
 use client::proto as v1;
+use proto::raft::v1::ProbeRequest;
+use proto::raft::v1::raft_service_client::RaftServiceClient;
 use tests::harness::Group;
 use tests::members;
 use tests::processes::wait_for;
@@ -63,6 +65,14 @@ fn a_leader_with_every_port_open_proposes_nothing_above_the_level() {
     wait_for("a try for the key", || group.member(1).log().contains("query coordinator"));
     group.says("user add anna --role read", 4, "level 6");
     group.says("node freeze nobody --reason why", 4, "level 6");
+    let peer = format!("http://{}", group.member(1).addresses.peer);
+    let told = group.runtime.block_on(async {
+        let mut peer = RaftServiceClient::connect(peer).await.unwrap();
+        peer.probe(ProbeRequest::default()).await.unwrap().into_inner()
+    });
+    let new_fields = (told.committed, told.wall_ms, told.has_room, told.member_addresses.len());
+    assert_eq!(new_fields, Default::default());
+    group.says("settings set etcd_txn_max_ops=128", 4, "level 7");
     let tried = group.member(1).log();
     group.member(1).stop();
 

@@ -1,5 +1,5 @@
-//! What the keys take of quota, memory and disks: the findings of `health`, and the leader's duty to
-//! keep the history short while a disk is nearly full.
+//! What the keys take of quota, memory and disks: the findings of `health`, and the leader's duty
+//! to keep the history short while a disk is nearly full.
 
 use std::fs::read_to_string;
 use std::path::Path;
@@ -16,7 +16,7 @@ use state::{State, level};
 use tracing::warn;
 
 const WARN_PERCENT: u64 = 80;
-/// Memory for each byte that counts for the quota: a member that installs a snapshot has two states.
+/// A member that installs a snapshot has two states in memory.
 const MEMORY_FACTOR: u64 = 2;
 /// Every snapshot has the history.
 const LOW_DISK_HISTORY_BYTES: u64 = 32 << 20;

@@ -1,6 +1,6 @@
 //! The quota, the other limits, and alarms.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use proto::etcdserverpb::lease_client::LeaseClient;
@@ -77,10 +77,36 @@ fn only_an_administrator_freezes_the_keys_and_then_no_lease_expires() {
     };
     group.says("health", 6, "alarm CORRUPT");
     group.wait_in_audit("root", "CORRUPT");
-    // Longer than the lease would live.
-    std::thread::sleep(Duration::from_secs(5));
-    assert_eq!(count(), 1);
+    let raised = Instant::now();
+    wait_for("more time than the lease has", || {
+        assert_eq!(count(), 1);
+        raised.elapsed() > Duration::from_secs(5)
+    });
     set(&worker, AlarmAction::Deactivate).unwrap_err();
     set(&root, AlarmAction::Deactivate).unwrap();
     wait_for("the lease to expire", || count() == 0);
+}
+
+#[test]
+fn a_large_state_is_not_written_again_for_a_little_log() {
+    let mut group = Group::default();
+    group.add(None).flags.push("--raft-snapshot-every-bytes=65536".into());
+    group.start(&[1]);
+    group.must(&format!("member bootstrap {}", group.listed(&[1])));
+    let channel = connect(&mut group, 1);
+    let mut noise = vec![0; 1 << 20];
+    for key in 0..16 {
+        let mut random = std::fs::File::open("/dev/urandom").unwrap();
+        std::io::Read::read_exact(&mut random, &mut noise).unwrap();
+        let asked = pb::PutRequest { value: noise.clone().into(), ..put(key, 0) };
+        group.runtime.block_on(kv(&channel).put(asked)).unwrap();
+    }
+    let mut snapshots = std::collections::BTreeSet::new();
+    for _ in 0..16 {
+        group.runtime.block_on(kv(&channel).put(put("k", 70_000))).unwrap();
+        let written = Instant::now();
+        wait_for("the member to look at its log", || written.elapsed().as_millis() > 150);
+        snapshots.insert(group.status(1).unwrap().snapshot_index);
+    }
+    assert!(snapshots.len() <= 4, "{snapshots:?}");
 }

@@ -60,7 +60,8 @@ fn all(before: &State, after: &State) -> Vec<String> {
     compare!(out, Records, &before.query, &after.query;
         databases collections segments growing groups memberships loads failed replicas items
         troubles leaving views capacities exhausted switches pins pauses plans usages counters;);
-    compare!(out, KeysRecords, &before.keys, &after.keys; entries changes leases counters; lean_changes);
+    compare!(out, KeysRecords, &before.keys, &after.keys;
+        entries changes leases counters; lean_changes);
     out
 }
 

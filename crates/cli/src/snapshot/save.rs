@@ -173,8 +173,8 @@ async fn warn_if_shut_out(global: &Global, output: &Output) -> Option<()> {
     let findings = connect(global).ok()?.list_findings(asked).await.ok()?.findings;
     let cause = findings.into_iter().find(|it| it.reason == "member_shut_out")?.text;
     output.note(&format!(
-        "warning: {cause}. This backup lacks what was acknowledged elsewhere since; restore it only \
-         with a `--generation` above all that were used"
+        "warning: {cause}. This backup lacks what was acknowledged elsewhere since; restore it \
+         only with a `--generation` above all that were used"
     ));
     Some(())
 }

@@ -37,7 +37,8 @@ pub fn credential(
 
 impl Gate {
     /// The token for this password; a user's token counts as its password. None: this group lets
-    /// everybody in and has no users, so the client is to go on without one. `port` is the caller's.
+    /// everybody in and has no users, so the client is to go on without one.
+    /// `port` names the caller's connection.
     pub async fn log_in(
         &self,
         name: &str,

@@ -99,7 +99,9 @@ impl Hub {
                     Ok(applied) => {
                         let has_gap = std::mem::take(&mut has_gap) || applied.entries.is_empty();
                         let kept = self.announce(&applied, has_gap).await;
-                        ages.extend((kept > 0).then(|| (Instant::now(), applied.key_revision, kept)));
+                        if kept > 0 {
+                            ages.push_back((Instant::now(), applied.key_revision, kept));
+                        }
                         bytes += kept;
                         continue;
                     }

@@ -83,10 +83,11 @@ impl Budget {
     /// Waits for room for bytes that are about to be sent.
     pub(super) async fn for_chunk(&self, bytes: usize) -> Held {
         let bytes = bytes.min(CHUNK_BYTES);
+        let connection = Owner::Connection(self.address, self.port);
         tokio::select! {
             biased;
             held = self.shared(Purpose::Chunks, bytes) => held,
-            held = self.take(Owner::Connection(self.address, self.port), CHUNK_BYTES, bytes) => [held, None],
+            held = self.take(connection, CHUNK_BYTES, bytes) => [held, None],
         }
     }
 

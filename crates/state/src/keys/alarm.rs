@@ -33,6 +33,7 @@ pub struct Alarm {
 }
 
 impl Keys {
+    /// Whether an operator has raised one of this kind.
     #[must_use]
     pub fn has_alarm(&self, kind: AlarmKind) -> bool {
         self.alarms().any(|alarm| alarm.kind == kind)

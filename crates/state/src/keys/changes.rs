@@ -66,6 +66,7 @@ impl FromIterator<(ChangeId, Arc<Change>)> for ChangeLog {
 }
 
 impl ChangeLog {
+    /// All of them.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&ChangeId, &Arc<Change>)> {
         self.range(0..self.0.len())
     }
@@ -108,6 +109,7 @@ impl ChangeLog {
         self.0.insert(self.0.len(), (at, change.into()));
     }
 
+    /// Drops the changes of earlier revisions.
     pub fn forget_before(&mut self, revision: KeyRevision) {
         self.0.remove(0..self.position(revision));
     }

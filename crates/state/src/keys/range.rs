@@ -110,6 +110,7 @@ impl Keys {
 }
 
 impl Scan {
+    /// What was asked.
     #[must_use]
     pub const fn query(&self) -> &RangeQuery {
         &self.query

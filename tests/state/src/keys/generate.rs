@@ -150,7 +150,12 @@ pub(crate) fn hostile(dice: &mut Dice) -> KeysCommand {
     let any = |dice: &mut Dice| i64::from_le_bytes(number(dice).to_le_bytes());
     let lease = LeaseId(any(dice));
     let many = if dice.once_in(20) { 129 } else { 2 };
-    match dice.below(9) {
+    match dice.below(10) {
+        9 => {
+            let alarm =
+                state::keys::Alarm { kind: state::keys::AlarmKind::NoSpace, member: number(dice) };
+            KeysCommand::SetAlarm { alarm, is_raised: dice.once_in(2) }
+        }
         0 => KeysCommand::Grant { lease, ttl_s: any(dice) },
         1 => KeysCommand::Revoke { lease },
         2 => KeysCommand::Compact { revision: KeyRevision(any(dice)) },

@@ -8,6 +8,7 @@ use state::keys::command::{
     Transaction,
 };
 use state::keys::record::{KeyRevision, LeaseId, LeaseRef};
+use state::keys::{Alarm, AlarmKind};
 use state::octets::Octets;
 
 /// The command, if the word names one about the key space.
@@ -21,6 +22,7 @@ use state::octets::Octets;
 /// - `LeasesObserved seqN LEASE MS; ...`, `LeasesObserved seqN renewed LEASE 0; ...`, `ExpireLeases
 ///   LEASE; ...`: what a leader reports
 /// - `Hold KEY VALUE [unless PREFIX]`, `GiveUp KEY`: keys of the coordinators themselves
+/// - `SetAlarm [corrupt] MEMBER [cleared]`
 pub(crate) fn command(
     kind: &str,
     words: &mut Words<'_>,
@@ -53,6 +55,11 @@ pub(crate) fn command(
             value: octets(words),
             unless_prefix: if words.skip("unless") { octets(words) } else { Octets::default() },
         },
+        "SetAlarm" => {
+            let kind = if words.skip("corrupt") { AlarmKind::Corrupt } else { AlarmKind::NoSpace };
+            let alarm = Alarm { kind, member: words.number("") };
+            KeysCommand::SetAlarm { alarm, is_raised: !words.skip("cleared") }
+        }
         "GiveUp" => KeysCommand::GiveUp { key: octets(words) },
         _ => return None,
     })

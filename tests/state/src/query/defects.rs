@@ -90,6 +90,7 @@ fn times_are_in_the_unit_that_their_name_says() {
         Setting::SegmentTimeoutMs,
         Setting::ExhaustionPenaltyMs,
         Setting::SegmentCooldownMaxMs,
+        Setting::EtcdHistoryMinAgeMs,
     ];
     for tunable in BY_NAME {
         let is_time = times.contains(tunable);
