@@ -45,17 +45,19 @@ def measure(group: Group, loads: Loads, load: Callable[[], str], base: list[int]
     cost = Cost("failed", seconds, waits.put_ms, waits.renewal_ms, growth, None, faults)
     if swollen:
         faults.append(f"a member was killed at {KILL_MIB} MiB")
-        group.stop()
-        wait([running])
-        group.start()
-        for member in MEMBERS:
-            group.caught_up(member)
-        return cost
-    cost.elections = term(group) - first_term
-    try:
-        cost.outcome = running.result()
-    except Failed as error:
-        faults.append(str(error))
+    else:
+        cost.elections = term(group) - first_term
+        try:
+            cost.outcome = running.result()
+            return cost
+        except Failed as error:
+            faults.append(str(error))
+    # A member may still be working on the load, and the next one would be blamed for that.
+    group.stop()
+    wait([running])
+    group.start()
+    for member in MEMBERS:
+        group.caught_up(member)
     return cost
 
 

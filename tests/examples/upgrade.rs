@@ -16,15 +16,20 @@ use client::{AuthorizedChannel, Credentials, Operator};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::lease_client::LeaseClient;
+use proto::etcdserverpb::request_op::Request as Op;
+use proto::etcdserverpb::watch_client::WatchClient;
+use proto::etcdserverpb::watch_request::RequestUnion;
 use serde_json::Value;
 use tests::members::{Group, MEMBERS, Member, Workers};
 use tests::processes::{json, wait_for};
+use tokio_stream::StreamExt;
 
 /// Writes after each member that was replaced, before the next one.
 const BETWEEN: usize = 300;
 const LEASE: i64 = 7;
 /// What only the new version knows.
-const STRICT: [&str; 2] = ["--auth-bind-sessions=true", "--auth-hide-users=true"];
+const STRICT: [&str; 3] =
+    ["--auth-restrict-compaction=true", "--auth-bind-sessions=true", "--auth-hide-users=true"];
 
 /// Announces one channel after the other until it is told to end; how long the longest took.
 async fn write(operator: Operator, written: Arc<AtomicUsize>, end: Arc<AtomicBool>) -> Duration {
@@ -47,6 +52,7 @@ async fn write(operator: Operator, written: Arc<AtomicUsize>, end: Arc<AtomicBoo
 /// no member restarts, because etcd clients do not repeat a write.
 async fn use_etcd(channels: Vec<AuthorizedChannel>, step: usize) {
     for (at, channel) in channels.into_iter().enumerate() {
+        use_history(&channel, step).await;
         let (mut kv, mut leases) = (KvClient::new(channel.clone()), LeaseClient::new(channel));
         if (step, at) == (0, 0) {
             leases.lease_grant(pb::LeaseGrantRequest { id: LEASE, ttl: 600 }).await.unwrap();
@@ -60,6 +66,36 @@ async fn use_etcd(channels: Vec<AuthorizedChannel>, step: usize) {
         let keys = leases.lease_time_to_live(all).await.unwrap().into_inner().keys;
         assert_eq!(keys.len(), step * MEMBERS.len() + at + 1, "every key is there");
     }
+}
+
+/// Members of both versions have to trim the history alike: in the first steps it outgrows its
+/// number of changes, then its bytes, and then it is compacted.
+async fn use_history(channel: &AuthorizedChannel, step: usize) {
+    let mut kv = KvClient::new(channel.clone()).max_decoding_message_size(usize::MAX);
+    let (count, bytes) = if step < 10 { (2_560, 8) } else { (512, 7_000) };
+    for first in (0..count).step_by(128) {
+        let put = |number| {
+            let (key, value) = (format!("h{number}").into(), vec![7; bytes].into());
+            pb::RequestOp {
+                request: Some(Op::RequestPut(pb::PutRequest { key, value, ..Default::default() })),
+            }
+        };
+        let success = (first..first + 128).map(put).collect();
+        kv.txn(pb::TxnRequest { success, ..Default::default() }).await.unwrap();
+    }
+    let all = pb::DeleteRangeRequest { key: "h".into(), range_end: "i".into(), prev_kv: true };
+    let deleted = kv.delete_range(all.clone()).await.unwrap().into_inner();
+    let (key, range_end, revision) = (all.key, all.range_end, deleted.header.unwrap().revision);
+    if step == 15 {
+        kv.compact(pb::CompactionRequest { revision, physical: false }).await.unwrap();
+    }
+    let watch =
+        pb::WatchCreateRequest { key, range_end, start_revision: revision, ..Default::default() };
+    let watch = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(watch)) };
+    let asked = tokio_stream::once(watch).chain(tokio_stream::pending());
+    let told = WatchClient::new(channel.clone()).watch(asked).await.unwrap().into_inner();
+    let events = told.skip(1).next().await.unwrap().unwrap().events;
+    assert_eq!([deleted.prev_kvs.len(), events.len()], [count; 2]);
 }
 
 /// With these a leader proposes commands by itself, which older members may not know.
@@ -120,7 +156,12 @@ fn has_flag(binary: &Path, flag: &str) -> bool {
 fn flags(member: &Member, has_ports: bool, is_new: bool) -> Vec<String> {
     let tls = member.flags.iter().filter(|flag| flag.starts_with("--tls-")).cloned();
     let ports = every_port(member).into_iter().filter(|_| has_ports || is_new);
-    tls.chain(ports).chain(STRICT.map(String::from).into_iter().filter(|_| is_new)).collect()
+    let has_users = member.flags.iter().any(|flag| flag.starts_with("--tls-"));
+    let login = (has_users && is_new).then(|| String::from("--auth-require-login=true"));
+    tls.chain(login)
+        .chain(ports)
+        .chain(STRICT.map(String::from).into_iter().filter(|_| is_new))
+        .collect()
 }
 
 fn upgrade(old: &Path, new: &Path, is_secured: bool) {
@@ -155,7 +196,9 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
                 if group.agreed().0 != leader {
                     group.must(&format!("member transfer-leader --to {leader}"));
                 }
-                assert!(!group.run(&long_name).status.success(), "it needs the newest level");
+                for newest in [&long_name, "settings set etcd_txn_max_ops=128 ttl_ms=61000"] {
+                    assert!(!group.run(newest).status.success(), "it needs the newest level");
+                }
                 if old_has_ports {
                     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
                 }
@@ -172,6 +215,8 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
     assert!(group.ask(&raise).status.success(), "the level is raised");
     group.must(&long_name);
     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
+    replace(&mut group, 1, new, |member| member.flags.clone());
+    assert!(group.must("settings list").to_string().contains("2147483648"), "it keeps its quota");
     end.store(true, Ordering::Relaxed);
     let longest = group.runtime.block_on(writer).unwrap();
     let written = written.load(Ordering::Relaxed);
