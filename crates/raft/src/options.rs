@@ -133,7 +133,7 @@ impl Options {
             catch_up_log_bytes: 1 << 30,
             log_bound_bytes: 256 << 20,
             disk_low_bytes: 256 << 20,
-            cache_bytes: 32 << 20,
+            cache_bytes: 16 << 20,
             proposals_max: 8192,
             body_max_bytes: 16 << 20,
             propose_timeout: Duration::from_secs(10),

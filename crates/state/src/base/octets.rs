@@ -10,14 +10,8 @@ use core::ops::Deref;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// Bytes that nobody here looks into. A clone shares them.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Octets(Arc<[u8]>);
-
-impl Default for Octets {
-    fn default() -> Self {
-        Self(Arc::from([]))
-    }
-}
 
 impl From<&[u8]> for Octets {
     fn from(bytes: &[u8]) -> Self {
