@@ -103,7 +103,7 @@ impl Keys {
         self.entries.range(self.positions(keys)).map(|(key, entry)| (key, &entry.value))
     }
 
-    fn positions(&self, keys: &KeyRange) -> Range<usize> {
+    pub(super) fn positions(&self, keys: &KeyRange) -> Range<usize> {
         let start = self.entries.seek(|key| *key < keys.key).0;
         start..self.entries.seek(|key| keys.reaches(key)).0.max(start)
     }

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use super::answer::{Answer, KeysAnswer, Pair, TransactionAnswer};
 use super::command::{Operation, Put, PutLease, RangeQuery, Transaction};
+use super::compare::Survey;
 use super::events::KeysEvent;
 use super::quota;
 use super::record::{ChangeId, LeaseId};
@@ -22,9 +23,10 @@ pub(super) fn transact(tx: &mut Tx<'_>, transaction: &Transaction) -> Handled {
     transaction.check_form(tx.state())?;
     let keys = tx.state().keys();
     let taken = alloc::vec![false; transaction.parts.len()];
-    let mut plan = Plan { keys, transaction, taken, reads: Vec::new(), written: 0 };
+    let survey = Survey::new(keys, transaction);
+    let mut plan = Plan { keys, survey, transaction, taken, reads: Vec::new(), written: 0 };
     plan.add(0)?;
-    let Plan { taken, reads, written, .. } = plan;
+    let Plan { taken, reads, written, .. } = { plan };
     for query in &reads {
         keys.check_range(query)?;
         if query.revision < keys.compacted().0.min(0) && tx.state().level() >= level::WHOLE_ETCD {
@@ -57,6 +59,7 @@ pub(super) fn next_change(keys: &Keys) -> ChangeId {
 /// transaction itself writes.
 struct Plan<'a> {
     keys: &'a Keys,
+    survey: Survey<'a>,
     transaction: &'a Transaction,
     taken: Vec<bool>,
     reads: Vec<&'a RangeQuery>,
@@ -68,7 +71,7 @@ impl Plan<'_> {
         if let Some((taken, part)) =
             self.taken.get_mut(place).zip(self.transaction.parts.get(place))
         {
-            *taken = part.compares.iter().all(|compare| self.keys.holds(compare));
+            *taken = part.compares.iter().all(|compare| self.survey.holds(self.keys, compare));
         }
         let operations = branch(self.transaction, &self.taken, place);
         for operation in operations {

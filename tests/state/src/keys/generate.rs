@@ -96,7 +96,7 @@ pub(super) fn transaction(
     Transaction { parts }
 }
 
-fn compare(dice: &mut Dice) -> Compare {
+pub(super) fn compare(dice: &mut Dice) -> Compare {
     let relations = [Relation::Equal, Relation::Greater, Relation::Less, Relation::NotEqual];
     let with = match dice.below(6) {
         0 => Operand::Created(signed(dice, 12)),

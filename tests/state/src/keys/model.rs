@@ -300,9 +300,14 @@ fn it_does_so_with_thousands_of_keys_and_after_every_restore() {
         };
         let success = match dice.below(3) {
             0 => vec![Operation::Delete { keys: range(&mut dice) }],
-            _ => (0..dice.below(128)).map(put).map(Operation::Put).collect(),
+            _ => (0..dice.below(116)).map(put).map(Operation::Put).collect(),
         };
-        let transaction = Transaction { parts: vec![Part { success, ..Part::default() }] };
+        let mut transaction = Transaction { parts: vec![Part { success, ..Part::default() }] };
+        for inner in 1..12 {
+            let compare = Compare { keys: range(&mut dice), ..super::generate::compare(&mut dice) };
+            transaction.parts.push(Part { compares: vec![compare], ..Part::default() });
+            transaction.parts[0].success.push(Operation::Part(inner));
+        }
         let expected = KeysAnswer::Transaction(model.transact(&transaction));
         let outcome = apply(&mut state, 0, Command::Keys(KeysCommand::Transact(transaction)));
         assert_eq!(answer(&outcome), Some(&expected));
@@ -325,7 +330,7 @@ fn it_does_so_with_thousands_of_keys_and_after_every_restore() {
             state = restore(&sections(&state)).unwrap();
         }
     }
-    assert!(model.0.iter().any(|all| all.len() > 2_000));
+    assert!(model.0.iter().any(|all| all.len() > 1_500));
     assert_eq!((check(&state), &present(state.keys())), (vec![], model.now()));
 }
 
