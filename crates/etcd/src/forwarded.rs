@@ -42,8 +42,14 @@ const WORTH_BYTES: usize = 1 << 20;
 
 /// Has the leader answer a call of the current caller, who waits about as long as with etcd.
 pub(crate) async fn ask(core: &Core, call: Call) -> Result<Answer, Status> {
+    let (asked, term) = (tokio::time::Instant::now(), core.views.now().term);
     let answer = forward::ask(core, caller::name().unwrap_or_default(), call, forward::USUAL).await;
     answer.map_err(|error| match error {
+        forward::Error::Unanswered(raft::AskError::Unknown(_))
+            if asked.elapsed() >= forward::USUAL.answer && core.raft.place().term == term =>
+        {
+            errors::timed_out()
+        }
         forward::Error::Unanswered(error) => errors::asked(&error),
         forward::Error::Refused(status) => status,
     })

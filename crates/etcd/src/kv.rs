@@ -60,7 +60,7 @@ impl Methods for Kv {
 }
 
 impl Etcd {
-    async fn scan(&self, asked: &pb::RangeRequest) -> Result<(Header, Scan), Status> {
+    pub(crate) async fn scan(&self, asked: &pb::RangeRequest) -> Result<(Header, Scan), Status> {
         let query = request::query(asked)?;
         let view = if asked.serializable { self.present()? } else { self.fresh().await? };
         let scan = view.state.keys().scan(&query).map_err(|error| errors::keys(&error))?;

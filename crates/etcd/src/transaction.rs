@@ -27,6 +27,9 @@ use crate::forwarded::ask;
 use crate::wire::Message;
 use crate::{Etcd, errors, request, response};
 
+/// To compare a key costs the group about as much as to write so many bytes.
+const COMPARED_BYTES: usize = 16;
+
 enum Done {
     ByLeader(pb::TxnResponse),
     Here(Outcome),
@@ -82,11 +85,13 @@ impl Etcd {
         if transaction.only_reads() {
             return self.read(transaction, request::is_serializable(asked)).await.map(Done::Here);
         }
+        let compared = compared(&transaction, &self.core.views.now().state);
         drop(transaction);
         self.require(state::access::UserRole::Worker)?;
         if asked.encoded_len() > crate::sizes::request_bytes(&self.core.views.now().state) {
             return Err(errors::too_large());
         }
+        let _turn = self.turns.for_write(asked.encoded_len() + compared * COMPARED_BYTES).await;
         let follows = request::steps(asked).any(request::returns_keys)
             && self.core.views.now().state.level() >= level::WHOLE_ETCD;
         let call = if follows { Call::FollowedTransaction } else { Call::Transaction };
@@ -104,9 +109,7 @@ impl Etcd {
     /// On a copy of what is there.
     async fn read(&self, transaction: Transaction, serializable: bool) -> Result<Outcome, Status> {
         let view = if serializable { self.present()? } else { self.fresh().await? };
-        let compares = transaction.parts.iter().flat_map(|part| &part.compares);
-        let compared = compares.map(|compare| 1 + view.state.keys().count(&compare.keys));
-        let cost = compared.sum::<usize>() + transaction.operations().count() * 8;
+        let cost = compared(&transaction, &view.state) + transaction.operations().count() * 8;
         let read = move || {
             let context = Context { term: Term(view.term), now: view.state.now() };
             let command = Command::Keys(KeysCommand::Transact(transaction));
@@ -115,6 +118,12 @@ impl Etcd {
         };
         self.turns.pace().whole(cost, read).await
     }
+}
+
+/// How many keys its compares are about.
+fn compared(transaction: &Transaction, state: &State) -> usize {
+    let compares = transaction.parts.iter().flat_map(|part| &part.compares);
+    compares.map(|it| 1 + if it.keys.is_one() { 0 } else { state.keys().count(&it.keys) }).sum()
 }
 
 /// What a command about the key space answers; none: it had nothing to do.

@@ -110,3 +110,18 @@ fn without_a_quorum_serializable_reads_and_leases_are_listed_but_alarms_are_not(
         MaintenanceClient::new(channel).alarm(pb::AlarmRequest::default()).await.unwrap_err();
     });
 }
+
+#[test]
+fn the_value_of_an_election_is_shared_by_all_who_ask() {
+    use proto::v3electionpb::{LeaderRequest, election_client::ElectionClient};
+    let mut group = Group::alone();
+    let (channel, asked) = (connect(&mut group, 1), LeaderRequest { name: "e".into() });
+    group.runtime.block_on(kv(&channel).put(put("e/1", 1 << 20))).unwrap();
+    let (before, mut election) = (group.member(1).peak_mib(), ElectionClient::new(channel));
+    let _unread =
+        [(); 200].map(|()| group.runtime.block_on(election.observe(asked.clone())).unwrap());
+    let mut other = ElectionClient::new(connect(&mut group, 1));
+    let leader = group.runtime.block_on(other.leader(asked)).unwrap().into_inner();
+    assert_eq!(leader.kv.unwrap().value.len(), 1 << 20);
+    assert!(group.member(1).peak_mib() < before + 120);
+}

@@ -16,7 +16,6 @@ use coordinator::port::{self, Front, Guard, PUBLIC_BYTES_MAX, Port};
 use futures::FutureExt;
 use net::Remote;
 use net::host::Listener;
-use proto::v3electionpb::election_server::ElectionServer;
 use proto::v3lockpb::lock_server::LockServer;
 use tonic::body::Body;
 use tonic::codegen::http::request::Parts;
@@ -27,6 +26,8 @@ use tonic_health::ServingStatus;
 use self::intake::{Budget, Format, Intake};
 use self::leader::LeaderWatch;
 use self::traffic::Traffic;
+use crate::queue::Election;
+use crate::wire::Server;
 use crate::{Etcd, errors, roles, sizes, unserved};
 
 /// Writes the page `/metrics`.
@@ -52,7 +53,7 @@ pub(crate) async fn serve(etcd: Etcd, listener: Listener, services: Routes, metr
     let (mut health, health_service) = tonic_health::server::health_reporter();
     let services = services
         .add_service(LockServer::new(etcd.clone()))
-        .add_service(ElectionServer::new(etcd.clone()))
+        .add_service(Server::<Election>::new(&etcd))
         .add_service(health_service);
     let port = Port {
         name: "etcd",

@@ -1,56 +1,119 @@
 //! The election service: whoever is first in the queue leads, and publishes the value of its key.
 
-use futures::stream::{self, BoxStream, StreamExt};
+use std::time::Duration;
+
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::range_request::SortOrder;
 use proto::v3electionpb as pb;
-use proto::v3electionpb::election_server::Election;
 use state::keys::command::KeyRange;
 use state::keys::record::KeyRevision;
-use tonic::{Request, Response, Status};
+use state::keys::{Pair, RangeAnswer};
+use tonic::body::Body;
+use tonic::codegen::http::Request;
+use tonic::{Code, Status};
 
-use super::{Op, Place, always, delete, end, found, if_held, put, revision};
+use super::{Place, READ_AGAIN, delete, end, if_held, put};
+use crate::wire::{Incoming, Message, Methods, Outgoing, Pace, Piece, Served, decode};
 use crate::{Etcd, errors, response};
 
-type Answer<T> = Result<Response<T>, Status>;
+#[derive(Clone)]
+pub(crate) struct Election;
 
-#[tonic::async_trait]
-impl Election for Etcd {
-    async fn campaign(&self, asked: Request<pb::CampaignRequest>) -> Answer<pb::CampaignResponse> {
-        let pb::CampaignRequest { name, lease, value } = asked.into_inner();
-        let first = self.queue_up(name, lease, Some(value)).await?;
+impl Methods for Election {
+    const NAME: &str = pb::election_server::SERVICE_NAME;
+
+    async fn call(etcd: Etcd, method: &str, request: Request<Body>) -> Served {
+        let mut out = etcd.outgoing(request.extensions());
+        let (asked, pace) = (Incoming(request.into_body()).only().await?, &mut out.pace);
+        let answer = match method {
+            "Campaign" => etcd.campaign(decode(asked, pace).await?).await?,
+            "Proclaim" => etcd.proclaim(decode(asked, pace).await?).await?,
+            "Resign" => etcd.resign(decode(asked, pace).await?).await?,
+            "Leader" => {
+                let mut first = etcd.first(&decode(asked, pace).await?, 0, pace).await?;
+                let leader =
+                    first.pairs.pop().ok_or_else(|| Status::unknown("election: no leader"));
+                etcd.leader(leader?, first.revision)
+            }
+            "Observe" => {
+                etcd.present()?;
+                let asked = decode(asked, pace).await?;
+                return Ok(out.stream(&etcd, |out| etcd.clone().observe(asked, out)));
+            }
+            _ => return Err(Status::unimplemented("")),
+        };
+        out.reply(&etcd, answer).await
+    }
+}
+
+impl Etcd {
+    async fn campaign(&self, asked: pb::CampaignRequest) -> Result<Message, Status> {
+        let first = self.queue_up(asked.name, asked.lease, Some(asked.value)).await?;
         let (header, place) = first.ok_or_else(not_leader)?;
-        Ok(Response::new(pb::CampaignResponse { header, leader: Some(place) }))
+        Ok(Message::of(&pb::CampaignResponse { header, leader: Some(place) }))
     }
 
-    async fn proclaim(&self, asked: Request<pb::ProclaimRequest>) -> Answer<pb::ProclaimResponse> {
-        let pb::ProclaimRequest { leader, value } = asked.into_inner();
-        let place = given(leader)?;
-        let answer = self.run(if_held(&place, put(&place, value))).await?;
-        let proclaimed = Response::new(pb::ProclaimResponse { header: answer.header });
+    async fn proclaim(&self, asked: pb::ProclaimRequest) -> Result<Message, Status> {
+        let place = given(asked.leader)?;
+        let answer = self.run(if_held(&place, put(&place, asked.value))).await?;
+        let proclaimed = Message::of(&pb::ProclaimResponse { header: answer.header });
         answer.succeeded.then_some(proclaimed).ok_or_else(not_leader)
     }
 
-    async fn leader(&self, asked: Request<pb::LeaderRequest>) -> Answer<pb::LeaderResponse> {
-        let first = end(&asked.get_ref().name, SortOrder::Ascend);
-        let answer = self.run(always(Op::RequestRange(first))).await?;
-        let kv = found(&answer).ok_or_else(|| Status::unknown("election: no leader"))?;
-        Ok(Response::new(pb::LeaderResponse { header: answer.header, kv: Some(kv.clone()) }))
-    }
-
-    type ObserveStream = BoxStream<'static, Result<pb::LeaderResponse, Status>>;
-
-    async fn observe(&self, asked: Request<pb::LeaderRequest>) -> Answer<Self::ObserveStream> {
-        self.present()?;
-        let first = end(&asked.get_ref().name, SortOrder::Ascend);
-        let observer = Observer { etcd: self.clone(), first, watched: None, told: 0 };
-        Ok(Response::new(stream::try_unfold(observer, Observer::next).boxed()))
-    }
-
-    async fn resign(&self, asked: Request<pb::ResignRequest>) -> Answer<pb::ResignResponse> {
-        let place = given(asked.into_inner().leader)?;
+    async fn resign(&self, asked: pb::ResignRequest) -> Result<Message, Status> {
+        let place = given(asked.leader)?;
         let header = self.run(if_held(&place, delete(place.key.clone()))).await?.header;
-        Ok(Response::new(pb::ResignResponse { header }))
+        Ok(Message::of(&pb::ResignResponse { header }))
+    }
+
+    /// Reads at the revision of each change, so that no value is skipped.
+    async fn observe(self, asked: pb::LeaderRequest, mut out: Outgoing) -> Result<(), Status> {
+        out.stall_max = Duration::MAX;
+        let RangeRequest { key, range_end, .. } = end(&asked.name, SortOrder::None);
+        let all = KeyRange { key: (*key).into(), end: (*range_end).into() };
+        let (mut changed, mut told) = (None::<KeyRevision>, None);
+        loop {
+            let mut first =
+                match self.first(&asked, changed.map_or(0, |at| at.0), &mut out.pace).await {
+                    Err(status) if status.message() == errors::COMPACTED => {
+                        changed = None;
+                        continue;
+                    }
+                    Err(status) if status.code() == Code::Unavailable => {
+                        tokio::time::sleep(READ_AGAIN).await;
+                        continue;
+                    }
+                    first => first?,
+                };
+            let (at, leader) = (changed.unwrap_or(first.revision), first.pairs.pop());
+            let own =
+                leader.as_ref().map(|it| KeyRange { key: it.key.clone(), ..KeyRange::default() });
+            if let Some(leader) = leader.filter(|it| told != Some(it.entry.modified)) {
+                told = Some(leader.entry.modified);
+                out.send(self.leader(leader, at)).await?;
+                out.flush().await?;
+            }
+            changed = Some(self.changed(own.as_ref().unwrap_or(&all), at).await?);
+        }
+    }
+
+    async fn first(
+        &self,
+        asked: &pb::LeaderRequest,
+        revision: i64,
+        pace: &mut Pace,
+    ) -> Result<RangeAnswer, Status> {
+        let (_, scan) =
+            self.scan(&RangeRequest { revision, ..end(&asked.name, SortOrder::Ascend) }).await?;
+        pace.whole(scan.cost(), move || scan.collect()).await
+    }
+
+    /// A `LeaderResponse`.
+    fn leader(&self, leader: Pair, at: KeyRevision) -> Message {
+        let header = self.header(response::header(at));
+        let mut message = Message::of(&pb::LeaderResponse { header, kv: None });
+        message.push(Piece::Pairs { field: 2, pairs: [leader].into(), keys_only: false });
+        message
     }
 }
 
@@ -60,40 +123,4 @@ fn given(leader: Option<Place>) -> Result<Place, Status> {
 
 fn not_leader() -> Status {
     Status::unknown("election: not leader")
-}
-
-struct Observer {
-    etcd: Etcd,
-    first: RangeRequest,
-    /// What has to change, and after which revision, before there is news.
-    watched: Option<(KeyRange, KeyRevision)>,
-    /// The revision that wrote the last value that was told.
-    told: i64,
-}
-
-impl Observer {
-    /// Reads at the revision of each change, so that no value is skipped.
-    async fn next(mut self) -> Result<Option<(pb::LeaderResponse, Self)>, Status> {
-        loop {
-            let at = match self.watched.take() {
-                Some((keys, after)) => Some(self.etcd.changed(&keys, after).await?),
-                None => None,
-            };
-            let first = RangeRequest { revision: at.map_or(0, |at| at.0), ..self.first.clone() };
-            let answer = match self.etcd.look(always(Op::RequestRange(first))).await {
-                Err(status) if status.message() == errors::COMPACTED => continue,
-                answer => answer?,
-            };
-            let (at, kv) = (at.unwrap_or(revision(&answer)), found(&answer).cloned());
-            let all =
-                KeyRange { end: (&*self.first.range_end).into(), ..KeyRange::one(&self.first.key) };
-            self.watched = Some((kv.as_ref().map_or(all, |kv| KeyRange::one(&kv.key)), at));
-            if let Some(written) = kv.as_ref().map(|kv| kv.mod_revision)
-                && std::mem::replace(&mut self.told, written) != written
-            {
-                let header = self.etcd.header(response::header(at));
-                return Ok(Some((pb::LeaderResponse { header, kv }, self)));
-            }
-        }
-    }
 }

@@ -23,6 +23,7 @@ use state::keys::record::KeyRevision;
 use tokio::sync::oneshot;
 use tonic::{Code, Status};
 
+pub(crate) use self::election::Election;
 use crate::{Etcd, errors};
 
 /// Of the lease for a caller who names none.
@@ -80,12 +81,24 @@ impl Etcd {
         let key = Bytes::from([&name, suffix.as_bytes()].concat());
         let mut place = Place { name, key: key.clone(), rev: 0, lease };
         let mut create = if_held(&place, put(&place, value.clone().unwrap_or_default()));
-        create.failure = steps(Op::RequestRange(pb::RangeRequest { key, ..Default::default() }));
+        create.failure = steps(Op::RequestRange(pb::RangeRequest {
+            key,
+            keys_only: true,
+            ..Default::default()
+        }));
         let answer = self.run(create).await?;
         let former = found(&answer);
         place.rev = former.map_or(revision(&answer).0, |former| former.create_revision);
-        if let Some(value) = value.filter(|value| former.is_some_and(|it| it.value != *value)) {
-            self.run(if_held(&place, put(&place, value))).await?;
+        if let Some(value) = value.filter(|_| former.is_some()) {
+            let mut update = if_held(&place, put(&place, value.clone()));
+            update.compare.push(pb::Compare {
+                key: place.key.clone(),
+                target: CompareTarget::Value.into(),
+                result: CompareResult::NotEqual.into(),
+                target_union: Some(TargetUnion::Value(value)),
+                ..Default::default()
+            });
+            self.run(update).await?;
         }
         Ok(place)
     }
@@ -93,8 +106,11 @@ impl Etcd {
     /// Waits only for the key right before its own, so a release wakes one waiter.
     async fn until_first(&self, place: &Place) -> Result<Option<Header>, Status> {
         let max_create_revision = place.rev - 1;
-        let before =
-            pb::RangeRequest { max_create_revision, ..end(&place.name, SortOrder::Descend) };
+        let before = pb::RangeRequest {
+            max_create_revision,
+            keys_only: true,
+            ..end(&place.name, SortOrder::Descend)
+        };
         loop {
             let answer = self.look(if_held(place, Op::RequestRange(before.clone()))).await?;
             let Some(before) = found(&answer) else {

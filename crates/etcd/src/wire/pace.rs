@@ -4,7 +4,7 @@
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::Status;
 
 use crate::errors;
@@ -12,11 +12,16 @@ use crate::errors;
 /// Records that are looked at without a break.
 pub(crate) const SLICE: usize = 1_024;
 
+/// Of large writes that one member has under way, and from which size on one counts.
+const WRITES_BYTES: usize = 4 << 20;
+const LARGE_WRITE_BYTES: usize = 16 << 10;
+
 /// Long work waits here, so that it is runnable on half of the processors at most.
 #[derive(Debug, Clone)]
 pub(crate) struct Turns {
     sliced: Arc<Semaphore>,
     blocking: Arc<Semaphore>,
+    writes: Arc<Semaphore>,
 }
 
 /// The work of one call since its last break.
@@ -30,11 +35,21 @@ impl Default for Turns {
     fn default() -> Self {
         let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         let count = if net::host::is_simulated() { 1 } else { processors.div_ceil(2) };
-        Self { sliced: Semaphore::new(count).into(), blocking: Semaphore::new(count).into() }
+        Self {
+            sliced: Semaphore::new(count).into(),
+            blocking: Semaphore::new(count).into(),
+            writes: Semaphore::new(WRITES_BYTES).into(),
+        }
     }
 }
 
 impl Turns {
+    /// Nothing overtakes in the log, so large writes queue before it, where small ones pass.
+    pub(crate) async fn for_write(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
+        let bytes = Some(bytes.min(WRITES_BYTES)).filter(|bytes| *bytes > LARGE_WRITE_BYTES)?;
+        self.writes.acquire_many(bytes.try_into().ok()?).await.ok()
+    }
+
     pub(crate) fn pace(&self) -> Pace {
         Pace { turns: self.clone(), records: 0 }
     }
