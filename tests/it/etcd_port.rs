@@ -185,6 +185,8 @@ fn calls_that_require_a_leader_end_without_one() {
     }
     let (_, page) = http.get("/metrics");
     assert!(page.contains("\netcd_server_has_leader 0"), "{page}");
+    let is_bytes = |line: &&str| line.starts_with("etcd_network_peer") && line.contains("bytes");
+    assert!(page.lines().filter(is_bytes).any(|line| !line.ends_with(" 0")), "{page}");
     let (_, failures) = page.split_once("peer_sent_failures_total{To=\"3\"} ").unwrap();
     assert!(!failures.starts_with('0'), "{page}");
 }

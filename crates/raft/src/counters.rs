@@ -47,13 +47,17 @@ impl Latencies {
     }
 }
 
-/// How the probes of one other member went.
+/// The traffic with one other member.
 #[derive(Debug, Clone, Default)]
 pub struct Link {
-    /// Of those that were answered.
+    /// Of the probes that were answered.
     pub round_trips: Latencies,
     /// How many were not.
     pub failures: u64,
+    /// Of log entries sent to it.
+    pub sent_bytes: usize,
+    /// Of those received from it.
+    pub received_bytes: usize,
 }
 
 impl Link {

@@ -363,9 +363,9 @@ impl Handle {
         self.replica.peers.strangers()
     }
 
-    /// How the probes of the other members went, by member.
+    /// The traffic with the other members, by member.
     pub fn links(&self) -> BTreeMap<u64, crate::Link> {
-        self.replica.probes.links.lock().clone()
+        self.replica.peers.links.lock().clone()
     }
 
     /// Where the members serve what has this name, as each last said. One that has never answered

@@ -13,7 +13,6 @@ use proto::raft::v1::{OldMember, ProbeResponse, Prober};
 use tokio::time::{Instant, sleep_until};
 
 use super::addresses::Addresses;
-use crate::counters::Link;
 use crate::election::evidence::lease;
 use crate::member::Member;
 use crate::replica::Replica;
@@ -46,7 +45,6 @@ pub(crate) struct Probes {
     pub(crate) round: tokio::sync::Mutex<Option<Successor>>,
     others: Mutex<Probed>,
     pub(crate) addresses: Arc<Addresses>,
-    pub(crate) links: Mutex<BTreeMap<u64, Link>>,
 }
 
 impl Probes {
@@ -55,7 +53,6 @@ impl Probes {
             round: tokio::sync::Mutex::new(fence),
             others: Mutex::default(),
             addresses: Addresses::read(dir),
-            links: Mutex::default(),
         }
     }
 }
@@ -125,7 +122,7 @@ async fn ask(
             None => replica.peers.probe(other, None, deadline).await.ok(),
         };
         let took = told.as_ref().map(|_| began.elapsed());
-        replica.probes.links.lock().entry(other.member).or_default().note(took);
+        replica.peers.link(other.member).note(took);
         Some((other.clone(), told?))
     });
     join_all(asked).await.into_iter().flatten().collect()

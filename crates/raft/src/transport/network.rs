@@ -179,12 +179,15 @@ impl Link {
             request.entries.is_empty() && !peers.askers.is_waiting(to)
         };
         let broken = self.peers.followers.streams(to);
+        let peers = Arc::clone(&self.peers);
         let (input, lent) = lent::lend(input);
         let outbound = stream::once(async { first })
             .chain(piggyback::merged(input, may_wait))
             .map(move |request| {
                 owing.fetch_add(1, Ordering::Relaxed);
-                pb::AppendRequest { header: header.take(), record: wire::encode_append(&request) }
+                let record = wire::encode_append(&request);
+                peers.link(to).sent_bytes += record.len();
+                pb::AppendRequest { header: header.take(), record }
             })
             .take_until(async move { faults.cut_of(me, to).await });
         let opened = tokio::time::timeout(STREAM_STALL, client.append(outbound))

@@ -59,6 +59,7 @@ pub(crate) struct Peers {
     channels: Mutex<BTreeMap<(String, Purpose), Channel>>,
     /// Members at whose address another one answers, and what that one says.
     strangers: Mutex<BTreeMap<u64, String>>,
+    pub(crate) links: Mutex<BTreeMap<u64, crate::Link>>,
 }
 
 impl Peers {
@@ -73,6 +74,7 @@ impl Peers {
             fence: watch::Sender::new(None),
             channels: Mutex::default(),
             strangers: Mutex::default(),
+            links: Mutex::default(),
         }
     }
 
@@ -178,11 +180,16 @@ impl Peers {
         answer
     }
 
+    pub(crate) fn link(&self, member: u64) -> parking_lot::MappedMutexGuard<'_, crate::Link> {
+        parking_lot::MutexGuard::map(self.links.lock(), |links| links.entry(member).or_default())
+    }
+
     /// Forgets all but these members.
     pub(crate) fn retain(&self, members: &[Member]) {
         self.disconnect(|address| members.iter().all(|member| member.peer_address != address));
         let is_member = |number| members.iter().any(|member| member.member == number);
         self.strangers.lock().retain(|number, _| is_member(*number));
+        self.links.lock().retain(|number, _| is_member(*number));
         self.followers.retain(is_member);
     }
 

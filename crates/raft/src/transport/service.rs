@@ -161,6 +161,7 @@ impl pb::raft_service_server::RaftService for Service {
         let mut inbound = request.into_inner();
         let first = inbound.message().await?.ok_or_else(|| Status::invalid_argument("empty"))?;
         let from = self.check(first.header)?;
+        self.replica.peers.link(from).received_bytes += first.record.len();
         let first = wire::decode_append(&first.record).map_err(bad)?;
         let heard = Arc::clone(&self.replica);
         let raft = self.raft()?;
@@ -172,6 +173,7 @@ impl pb::raft_service_server::RaftService for Service {
         let peers = Arc::clone(&self.replica.peers);
         let requests = stream::once(async { first })
             .chain(inbound.scan(breaking, move |breaking, message| {
+                peers.link(from).received_bytes += message.as_ref().map_or(0, |it| it.record.len());
                 let request = peers.refuse_if_fenced().and_then(|()| read_append(message));
                 std::future::ready(match request {
                     Ok(request) => Some(request),

@@ -66,6 +66,12 @@ fn network(page: &mut Page, core: &Core, traffic: &Traffic) {
     let links = links.iter().map(|(member, link)| (format!("{member:x}"), link));
     let failures = links.clone().map(|(to, link)| (to, link.failures));
     page.counters(("etcd_network_peer_sent_failures_total", "To"), "Unanswered probes", failures);
+    let bytes = |of: fn(&raft::Link) -> usize| {
+        links.clone().map(move |(peer, link)| (peer, u64::try_from(of(link)).unwrap_or(u64::MAX)))
+    };
+    let (sent, received) = (bytes(|link| link.sent_bytes), bytes(|link| link.received_bytes));
+    page.counters(("etcd_network_peer_sent_bytes_total", "To"), "Log entries sent", sent);
+    page.counters(("etcd_network_peer_received_bytes_total", "From"), "Entries received", received);
     let times = links.map(|(to, link)| (vec![("To", to)], link.round_trips.0.clone()));
     let times = Series(MetricType::Histogram, times.collect());
     page.add("etcd_network_peer_round_trip_time_seconds", "Time of one probe", times);
