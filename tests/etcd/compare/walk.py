@@ -95,13 +95,14 @@ class Walk:
     def compact(self) -> None:
         for stream in self.streams:
             stream.settle()  # or it is a race whether a watch is overtaken
-        self.pair.call("Compact", revision=self.draw.revision(), physical=self.draw.chance(30))
+        revision, physical = self.draw.revision(), self.draw.chance(30)
+        # Of two changes to one key at the compacted revision etcd loses one, and may crash.
+        if revision not in self.rewritten:
+            self.pair.call("Compact", revision=revision, physical=physical)
 
     def watch(self) -> None:
-        fields, compacted = self.draw.watch(), self.pair.compactions[-1]
-        # Of two changes to one key at the compacted revision, etcd sooner or later loses one.
-        if fields.get("start_revision") != compacted or compacted not in self.rewritten:
-            self.draw.one_of(*self.streams).create(fields)
+        fields = self.draw.watch()
+        self.draw.one_of(*self.streams).create(fields)
 
     def cancel(self) -> None:
         stream = self.draw.one_of(*self.streams)
