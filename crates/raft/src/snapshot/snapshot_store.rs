@@ -4,6 +4,8 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
@@ -24,6 +26,7 @@ pub(crate) struct SnapshotStore {
     newest: Mutex<Option<SnapshotFile>>,
     /// Held while files are listed, renamed or removed.
     names: Mutex<()>,
+    yields: Arc<AtomicBool>,
 }
 
 impl SnapshotStore {
@@ -37,7 +40,12 @@ impl SnapshotStore {
                 fs::remove_file(&path).map_err(StartError::io(fail()))?;
             }
         }
-        Ok(Self { dir, newest: Mutex::new(None), names: Mutex::new(()) })
+        Ok(Self { dir, newest: Mutex::new(None), names: Mutex::new(()), yields: Arc::default() })
+    }
+
+    /// Whether snapshots are written slowly, to leave the disk to the log.
+    pub(crate) fn yield_to_log(&self, yields: bool) {
+        self.yields.store(yields, Ordering::Relaxed);
     }
 
     /// The files, newest first; none was looked into.
@@ -80,8 +88,8 @@ impl SnapshotStore {
         job: Box<dyn SnapshotJob>,
     ) -> Result<SnapshotFile, SnapshotError> {
         let temporary = self.dir.join(format!("written{TEMPORARY}"));
-        let write =
-            || snapshot_file::write(&mut PacedFile::create(&temporary)?, cluster, meta, job);
+        let create = || PacedFile::yielding(&temporary, Arc::clone(&self.yields));
+        let write = || snapshot_file::write(&mut create()?, cluster, meta, job);
         // Half a file would take the room that the log needs. The next start removes it as well.
         write().inspect_err(|_| _ = fs::remove_file(&temporary))?;
         // Read back what was written: a purge will rely on it.

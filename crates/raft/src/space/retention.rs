@@ -13,6 +13,8 @@ use crate::space::disk::{RESERVE_BYTES, Usage};
 
 /// A busy log grows by tens of megabytes a second.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// For so long after a write, the next is expected.
+const BUSY: Duration = Duration::from_millis(500);
 /// A large state is written again only after so much log that this is worth it: a share of its
 /// bytes, or entries that take about as long to replay as it takes to read.
 const SNAPSHOT_SHARE: u64 = 4;
@@ -27,6 +29,7 @@ const PURGE_ENTRIES: u64 = 1_024;
 /// Runs until the member stops.
 pub(crate) async fn watch(replica: Arc<Replica>) {
     replica.tasks_end.run_until_cancelled(run(&replica)).await;
+    replica.snapshots.yield_to_log(false);
 }
 
 /// Ends when the core has stopped.
@@ -37,10 +40,14 @@ async fn run(replica: &Arc<Replica>) -> Option<()> {
     loop {
         let low = usage(replica).await;
         replica.disk.note(low);
-        replica.throttle.set(headroom(replica, low));
+        let headroom = headroom(replica, low);
+        replica.throttle.set(headroom);
         if applied != replica.status.applied() {
             (applied, quiet_since) = (replica.status.applied(), Instant::now());
         }
+        // Not once writes would have to wait for the snapshot.
+        let has_room = low.is_none() && headroom.is_none();
+        replica.snapshots.yield_to_log(has_room && quiet_since.elapsed() < BUSY);
         let is_quiet = quiet_since.elapsed() >= options.snapshot_quiet;
         let mut due_bytes = due_bytes(replica, low.is_some(), is_quiet);
         if replica.disk.is_full() && asked_at.elapsed() >= options.snapshot_quiet {
