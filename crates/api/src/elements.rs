@@ -11,7 +11,7 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 use tonic::body::Body;
 use tonic::codegen::http::Request;
 
-use crate::limits::CLIENT_MESSAGE_BYTES_MAX;
+use crate::limits::IMPORT_MESSAGE_BYTES_MAX;
 use crate::status;
 
 /// In all lists of a message together. A full message has ten bytes for each.
@@ -26,7 +26,7 @@ pub(crate) fn counted(request: Request<Body>) -> Request<Body> {
     let mut check = move |mut bytes: &[u8]| {
         while !bytes.is_empty() {
             let piece = framing.take(&mut bytes);
-            if !(2 * ELEMENTS_MAX..=CLIENT_MESSAGE_BYTES_MAX).contains(&framing.length()) {
+            if !(2 * ELEMENTS_MAX..=IMPORT_MESSAGE_BYTES_MAX).contains(&framing.length()) {
                 continue;
             }
             message.extend_from_slice(piece);

@@ -6,6 +6,8 @@ pub(crate) use coordinator::limits::{READ_WAIT_MAX, SUBMISSIONS_MAX};
 
 /// Largest message a client may send, in bytes.
 pub(crate) const CLIENT_MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The same for a step of an import, which has to hold the largest value.
+pub(crate) const IMPORT_MESSAGE_BYTES_MAX: usize = 15 * 1024 * 1024;
 /// Rows in one page of a list.
 pub(crate) const PAGE_ROWS_MAX: usize = 1_000;
 /// Rows in one page when the caller names none.

@@ -8,6 +8,7 @@ use proto::v1::admin_service_server::AdminServiceServer;
 use proto::v1::channel_service_server::ChannelServiceServer;
 use proto::v1::collection_service_server::CollectionServiceServer;
 use proto::v1::event_service_server::EventServiceServer;
+use proto::v1::key_space_service_server::KeySpaceServiceServer;
 use proto::v1::node_service_server::NodeServiceServer;
 use proto::v1::placement_service_server::PlacementServiceServer;
 use proto::v1::resource_group_service_server::ResourceGroupServiceServer;
@@ -19,7 +20,7 @@ use super::placement::{self, resource_groups};
 use super::{
     ApiContext, admin, channels, collections, events, maintenance, nodes, roles, status, users,
 };
-use crate::{elements, health, limits};
+use crate::{elements, health, key_space, limits};
 
 /// What an operator needs to look at a fenced member, save its data and lift the fence.
 const WHILE_FENCED: &str = "Identify GetVersion GetCaller GetStatus ListMembers GetWitness
@@ -50,12 +51,14 @@ pub async fn serve(listener: Listener, api: Arc<ApiContext>) {
     let collections = CollectionServiceServer::new(collections::Collections(Arc::clone(&api)));
     let groups = ResourceGroupServiceServer::new(resource_groups::ResourceGroups(Arc::clone(&api)));
     let placement = PlacementServiceServer::new(placement::Placement(Arc::clone(&api)));
+    let keys = KeySpaceServiceServer::new(key_space::KeySpace(Arc::clone(&api)));
     let services = Routes::new(nodes.max_decoding_message_size(max))
         .add_service(channels.max_decoding_message_size(max))
         .add_service(events.max_decoding_message_size(max))
         .add_service(collections.max_decoding_message_size(max))
         .add_service(groups.max_decoding_message_size(max))
         .add_service(placement.max_decoding_message_size(max))
+        .add_service(keys.max_decoding_message_size(limits::IMPORT_MESSAGE_BYTES_MAX))
         .add_service(UserServiceServer::new(users::Users(Arc::clone(&api))))
         .add_service(maintenance::service(Arc::clone(&api)))
         .add_service(AdminServiceServer::new(admin::Admin(api)).max_decoding_message_size(max))

@@ -21,6 +21,10 @@ const TABLE: Table = &[
             RefreshTarget"),
     ]),
     ("quorate.v1.EventService", &[(READ, "Watch ListEvents")]),
+    ("quorate.v1.KeySpaceService", &[
+        (READ, "DescribeKeySpace"),
+        (ADMINISTER, "ImportKeys FreezeKeys AllowNewMilvus AllowCleanup"),
+    ]),
     ("quorate.v1.MaintenanceService", &[
         // Has to answer where the caller's token is unknown: in another group, or in none.
         (Needs::Nothing, "Identify"),
@@ -54,7 +58,7 @@ const TABLE: Table = &[
 
 const STREAMS: &str = "Session Watch WatchCleanups WatchShardLeaders SaveSnapshot Backup Restore
     ServerReflectionInfo";
-const AUDITED: &str = "ChangeMembers TransferLeader SaveSnapshot Backup Unfence";
+const AUDITED: &str = "ChangeMembers TransferLeader SaveSnapshot Backup Unfence AllowCleanup";
 
 pub(crate) fn rules() -> Rules {
     Rules::by_path(TABLE, STREAMS, AUDITED, |rule| Rule {

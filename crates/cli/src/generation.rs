@@ -5,9 +5,9 @@ use clap::Args;
 use console::{Code, Failure, Output, pairs, render};
 use server::restore::{Backup, Contents, GENERATION_MAX, Reach};
 
-pub(crate) const MILVUS_WARNING: &str = "if a Milvus uses this group: stop it, and turn its \
-    garbage collection off (dataCoord.enableGarbageCollection: false) before it starts again, or \
-    it deletes every file that is newer than this state";
+pub(crate) const MILVUS_WARNING: &str = "if a Milvus uses this group: stop it first, or it deletes \
+    every file that is newer than this state. From its next start its garbage collection is off \
+    (dataCoord.enableGarbageCollection), until `quorate milvus allow-cleanup`";
 
 #[derive(Debug, Args)]
 pub(crate) struct Generation {

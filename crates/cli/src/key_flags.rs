@@ -52,6 +52,9 @@ pub(crate) struct KeyFlags {
     /// Networks that may call milvus.listen.
     #[arg(long, value_name = "NETWORK,...")]
     milvus_allow: Option<String>,
+    /// A new Milvus needs `quorate milvus new`.
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    milvus_require_consent: Option<String>,
     /// File of the authorities that are trusted (PEM).
     #[arg(long, value_name = "FILE")]
     tls_ca: Option<String>,
@@ -168,6 +171,7 @@ impl KeyFlags {
             ("milvus.advertise", &self.milvus_advertise),
             ("milvus.root", &self.milvus_root),
             ("milvus.allow", &self.milvus_allow),
+            ("milvus.require_consent", &self.milvus_require_consent),
             ("tls.ca", &self.tls_ca),
             ("tls.cert", &self.tls_cert),
             ("tls.key", &self.tls_key),

@@ -34,6 +34,16 @@ pub trait Door: Debug + Send + Sync {
         None
     }
 
+    /// Whether it writes keys of its own as leader, which could replace imported ones.
+    fn holds_keys(&self) -> bool {
+        false
+    }
+
+    /// Whether clients get the keys from it at this member.
+    fn serves_keys(&self) -> bool {
+        false
+    }
+
     /// Adds its findings to those of `health`.
     async fn judge(&self, _core: &Core, _state: &State, _verdict: &mut Verdict) -> Loads {
         Loads::Ours

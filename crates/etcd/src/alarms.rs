@@ -33,7 +33,7 @@ impl Etcd {
         &self,
         asked: pb::AlarmRequest,
     ) -> Result<pb::AlarmResponse, Status> {
-        let (state, named) = (self.fresh().await?.state, named(&asked));
+        let (state, named) = (self.confirmed().await?.state, named(&asked));
         let header = self.header(response::header(state.keys().revision()));
         let changes = match AlarmAction::try_from(asked.action) {
             Ok(AlarmAction::Get) => {

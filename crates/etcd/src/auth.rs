@@ -26,7 +26,7 @@ impl Auth for Etcd {
         &self,
         _request: Request<AuthStatusRequest>,
     ) -> Result<Response<AuthStatusResponse>, Status> {
-        let header = self.header(response::header(self.fresh().await?.state.keys().revision()));
+        let header = self.header(response::header(self.confirmed().await?.state.keys().revision()));
         let enabled = self.core.gate.demands_login().await;
         // In etcd a token is outdated by a newer revision. Here none is, so it stays the first.
         Ok(Response::new(AuthStatusResponse { header, enabled, auth_revision: 1 }))

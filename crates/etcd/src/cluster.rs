@@ -24,7 +24,7 @@ impl Cluster for Etcd {
         let scheme = if is_encrypted { "https" } else { "http" };
         let url = |address: &String| format!("{scheme}://{address}");
         if request.into_inner().linearizable {
-            self.fresh().await?;
+            self.confirmed().await?;
         }
         let addresses = self.core.raft.service_addresses(super::SERVICE).await;
         let members = self.core.raft.status().members.into_iter().map(|seat| {
@@ -45,6 +45,15 @@ impl Cluster for Etcd {
 
 #[tonic::async_trait]
 impl Maintenance for Etcd {
+    type SnapshotStream = futures::stream::BoxStream<'static, Result<pb::SnapshotResponse, Status>>;
+
+    async fn snapshot(
+        &self,
+        _: Request<pb::SnapshotRequest>,
+    ) -> Result<Response<Self::SnapshotStream>, Status> {
+        Err(Status::unimplemented("use `quorate snapshot save`"))
+    }
+
     async fn move_leader(
         &self,
         request: Request<pb::MoveLeaderRequest>,
@@ -79,7 +88,7 @@ impl Maintenance for Etcd {
         &self,
         _request: Request<pb::StatusRequest>,
     ) -> Result<Response<pb::StatusResponse>, Status> {
-        let view = self.present()?;
+        let view = self.applied()?;
         let (status, keys) = (self.core.raft.status(), view.state.keys());
         let leader = status.leader.as_ref().map_or(0, |leader| leader.member);
         let no_leader = (leader == 0).then(|| String::from("etcdserver: no leader"));

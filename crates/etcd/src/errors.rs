@@ -125,7 +125,8 @@ pub(crate) fn keys(rejection: &KeysRejection) -> Status {
             (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded")
         }
         KeysRejection::Held => (Code::PermissionDenied, "etcdserver: permission denied"),
-        KeysRejection::Parts | KeysRejection::PlaceTaken => {
+        KeysRejection::Importing => return Status::unavailable(rejection.to_string()),
+        KeysRejection::Import(_) | KeysRejection::Parts | KeysRejection::PlaceTaken => {
             return Status::failed_precondition(rejection.to_string());
         }
     };

@@ -30,7 +30,7 @@ use tonic::codegen::http::Extensions;
 
 use crate::transaction::{answer_of, keys_answer};
 use crate::wire::{Budgets, Outgoing, SLICE, SMALL_BYTES, Turns};
-use crate::{alarms, errors, request, response, space};
+use crate::{PortConfig, alarms, errors, importing, milvus, request, response, space};
 
 /// Of an answer that cannot be left to the member that asks. Messages between members are smaller,
 /// but a leader may be asking itself.
@@ -58,6 +58,7 @@ pub(crate) async fn ask(core: &Core, call: Call) -> Result<Answer, Status> {
 /// What the etcd service adds to the core.
 #[derive(Debug, Default)]
 pub struct EtcdDoor {
+    port: Option<PortConfig>,
     turns: Turns,
     budgets: Arc<Budgets>,
     grants: AtomicU64,
@@ -84,13 +85,29 @@ impl Door for EtcdDoor {
         Some(Box::pin(space::spare_low_disks(Arc::clone(core))))
     }
 
-    async fn judge(&self, _: &Core, state: &State, verdict: &mut Verdict) -> Loads {
+    fn serves_keys(&self) -> bool {
+        self.port.is_some()
+    }
+
+    async fn judge(&self, core: &Core, state: &State, verdict: &mut Verdict) -> Loads {
         space::judge(state, space::memory_bytes(), verdict);
+        if state.keys().is_importing() {
+            importing::judge(state.keys(), verdict);
+        } else {
+            let requires_consent = self.port.is_some_and(|port| port.requires_consent);
+            milvus::judge(state, core.time(&core.views.now()), requires_consent, verdict);
+        }
         Loads::Ours
     }
 }
 
 impl EtcdDoor {
+    /// `port` is none on a member without an etcd port.
+    #[must_use]
+    pub fn new(port: Option<PortConfig>) -> Self {
+        Self { port, ..Self::default() }
+    }
+
     /// `is_followed`: the member that asks can take a large answer from its own apply.
     async fn transact(
         &self,
@@ -195,6 +212,7 @@ async fn time_to_live(forwarded: &Forwarded<'_>, asked: &pb::LeaseTimeToLiveRequ
     let view = crate::fresh(forwarded.core).await.ok();
     let view = view.filter(|view| view.term == forwarded.term.term.0);
     let view = view.ok_or_else(|| Failed::not_ready("no quorum has confirmed this leader"))?;
+    let view = importing::check(view)?;
     let (keys, lease) = (view.state.keys(), LeaseId(asked.id));
     let found = keys.lease(lease);
     let remaining_s = found.map(|_| forwarded.term.leases.remaining_s(lease).unwrap_or(0));

@@ -9,9 +9,11 @@ mod forwarded;
 #[doc(hidden)]
 pub mod fuzz;
 mod hash;
+mod importing;
 mod kv;
 mod lease;
 mod members;
+mod milvus;
 mod port;
 mod queue;
 mod request;
@@ -43,6 +45,13 @@ pub use self::port::traffic::{Calls, Traffic};
 /// Under this name the members tell each other where their clients of etcd connect.
 pub const SERVICE: &str = "etcd";
 
+/// What a member with an etcd port has set.
+#[derive(Debug, Clone, Copy)]
+pub struct PortConfig {
+    /// Whether a new Milvus needs the operator's consent.
+    pub requires_consent: bool,
+}
+
 /// What every call of this service needs.
 #[derive(Debug, Clone)]
 struct Etcd {
@@ -52,12 +61,14 @@ struct Etcd {
     hub: Arc<watch::Hub>,
     budgets: Arc<wire::Budgets>,
     turns: wire::Turns,
+    requires_consent: bool,
 }
 
 impl Etcd {
-    fn new(core: Arc<Core>, stop: CancellationToken) -> Self {
+    fn new(core: Arc<Core>, config: PortConfig, stop: CancellationToken) -> Self {
         let hub = watch::Hub::start(&core.views, stop.clone());
-        Self { core, stop, hub, budgets: Arc::default(), turns: wire::Turns::default() }
+        let (budgets, turns) = Default::default();
+        Self { core, stop, hub, budgets, turns, requires_consent: config.requires_consent }
     }
 
     /// For the answer to a request of the current caller.
@@ -78,11 +89,22 @@ impl Etcd {
 
     /// A view in which everything is that was acknowledged before this call.
     async fn fresh(&self) -> Result<View, Status> {
+        self.opened().await?;
+        importing::check(self.confirmed().await?)
+    }
+
+    /// The same, also during an import: for what is not about keys.
+    async fn confirmed(&self) -> Result<View, Status> {
         fresh(&self.core).await
     }
 
     /// What this member has.
     fn present(&self) -> Result<View, Status> {
+        importing::check(self.applied()?)
+    }
+
+    /// The same, also during an import.
+    fn applied(&self) -> Result<View, Status> {
         let view = self.core.views.now();
         check_level(&view.state)?;
         Ok(view)
@@ -111,9 +133,15 @@ fn check_level(state: &State) -> Result<(), Status> {
 }
 
 /// Serves the etcd port until `stop`.
-pub async fn serve(listener: Listener, core: Arc<Core>, metrics: Metrics, stop: CancellationToken) {
+pub async fn serve(
+    listener: Listener,
+    core: Arc<Core>,
+    config: PortConfig,
+    metrics: Metrics,
+    stop: CancellationToken,
+) {
     let told = net::host::spawn(tell_level(Arc::clone(&core)));
-    let etcd = Etcd::new(Arc::clone(&core), stop.clone());
+    let etcd = Etcd::new(Arc::clone(&core), config, stop.clone());
     let services = Routes::new(wire::Server::<kv::Kv>::new(&etcd))
         .add_service(pb::auth_server::AuthServer::new(etcd.clone()))
         .add_service(wire::Server::<watch::Watch>::new(&etcd))

@@ -10,8 +10,8 @@ use coordinator::Core;
 use coordinator::verdict::findings::{Reason, Verdict};
 use state::command::{Command, Request};
 use state::ids::Text;
-use state::keys::AlarmKind;
 use state::keys::command::KeysCommand;
+use state::keys::{Alarm, AlarmKind};
 use state::{State, level};
 use tracing::warn;
 
@@ -50,8 +50,10 @@ pub(crate) fn judge(state: &State, memory_bytes: Option<u64>, verdict: &mut Verd
             AlarmKind::NoSpace => "puts and new leases are refused",
             AlarmKind::Corrupt => "all writes of keys are refused, and no lease expires",
         };
-        let remedy =
-            "`quorate events --audit` shows who raised it; `etcdctl alarm disarm` clears it";
+        let remedy = match alarm {
+            Alarm::FREEZE => "finish the move to etcd, or run `quorate etcd unfreeze`",
+            _ => "`quorate events --audit` shows who raised it; `etcdctl alarm disarm` clears it",
+        };
         verdict.add(Reason::AlarmRaised, || (format!("alarm {alarm}: {refused}"), remedy));
     }
 }
@@ -82,6 +84,7 @@ pub(crate) async fn spare_low_disks(core: Arc<Core>) {
         if state.level() < level::WHOLE_ETCD
             || state.keys().history_size().1 <= LOW_DISK_HISTORY_BYTES
             || state.keys().has_alarm(AlarmKind::Corrupt)
+            || state.keys().is_importing()
             || !core.raft.probed().has_low_disk
         {
             continue;

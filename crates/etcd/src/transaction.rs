@@ -86,8 +86,9 @@ impl Etcd {
             return self.read(transaction, request::is_serializable(asked)).await.map(Done::Here);
         }
         let compared = compared(&transaction, &self.core.views.now().state);
-        drop(transaction);
         self.require(state::access::UserRole::Worker)?;
+        self.admit_milvus(&transaction).await?;
+        drop(transaction);
         if asked.encoded_len() > crate::sizes::request_bytes(&self.core.views.now().state) {
             return Err(errors::too_large());
         }

@@ -16,6 +16,7 @@ mod endpoints;
 mod error;
 mod events;
 mod groups;
+mod key_space;
 mod leaders;
 mod listener;
 mod maintenance;

@@ -66,6 +66,8 @@ pub struct MilvusConfig {
     pub advertise: Option<String>,
     /// Where the cluster has its keys: `etcd.rootPath` and `etcd.metaSubPath` of Milvus.
     pub root: String,
+    /// Whether a Milvus without keys here, of any root, needs `quorate milvus new`.
+    pub require_consent: bool,
 }
 
 /// Logging of this process.
@@ -157,6 +159,7 @@ impl Config {
                 advertise: layers.optional("milvus.advertise")?,
                 // Keys are made with one slash after it, whether it ends with one or not.
                 root: layers.text("milvus.root")?.trim_end_matches('/').to_owned(),
+                require_consent: layers.switch("milvus.require_consent")?,
             },
             log: LogConfig {
                 format: match layers.text("log.format")?.as_str() {

@@ -256,7 +256,7 @@ impl Listeners {
         let api = Arc::new(ApiContext::new(Arc::clone(core), config.version()));
         tasks.spawn(api::serve(self.client, Arc::clone(&api)).boxed());
         if let Some(taken) = self.etcd {
-            tasks.spawn(serve_etcd(taken, Arc::clone(core)).boxed());
+            tasks.spawn(serve_etcd(taken, Arc::clone(core), etcd_port(config)).boxed());
         }
         if let Some(listener) = self.milvus {
             tasks.spawn(
@@ -277,12 +277,17 @@ fn doors(config: &Config, bound: Bound) -> Vec<Arc<dyn Door>> {
         root: config.milvus.root.clone(),
         advertised: config.milvus.advertise.clone().unwrap_or_else(|| address.to_string()),
     });
-    vec![Arc::new(EtcdDoor::default()), Arc::new(MilvusDoor::new(milvus))]
+    let etcd = bound.etcd.map(|_| etcd_port(config));
+    vec![Arc::new(EtcdDoor::new(etcd)), Arc::new(MilvusDoor::new(milvus))]
+}
+
+const fn etcd_port(config: &Config) -> etcd::PortConfig {
+    etcd::PortConfig { requires_consent: config.milvus.require_consent }
 }
 
 /// Clients of etcd spread their calls over all members that take a connection, and repeat no write.
 /// So the port is open only while this member is part of a group, and not fenced.
-async fn serve_etcd(taken: Taken, core: Arc<Core>) {
+async fn serve_etcd(taken: Taken, core: Arc<Core>, config: etcd::PortConfig) {
     let (field, address, mut taken) = (taken.field, taken.address, Some(taken));
     let mut fence = core.raft.fence();
     loop {
@@ -311,9 +316,11 @@ async fn serve_etcd(taken: Taken, core: Arc<Core>) {
             stop.cancel();
             tokio::time::sleep(CLOSE_WAIT).await;
         };
+        let serve =
+            etcd::serve(listener, Arc::clone(&core), config, etcd_names::render, stop.clone());
         tokio::select! {
             biased;
-            () = etcd::serve(listener, Arc::clone(&core), etcd_names::render, stop.clone()) => {}
+            () = serve => {}
             () = close => {}
         }
     }

@@ -254,7 +254,7 @@ impl Measured for Leases {
         };
         renewals::report(parts, term, self, found).await;
         let state = parts.views.now().state;
-        if state.keys().has_alarm(state::keys::AlarmKind::Corrupt) {
+        if state.keys().has_alarm(state::keys::AlarmKind::Corrupt) || state.keys().is_importing() {
             return LOOK;
         }
         let due: Vec<LeaseRef> = self.meter().ended(&state, local_ms(&parts.clock)).collect();

@@ -7,6 +7,7 @@ use state::access::AccessCommand;
 use state::catalog::CatalogChange;
 use state::command::Command;
 use state::keys::command::{KeysCommand, Operation};
+use state::keys::import::Step;
 use state::overrides::command::BalanceCommand;
 use state::overrides::reason::Deed;
 use state::serving::command::QueryCommand;
@@ -55,12 +56,16 @@ fn of_keys(command: &KeysCommand) -> bool {
             transaction.operations().any(|operation| matches!(operation, Operation::Put(_)))
         }
         KeysCommand::Grant { .. } => true,
+        KeysCommand::Import(it) => {
+            matches!(&it.step, Step::Copy { changes, .. } if !changes.is_empty())
+        }
         KeysCommand::Revoke { .. }
         | KeysCommand::Compact { .. }
         | KeysCommand::LeasesObserved { .. }
         | KeysCommand::ExpireLeases { .. }
         | KeysCommand::Hold { .. }
         | KeysCommand::GiveUp { .. }
+        | KeysCommand::AllowNewMilvus { .. }
         | KeysCommand::SetAlarm { .. } => false,
     }
 }

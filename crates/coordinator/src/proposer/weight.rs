@@ -3,6 +3,7 @@
 use state::catalog::CatalogChange;
 use state::command::{Command, Request};
 use state::keys::command::{KeysCommand, Operand, Operation, Part};
+use state::keys::import::{Copied, Step};
 use state::overrides::command::BalanceCommand;
 use state::overrides::reason::Deed;
 use state::serving::command::QueryCommand;
@@ -58,7 +59,13 @@ fn weigh_keys(command: &KeysCommand) -> usize {
         KeysCommand::Grant { .. }
         | KeysCommand::Revoke { .. }
         | KeysCommand::Compact { .. }
+        | KeysCommand::AllowNewMilvus { .. }
         | KeysCommand::SetAlarm { .. } => 0,
+        KeysCommand::Import(command) => match &command.step {
+            Step::Copy { changes, .. } => changes.iter().map(Copied::bytes_about).sum(),
+            Step::Seal { leases } => leases.len() * 20,
+            Step::Begin { .. } | Step::Listed | Step::Open { .. } | Step::Abort => 0,
+        },
         KeysCommand::GiveUp { key } => key.len(),
     }
 }

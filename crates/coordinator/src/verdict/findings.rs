@@ -79,6 +79,8 @@ reasons! {
     MemberLags "member_lags" Warning,
     QuotaLow "quota_low" Warning,
     MemoryLow "memory_low" Warning,
+    Importing "importing" Warning,
+    MilvusCleanupOff "milvus_cleanup_off" Warning,
     ClockSkew "clock_skew" Warning,
     Learner "learner" Warning,
     TwoVoters "two_voters" Warning,
@@ -91,6 +93,8 @@ reasons! {
     CertificateUnusable "certificate_unusable" Warning,
     Insecure "insecure" Warning,
     CallerTurnedAway "caller_turned_away" Note,
+    MilvusNeedsConsent "milvus_needs_consent" Note,
+    MilvusBeganEmpty "milvus_began_empty" Note,
     MilvusAbsent "milvus_absent" Note,
     MilvusUnencrypted "milvus_unencrypted" Note,
 }

@@ -105,6 +105,8 @@ async fn health(etcd: &Etcd, query: Query<'_>) -> Response<Body> {
         format!("ALARM {alarm}")
     } else if query.has("serializable", Some("true")) {
         String::new()
+    } else if etcd.core.views.now().state.keys().is_importing() {
+        String::from("IMPORTING")
     } else if !has_leader(etcd) {
         String::from("RAFT NO LEADER")
     } else {
@@ -137,7 +139,8 @@ async fn failure(etcd: &Etcd, check: &str) -> Option<Status> {
             Some(Status::data_loss("alarm activated: CORRUPT"))
         }
         "linearizable_read" if !has_leader(etcd) => Some(errors::no_leader()),
-        "linearizable_read" => etcd.fresh().await.err(),
+        // During an import too: a Service has to lead here before the switch.
+        "linearizable_read" => etcd.confirmed().await.err(),
         "non_learner" if etcd.core.raft.status().state == raft::MemberState::Learner => {
             Some(Status::unavailable("this member is a learner"))
         }

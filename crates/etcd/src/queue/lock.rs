@@ -10,6 +10,7 @@ use crate::Etcd;
 #[tonic::async_trait]
 impl Lock for Etcd {
     async fn lock(&self, request: Request<LockRequest>) -> Result<Response<LockResponse>, Status> {
+        self.opened().await?;
         let LockRequest { name, lease } = request.into_inner();
         let first = self.queue_up(name, lease, None).await?;
         let (header, place) = first.ok_or_else(|| Status::unknown("mutex: session is expired"))?;
@@ -20,6 +21,7 @@ impl Lock for Etcd {
         &self,
         request: Request<UnlockRequest>,
     ) -> Result<Response<UnlockResponse>, Status> {
+        self.opened().await?;
         let header = self.run(always(delete(request.into_inner().key))).await?.header;
         Ok(Response::new(UnlockResponse { header }))
     }

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use coordinator::view::{Applied, Views};
 use parking_lot::Mutex;
-use state::keys::ChangeLog;
+use state::event::Event;
 use state::keys::command::KeyRange;
 use state::keys::record::{Change, ChangeId, KeyRevision};
+use state::keys::{ChangeLog, KeysEvent};
 use state::outcome::Outcome;
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::{Instant, interval};
@@ -124,13 +125,15 @@ impl Hub {
     /// Returns how many bytes it has kept. `has_gap`: it has not seen all that came before.
     async fn announce(&self, applied: &Applied, has_gap: bool) -> usize {
         let first = self.announced.borrow().next();
-        if applied.key_revision < first {
+        let has_gap = has_gap || imports(applied);
+        if applied.key_revision < first && !has_gap {
             return 0;
         }
         let (mut concerned, mut bytes) = (BTreeSet::new(), 0);
         let mut changes = Vec::new();
         if has_gap {
-            self.forget_before(applied.key_revision.next());
+            self.forget_before(first.max(applied.key_revision.next()));
+            self.shared.lock().recent_from = applied.key_revision.next();
             concerned.extend(self.shared.lock().index.all());
         } else if !self.shared.lock().inboxes.is_empty() {
             changes.extend(changes_of(applied).filter(|(at, _)| at.revision >= first));
@@ -203,6 +206,15 @@ impl Drop for Subscription {
             self.remove(watch);
         }
     }
+}
+
+/// An import writes keys without changes, and its revisions may be lower than those before it.
+fn imports(applied: &Applied) -> bool {
+    let is_import = |event: &Event| {
+        matches!(event, Event::Keys(KeysEvent::ImportAdvanced(_) | KeysEvent::KeySpaceEmptied))
+    };
+    let mut outcomes = applied.entries.iter().flat_map(|(_, outcomes)| &outcomes.0);
+    outcomes.any(|it| matches!(it, Outcome::Accepted(it) if it.record.events.iter().any(is_import)))
 }
 
 fn changes_of(applied: &Applied) -> impl Iterator<Item = &(ChangeId, Arc<Change>)> {

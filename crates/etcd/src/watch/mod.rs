@@ -219,6 +219,7 @@ impl Stream {
     /// all up to the returned revision, and none has heard of a later one.
     async fn round(&mut self) -> Result<KeyRevision, Status> {
         let (revision, concerned) = self.subscription.take();
+        self.etcd.present()?;
         for (watch_id, first) in concerned {
             if let Some(Some(watched)) = self.watches.get_mut(&watch_id)
                 && self.due.insert(watch_id)
@@ -321,7 +322,7 @@ impl Watched {
     /// Changes that include all that it has yet to hear; or else where the history begins.
     fn source(&self, etcd: &Etcd) -> Result<ChangeLog, KeyRevision> {
         let state = etcd.core.views.now().state;
-        let (keys, kept) = (state.keys(), state.keys().kept_from());
+        let (keys, kept) = (state.keys(), state.keys().watchable_from());
         // At the compacted revision itself the history lacks the former values.
         if self.next <= kept
             && self.next > self.created

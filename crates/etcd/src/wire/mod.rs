@@ -65,6 +65,9 @@ impl<M: Methods> Service<Request<Body>> for Server<M> {
         let (etcd, uri) = (self.0.clone(), request.uri().clone());
         Box::pin(async move {
             let method = uri.path().rsplit('/').next().unwrap_or_default();
+            if let Err(status) = etcd.opened().await {
+                return Ok(status.into_http());
+            }
             Ok(M::call(etcd, method, request).await.unwrap_or_else(Status::into_http))
         })
     }

@@ -74,6 +74,10 @@ impl Door for MilvusDoor {
         findings::judge(self, core, state, verdict).await
     }
 
+    fn holds_keys(&self) -> bool {
+        self.config.is_some()
+    }
+
     /// The growing segments that shard leaders last reported.
     fn explain(&self, about: &dyn Fn(CollectionId, NodeId) -> bool) -> Vec<String> {
         let all = self.seat.leader().map(|leader| leader.growing()).unwrap_or_default();

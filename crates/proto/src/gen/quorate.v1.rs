@@ -7064,6 +7064,743 @@ pub mod event_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeySpaceChanged {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeKeySpaceRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    /// Reads every key, for `key_fingerprint`.
+    #[prost(bool, tag = "2")]
+    pub hash_keys: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DescribeKeySpaceResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    #[prost(int64, tag = "2")]
+    pub revision: i64,
+    #[prost(uint64, tag = "3")]
+    pub keys: u64,
+    #[prost(uint64, tag = "4")]
+    pub leases: u64,
+    /// As the quota counts them.
+    #[prost(uint64, tag = "5")]
+    pub bytes: u64,
+    #[prost(uint64, tag = "6")]
+    pub quota_bytes: u64,
+    #[prost(bool, tag = "7")]
+    pub frozen: bool,
+    #[prost(enumeration = "ImportPhase", tag = "8")]
+    pub phase: i32,
+    #[prost(uint64, tag = "9")]
+    pub source: u64,
+    /// All changes of the source up to this revision are here.
+    #[prost(int64, tag = "10")]
+    pub through: i64,
+    #[prost(bytes = "bytes", tag = "11")]
+    pub last_key: ::prost::bytes::Bytes,
+    /// Sums of hashes, to compare with the source.
+    #[prost(bytes = "bytes", tag = "12")]
+    pub key_fingerprint: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "13")]
+    pub lease_fingerprint: ::prost::bytes::Bytes,
+    /// Whether `milvus.listen` is set on the member that answers.
+    #[prost(bool, tag = "14")]
+    pub is_query_coordinator: bool,
+    /// Meta roots, such as by-dev/meta; at most 1,000, like the next.
+    #[prost(bytes = "bytes", repeated, tag = "15")]
+    pub milvus_roots: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(message, repeated, tag = "16")]
+    pub paused_cleanups: ::prost::alloc::vec::Vec<PausedCleanup>,
+    #[prost(bool, tag = "17")]
+    pub allows_new_milvus: bool,
+    /// Whether `etcd_listen` is set on the member that answers.
+    #[prost(bool, tag = "18")]
+    pub serves_etcd: bool,
+}
+/// A setting of Milvus' garbage collection that a restore has switched off.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PausedCleanup {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    /// The user's own value.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub former: ::core::option::Option<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImportKeysRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    /// Drawn by the caller. After `begin`, the steps of other runs are refused.
+    #[prost(uint64, tag = "2")]
+    pub run: u64,
+    /// One more than that of the run's step before; a step that is repeated counts once.
+    #[prost(uint64, tag = "3")]
+    pub number: u64,
+    #[prost(oneof = "import_keys_request::Step", tags = "4, 5, 6, 7, 8, 9")]
+    pub step: ::core::option::Option<import_keys_request::Step>,
+}
+/// Nested message and enum types in `ImportKeysRequest`.
+pub mod import_keys_request {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Begin {
+        /// Its cluster id. An unfinished import of another source refuses this.
+        #[prost(uint64, tag = "1")]
+        pub source: u64,
+        /// False: what was copied is dropped.
+        #[prost(bool, tag = "2")]
+        pub resumes: bool,
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Changes {
+        /// At most 20,000: listed keys, or changes in their order.
+        #[prost(message, repeated, tag = "1")]
+        pub changes: ::prost::alloc::vec::Vec<super::ImportedKey>,
+        /// With them, all changes up to this revision are here.
+        #[prost(int64, tag = "2")]
+        pub through: i64,
+    }
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Listed {}
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Seal {
+        /// Granted seconds by id.
+        #[prost(map = "int64, int64", tag = "1")]
+        pub leases: ::std::collections::HashMap<i64, i64>,
+    }
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Open {
+        /// As after a restore: revisions jump, and Milvus collects no garbage.
+        #[prost(bool, tag = "1")]
+        pub is_stale: bool,
+    }
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Abort {}
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Step {
+        #[prost(message, tag = "4")]
+        Begin(Begin),
+        #[prost(message, tag = "5")]
+        Changes(Changes),
+        #[prost(message, tag = "6")]
+        Listed(Listed),
+        #[prost(message, tag = "7")]
+        Seal(Seal),
+        #[prost(message, tag = "8")]
+        Open(Open),
+        #[prost(message, tag = "9")]
+        Abort(Abort),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportedKey {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub value: ::prost::bytes::Bytes,
+    #[prost(int64, tag = "3")]
+    pub create_revision: i64,
+    #[prost(int64, tag = "4")]
+    pub mod_revision: i64,
+    #[prost(int64, tag = "5")]
+    pub version: i64,
+    #[prost(int64, tag = "6")]
+    pub lease: i64,
+    /// Place among the changes of its revision.
+    #[prost(uint32, tag = "7")]
+    pub order: u32,
+    #[prost(bool, tag = "8")]
+    pub deleted: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FreezeKeysRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(bool, tag = "2")]
+    pub frozen: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AllowNewMilvusRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    /// Without it, a group that has a Milvus only takes note that this one is wanted.
+    #[prost(bool, tag = "2")]
+    pub another: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AllowCleanupRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ImportPhase {
+    /// There is no import, and none was opened.
+    Unspecified = 0,
+    /// The keys up to `last_key` are here.
+    Listing = 1,
+    /// All keys are here.
+    Following = 2,
+    /// The source has stopped changing and was found equal.
+    Sealed = 3,
+    Open = 4,
+}
+impl ImportPhase {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "IMPORT_PHASE_UNSPECIFIED",
+            Self::Listing => "IMPORT_PHASE_LISTING",
+            Self::Following => "IMPORT_PHASE_FOLLOWING",
+            Self::Sealed => "IMPORT_PHASE_SEALED",
+            Self::Open => "IMPORT_PHASE_OPEN",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "IMPORT_PHASE_UNSPECIFIED" => Some(Self::Unspecified),
+            "IMPORT_PHASE_LISTING" => Some(Self::Listing),
+            "IMPORT_PHASE_FOLLOWING" => Some(Self::Following),
+            "IMPORT_PHASE_SEALED" => Some(Self::Sealed),
+            "IMPORT_PHASE_OPEN" => Some(Self::Open),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod key_space_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value
+    )]
+    use tonic::codegen::http::Uri;
+    use tonic::codegen::*;
+    /// Moves the keys of an etcd in and out, and guards the files of a Milvus. The keys themselves are served on the etcd port.
+    #[derive(Debug, Clone)]
+    pub struct KeySpaceServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl KeySpaceServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> KeySpaceServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> KeySpaceServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                    http::Request<tonic::body::Body>,
+                    Response = http::Response<
+                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    >,
+                >,
+            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
+                Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            KeySpaceServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        pub async fn describe_key_space(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DescribeKeySpaceRequest>,
+        ) -> std::result::Result<tonic::Response<super::DescribeKeySpaceResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.KeySpaceService/DescribeKeySpace",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.KeySpaceService", "DescribeKeySpace"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// One step of an import. Needs behaviour level 7, as do the next two.
+        pub async fn import_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ImportKeysRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.KeySpaceService/ImportKeys");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.KeySpaceService", "ImportKeys"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Raises or clears the alarm CORRUPT, which stops all writes of keys and the expiry of leases.
+        pub async fn freeze_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FreezeKeysRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.KeySpaceService/FreezeKeys");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.KeySpaceService", "FreezeKeys"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Lets one Milvus begin that has no keys here.
+        pub async fn allow_new_milvus(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AllowNewMilvusRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.KeySpaceService/AllowNewMilvus");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.KeySpaceService", "AllowNewMilvus"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Gives a setting of `paused_cleanups` its former value.
+        pub async fn allow_cleanup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AllowCleanupRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.KeySpaceService/AllowCleanup");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.KeySpaceService", "AllowCleanup"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod key_space_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with KeySpaceServiceServer.
+    #[async_trait]
+    pub trait KeySpaceService: std::marker::Send + std::marker::Sync + 'static {
+        async fn describe_key_space(
+            &self,
+            request: tonic::Request<super::DescribeKeySpaceRequest>,
+        ) -> std::result::Result<tonic::Response<super::DescribeKeySpaceResponse>, tonic::Status>;
+        /// One step of an import. Needs behaviour level 7, as do the next two.
+        async fn import_keys(
+            &self,
+            request: tonic::Request<super::ImportKeysRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status>;
+        /// Raises or clears the alarm CORRUPT, which stops all writes of keys and the expiry of leases.
+        async fn freeze_keys(
+            &self,
+            request: tonic::Request<super::FreezeKeysRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status>;
+        /// Lets one Milvus begin that has no keys here.
+        async fn allow_new_milvus(
+            &self,
+            request: tonic::Request<super::AllowNewMilvusRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status>;
+        /// Gives a setting of `paused_cleanups` its former value.
+        async fn allow_cleanup(
+            &self,
+            request: tonic::Request<super::AllowCleanupRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status>;
+    }
+    /// Moves the keys of an etcd in and out, and guards the files of a Milvus. The keys themselves are served on the etcd port.
+    #[derive(Debug)]
+    pub struct KeySpaceServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> KeySpaceServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for KeySpaceServiceServer<T>
+    where
+        T: KeySpaceService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/quorate.v1.KeySpaceService/DescribeKeySpace" => {
+                    #[allow(non_camel_case_types)]
+                    struct DescribeKeySpaceSvc<T: KeySpaceService>(pub Arc<T>);
+                    impl<T: KeySpaceService>
+                        tonic::server::UnaryService<super::DescribeKeySpaceRequest>
+                        for DescribeKeySpaceSvc<T>
+                    {
+                        type Response = super::DescribeKeySpaceResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DescribeKeySpaceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as KeySpaceService>::describe_key_space(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DescribeKeySpaceSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.KeySpaceService/ImportKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct ImportKeysSvc<T: KeySpaceService>(pub Arc<T>);
+                    impl<T: KeySpaceService> tonic::server::UnaryService<super::ImportKeysRequest>
+                        for ImportKeysSvc<T>
+                    {
+                        type Response = super::KeySpaceChanged;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ImportKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as KeySpaceService>::import_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ImportKeysSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.KeySpaceService/FreezeKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct FreezeKeysSvc<T: KeySpaceService>(pub Arc<T>);
+                    impl<T: KeySpaceService> tonic::server::UnaryService<super::FreezeKeysRequest>
+                        for FreezeKeysSvc<T>
+                    {
+                        type Response = super::KeySpaceChanged;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FreezeKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as KeySpaceService>::freeze_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FreezeKeysSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.KeySpaceService/AllowNewMilvus" => {
+                    #[allow(non_camel_case_types)]
+                    struct AllowNewMilvusSvc<T: KeySpaceService>(pub Arc<T>);
+                    impl<T: KeySpaceService>
+                        tonic::server::UnaryService<super::AllowNewMilvusRequest>
+                        for AllowNewMilvusSvc<T>
+                    {
+                        type Response = super::KeySpaceChanged;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AllowNewMilvusRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as KeySpaceService>::allow_new_milvus(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AllowNewMilvusSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.KeySpaceService/AllowCleanup" => {
+                    #[allow(non_camel_case_types)]
+                    struct AllowCleanupSvc<T: KeySpaceService>(pub Arc<T>);
+                    impl<T: KeySpaceService> tonic::server::UnaryService<super::AllowCleanupRequest>
+                        for AllowCleanupSvc<T>
+                    {
+                        type Response = super::KeySpaceChanged;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AllowCleanupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as KeySpaceService>::allow_cleanup(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AllowCleanupSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => Box::pin(async move {
+                    let mut response = http::Response::new(tonic::body::Body::default());
+                    let headers = response.headers_mut();
+                    headers.insert(
+                        tonic::Status::GRPC_STATUS,
+                        (tonic::Code::Unimplemented as i32).into(),
+                    );
+                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+                    Ok(response)
+                }),
+            }
+        }
+    }
+    impl<T> Clone for KeySpaceServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "quorate.v1.KeySpaceService";
+    impl<T> tonic::server::NamedService for KeySpaceServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IdentifyRequest {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

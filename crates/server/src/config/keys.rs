@@ -67,6 +67,7 @@ pub const KEYS: &[Key] = &[
     optional("milvus.advertise", Kind::Address, "address told to Milvus; unset: the bound one"),
     key("milvus.root", Kind::Path, "by-dev/meta", "where the Milvus cluster has its keys"),
     key("milvus.allow", Kind::Networks, "127.0.0.0/8,::1", "networks that may call milvus.listen"),
+    key("milvus.require_consent", Kind::Switch, "false", "a new Milvus needs `quorate milvus new`"),
     optional("tls.ca", Kind::Path, "file of the authorities that are trusted (PEM)"),
     optional("tls.cert", Kind::Path, "file of this member's certificate (PEM)"),
     optional("tls.key", Kind::Path, "file of this member's private key (PEM)"),

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::answer::KeysAnswer;
 use super::command::{KeysCommand, Operation};
 use super::events::KeysEvent;
+use super::import::{ImportCommand, Step};
 use super::reject::KeysRejection;
 use super::tables::Keys;
 use crate::event::Event;
@@ -30,6 +31,11 @@ pub struct Alarm {
     pub kind: AlarmKind,
     /// Any number that its caller gave.
     pub member: u64,
+}
+
+impl Alarm {
+    /// What a switch raises, in an etcd or here. Its number tells it from real corruption.
+    pub const FREEZE: Self = Self { kind: AlarmKind::Corrupt, member: 7_420 };
 }
 
 impl Keys {
@@ -59,13 +65,16 @@ pub(super) fn check(keys: &Keys, command: &KeysCommand) -> Result<(), KeysReject
             !transaction.only_reads(),
             transaction.operations().any(|it| matches!(it, Operation::Put(_))),
         ),
-        KeysCommand::Grant { .. } => (true, true),
+        KeysCommand::Import(ImportCommand { step: Step::Abort, .. }) => (false, false),
+        KeysCommand::Grant { .. } | KeysCommand::Import(_) => (true, true),
         KeysCommand::Revoke { .. }
         | KeysCommand::Compact { .. }
         | KeysCommand::ExpireLeases { .. }
         | KeysCommand::Hold { .. }
         | KeysCommand::GiveUp { .. } => (true, false),
-        KeysCommand::LeasesObserved { .. } | KeysCommand::SetAlarm { .. } => (false, false),
+        KeysCommand::LeasesObserved { .. }
+        | KeysCommand::SetAlarm { .. }
+        | KeysCommand::AllowNewMilvus { .. } => (false, false),
     };
     let stops = |kind: &AlarmKind| match kind {
         AlarmKind::NoSpace => adds,

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::alarm::Alarm;
+use super::import::ImportCommand;
 use super::record::{KeyRevision, LeaseId, LeaseRef};
 use crate::epoch::Term;
 use crate::octets::Octets;
@@ -58,6 +59,10 @@ pub enum KeysCommand {
     GiveUp { key: Octets },
     /// An alarm is raised or cleared.
     SetAlarm { alarm: Alarm, is_raised: bool },
+    /// A step of an import.
+    Import(ImportCommand),
+    /// One new Milvus may begin; with `another` also beside those that are there.
+    AllowNewMilvus { another: bool },
 }
 
 /// Some compares, and what happens when all of them hold, or else. Transactions inside it are not

@@ -6,8 +6,9 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::alarm::Alarm;
+use super::import::{Copied, Import};
 use super::record::{ChangeId, KeyRevision, LeaseId, LeaseRef};
-use crate::epoch::Term;
+use crate::epoch::{Revision, Term, Timestamp};
 use crate::octets::Octets;
 
 /// Deleted keys that readers of the history are told.
@@ -71,6 +72,24 @@ pub enum KeysEvent {
     },
     /// An alarm was raised or cleared.
     AlarmChanged { alarm: Alarm, is_raised: bool },
+    /// An import begins or is aborted: all but the alarms is as in a new group.
+    KeySpaceEmptied,
+    /// Keys of an import were written with their numbers, and without a history.
+    KeysCopied {
+        /// Empty where the event is kept for readers.
+        changes: Vec<Copied>,
+        count: u64,
+        /// The key space is at least here.
+        revision: KeyRevision,
+    },
+    /// An import took a step.
+    ImportAdvanced(Import),
+    /// Clients are served, and every lease begins a new life with all its time.
+    ImportOpened { is_stale: bool, granted: Revision },
+    /// The operator confirmed every Milvus that is there; `is_open`: one more may begin.
+    MilvusAllowed { is_open: bool },
+    /// A Milvus wrote its first key: by consent, which is used up, or unasked.
+    MilvusBegan { root: Octets, unasked_at: Option<Timestamp> },
 }
 
 impl KeysEvent {
@@ -86,6 +105,12 @@ impl KeysEvent {
             Self::LeaseSilenceChanged { .. } => "LeaseSilenceChanged",
             Self::LeaseSilenceReported { .. } => "LeaseSilenceReported",
             Self::AlarmChanged { .. } => "AlarmChanged",
+            Self::KeySpaceEmptied => "KeySpaceEmptied",
+            Self::ImportAdvanced(_) => "ImportAdvanced",
+            Self::KeysCopied { .. } => "KeysCopied",
+            Self::ImportOpened { .. } => "ImportOpened",
+            Self::MilvusAllowed { .. } => "MilvusAllowed",
+            Self::MilvusBegan { .. } => "MilvusBegan",
         }
     }
 
@@ -110,7 +135,15 @@ impl KeysEvent {
             | Self::LeaseEnded { .. }
             | Self::LeaseSilenceChanged { .. }
             | Self::LeaseSilenceReported { .. }
-            | Self::AlarmChanged { .. } => self.clone(),
+            | Self::AlarmChanged { .. }
+            | Self::KeySpaceEmptied
+            | Self::ImportAdvanced(_)
+            | Self::ImportOpened { .. }
+            | Self::MilvusAllowed { .. }
+            | Self::MilvusBegan { .. } => self.clone(),
+            Self::KeysCopied { count, revision, .. } => {
+                Self::KeysCopied { changes: Vec::new(), count: *count, revision: *revision }
+            }
         }
     }
 
@@ -126,7 +159,15 @@ impl KeysEvent {
             | Self::LeaseGranted { .. }
             | Self::LeaseEnded { .. }
             | Self::LeaseSilenceReported { .. }
-            | Self::AlarmChanged { .. } => 0,
+            | Self::AlarmChanged { .. }
+            | Self::KeySpaceEmptied
+            | Self::ImportAdvanced(_)
+            | Self::ImportOpened { .. }
+            | Self::MilvusAllowed { .. } => 0,
+            Self::MilvusBegan { root, .. } => root.len(),
+            Self::KeysCopied { changes, .. } => {
+                changes.iter().map(Copied::bytes_about).fold(0, usize::saturating_add)
+            }
         }
     }
 }

@@ -4,10 +4,13 @@
 use alloc::vec::Vec;
 
 use super::events::KeysEvent;
+use super::import::{Copied, Import, STALE_GAP};
 use super::record::{ChangeId, Entry, KeyRevision, Lease, LeaseId};
 use super::retention::Retention;
 use super::tables::{Counter, Keys};
+use super::transact::next_change;
 use crate::digest::Sum;
+use crate::epoch::{Revision, Timestamp};
 
 /// The key space while an event changes it.
 pub(crate) struct Writer<'a> {
@@ -62,12 +65,99 @@ impl Writer<'_> {
             KeysEvent::AlarmChanged { alarm, is_raised: false } => {
                 self.keys.take_counter(self.sum, Counter::Alarm(*alarm));
             }
+            KeysEvent::KeySpaceEmptied => self.empty(),
+            KeysEvent::KeysCopied { changes, revision, .. } => self.copy(changes, *revision),
+            KeysEvent::ImportAdvanced(import) => self.advance(*import),
+            KeysEvent::ImportOpened { is_stale, granted } => self.open(*is_stale, *granted),
+            KeysEvent::MilvusAllowed { is_open } => {
+                self.keys.take_counter(self.sum, Counter::MilvusUnasked);
+                if *is_open {
+                    self.keys.put_counter(self.sum, Counter::MilvusConsent, 1);
+                }
+            }
+            KeysEvent::MilvusBegan { unasked_at: Some(Timestamp(at)), .. } => {
+                self.keys.put_counter(self.sum, Counter::MilvusUnasked, *at);
+            }
+            KeysEvent::MilvusBegan { unasked_at: None, .. } => {
+                self.keys.take_counter(self.sum, Counter::MilvusConsent);
+            }
         }
     }
 
-    /// Goes on so many revisions later, without a history; every lease has all its time again.
-    pub(crate) fn skip(&mut self, revisions: i64) {
+    fn empty(&mut self) {
+        let before = self.keys.clone();
+        let keys: Vec<_> = before.entries().map(|(key, _)| key.clone()).collect();
+        self.keys.take_entries(self.sum, &keys);
+        self.keys.history.forget_before(self.sum, before.revision().next());
+        before.leases().for_each(|(lease, _)| self.keys.take_lease(self.sum, *lease));
+        for counter in before.counters.keys() {
+            match counter {
+                Counter::ReportTerm | Counter::ReportSeq | Counter::Alarm(_) => {}
+                Counter::Revision
+                | Counter::Kept
+                | Counter::Period { .. }
+                | Counter::MilvusConsent
+                | Counter::MilvusUnasked
+                | Counter::Import(_) => self.keys.take_counter(self.sum, *counter),
+            }
+        }
+    }
+
+    fn copy(&mut self, changes: &[Copied], revision: KeyRevision) {
+        for Copied { key, entry, .. } in changes {
+            match entry {
+                Some(entry) => drop(self.keys.put_entry(self.sum, key, |_| Entry::clone(entry))),
+                None => drop(self.keys.take_entries(self.sum, core::slice::from_ref(key))),
+            }
+        }
+        self.reach(revision);
+        self.keep_from(self.keys.revision());
+    }
+
+    fn reach(&mut self, revision: KeyRevision) {
+        self.keys.put_revision(self.sum, Counter::Revision, revision.max(self.keys.revision()));
+    }
+
+    fn advance(&mut self, import: Import) {
+        if let Some(before) = self.keys.import() {
+            self.keys.take_counter(self.sum, Counter::Import(before));
+        }
+        self.keys.put_counter(self.sum, Counter::Import(import), 1);
+        self.reach(import.through);
+    }
+
+    fn open(&mut self, is_stale: bool, granted: Revision) {
+        for (id, lease) in &self.keys.leases.clone() {
+            self.keys.put_lease(self.sum, *id, Lease { granted, silent_ms: 0, ..*lease });
+        }
+        if is_stale {
+            self.skip(STALE_GAP);
+        }
+    }
+
+    /// For a restored group. Half an import cannot go on at other revisions, and stays closed until
+    /// it is repeated or aborted.
+    pub(crate) fn restore(&mut self, revisions: i64) {
+        match self.keys.import().filter(|_| self.keys.is_importing()) {
+            Some(Import { source, .. }) => {
+                self.empty();
+                self.advance(Import { source, ..Import::NEW });
+            }
+            None => self.skip(revisions),
+        }
+    }
+
+    /// For keys that may be old: goes on so many revisions later, without a history; every lease
+    /// has all its time again, and Milvus collects no garbage.
+    fn skip(&mut self, revisions: i64) {
         let revision = KeyRevision(self.keys.revision().0.saturating_add(revisions));
+        let first = next_change(self.keys);
+        for (order, (key, value)) in (0..=u32::MAX).zip(self.keys.cleanup_pause()) {
+            let (at, value_bytes, lease, held) = (ChangeId { order, ..first }, 0, None, false);
+            self.evolve(&KeysEvent::KeyPut { at, key, value, value_bytes, lease, held });
+        }
+        // A Milvus may have used it since, and would begin again over its files.
+        self.keys.take_counter(self.sum, Counter::MilvusConsent);
         self.keys.put_revision(self.sum, Counter::Revision, revision);
         self.evolve(&KeysEvent::HistoryCompacted { revision });
         let leases: Vec<LeaseId> = self.keys.leases().map(|(lease, _)| *lease).collect();

@@ -9,11 +9,14 @@ pub mod command;
 mod compare;
 mod events;
 mod evolve;
+mod fingerprint;
 mod form;
 mod history;
 mod hold;
+pub mod import;
 mod invariants;
 mod lease;
+pub mod milvus;
 mod quota;
 mod range;
 pub mod record;
@@ -29,6 +32,7 @@ pub use answer::{Answer, KeysAnswer, Pair, RangeAnswer, TransactionAnswer};
 pub use changes::ChangeLog;
 pub use events::{KeysEvent, LeaseEnd};
 pub(crate) use evolve::Writer;
+pub use fingerprint::Fingerprint;
 pub(crate) use invariants::OF_KEYS;
 pub use range::{Found, Scan};
 pub(crate) use retention::Retention;
@@ -43,6 +47,7 @@ use command::KeysCommand;
 pub(crate) fn handle(tx: &mut Tx<'_>, command: &KeysCommand) -> Handled {
     level::need(tx.state(), "the key space", level::KEYS)?;
     alarm::check(tx.state().keys(), command)?;
+    import::check(tx.state().keys(), command)?;
     match command {
         KeysCommand::Transact(transaction) => transact::transact(tx, transaction),
         KeysCommand::Grant { lease, ttl_s } => lease::grant(tx, *lease, *ttl_s),
@@ -59,5 +64,7 @@ pub(crate) fn handle(tx: &mut Tx<'_>, command: &KeysCommand) -> Handled {
         }
         KeysCommand::GiveUp { key } => hold::give_up(tx, key),
         KeysCommand::SetAlarm { alarm, is_raised } => alarm::set(tx, *alarm, *is_raised),
+        KeysCommand::Import(command) => import::handle(tx, command),
+        KeysCommand::AllowNewMilvus { another } => milvus::allow_new(tx, *another),
     }
 }

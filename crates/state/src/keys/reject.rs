@@ -3,6 +3,8 @@
 
 use super::alarm::AlarmKind;
 use super::record::{KeyRevision, LeaseId};
+use crate::octets::Octets;
+use crate::outcome::Rejection;
 
 /// Why a command about the key space has no effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -62,6 +64,52 @@ pub enum KeysRejection {
     /// An operator has stopped such writes.
     #[error("the alarm {kind} is raised")]
     Alarm { kind: AlarmKind },
+    /// Nothing else is written meanwhile.
+    #[error(
+        "keys are being imported: finish with `quorate etcd switch`, or see `quorate etcd status`"
+    )]
+    Importing,
+    /// A step of an import is not taken.
+    #[error(transparent)]
+    Import(ImportRejection),
+}
+
+/// Why a step of an import is not taken.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ImportRejection {
+    /// An import overwrites nothing.
+    #[error(
+        "the group has {keys} keys and {leases} leases, and an import overwrites nothing: use a \
+         new group, or delete them"
+    )]
+    NotEmpty { keys: usize, leases: usize },
+    /// Two sources are never mixed.
+    #[error(
+        "the group is importing from another source ({present:x}): name that one, or run \
+         `quorate etcd import --abort`"
+    )]
+    OtherSource { present: u64 },
+    /// Only the copier that began last goes on.
+    #[error("another command has taken this import over or aborted it: see `quorate etcd status`")]
+    Superseded,
+    /// It does not follow from the one before.
+    #[error("this step of the import is out of order: repeat the command")]
+    OutOfOrder,
+    /// No etcd has such a key.
+    #[error("the key {key} of the source has impossible revisions: rewrite or delete it there")]
+    Unsound { key: Octets },
+    /// Clients may have written since.
+    #[error(
+        "the import is finished and clients may have written since, so it cannot be aborted: \
+         `quorate etcd freeze` begins the way back"
+    )]
+    Opened,
+}
+
+impl From<ImportRejection> for Rejection {
+    fn from(rejection: ImportRejection) -> Self {
+        KeysRejection::Import(rejection).into()
+    }
 }
 
 impl KeysRejection {
@@ -84,6 +132,9 @@ impl KeysRejection {
             Self::PlaceTaken => "PLACE_TAKEN",
             Self::Held => "KEY_HELD",
             Self::Alarm { .. } => "ALARM",
+            Self::Importing => "IMPORTING",
+            Self::Import(ImportRejection::Superseded) => "IMPORT_SUPERSEDED",
+            Self::Import(_) => "IMPORT_REFUSED",
         }
     }
 }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::alarm::Alarm;
 use super::changes::ChangeLog;
 use super::history::History;
+use super::import::Import;
 use super::record::{Change, ChangeId, Entry, KeyRevision, Lease, LeaseId};
 use super::tree::{Record, Tree};
 use crate::digest::{Hashed, Sum, Table};
@@ -34,6 +35,12 @@ pub enum Counter {
     Period { until_ms: u64 },
     /// It is there while the alarm is raised.
     Alarm(Alarm),
+    /// It is there while a new Milvus may begin.
+    MilvusConsent,
+    /// Log time at which one began without that.
+    MilvusUnasked,
+    /// There is at most one.
+    Import(Import),
 }
 
 pub(super) type Entries = Tree<(Octets, Hashed<Arc<Entry>>)>;
@@ -60,6 +67,8 @@ pub struct Keys {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Derived {
     leased: OrdSet<(LeaseId, Octets)>,
+    /// The keys by which a Milvus is known.
+    pub(super) milvus_ids: OrdSet<Octets>,
     bytes: u64,
 }
 
@@ -307,6 +316,11 @@ impl Derived {
             self.bytes = self.bytes.saturating_add(bytes);
         } else {
             self.bytes = self.bytes.saturating_sub(bytes);
+        }
+        match (super::milvus::meta_root(key), there) {
+            (Some(_), true) => drop(self.milvus_ids.insert(key.clone())),
+            (Some(_), false) => drop(self.milvus_ids.remove(key)),
+            (None, _) => {}
         }
         let Some(lease) = entry.lease else { return };
         let leased = (lease, key.clone());

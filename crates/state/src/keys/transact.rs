@@ -165,6 +165,9 @@ impl Run<'_, '_> {
             PutLease::Keep => kept.and_then(|entry| entry.lease),
         };
         write(self.tx, &mut self.at, &put.key, value, (lease, false));
+        if before.is_none() {
+            super::milvus::note_created(self.tx, &put.key);
+        }
         before.map(|entry| Pair { key: put.key.clone(), entry })
     }
 }

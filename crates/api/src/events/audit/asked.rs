@@ -40,7 +40,12 @@ pub(super) fn is_asked(record: &EventRecord) -> bool {
             let ends_lease = |it: &Event| matches!(it, Event::Keys(KeysEvent::LeaseEnded { .. }));
             person && !record.events.iter().any(ends_lease)
         }
-        Event::Keys(KeysEvent::AlarmChanged { .. }) => true,
+        Event::Keys(
+            KeysEvent::AlarmChanged { .. }
+            | KeysEvent::KeySpaceEmptied
+            | KeysEvent::ImportOpened { .. }
+            | KeysEvent::MilvusAllowed { .. },
+        ) => true,
         Event::Keys(_) => false,
         Event::LeaderStarted { .. }
         | Event::NodeCameUp { .. }

@@ -7,6 +7,7 @@ use super::Tail;
 use crate::keys::command::{
     Compare, KeyRange, KeysCommand, Operand, Operation, Put, PutLease, Relation, Transaction,
 };
+use crate::keys::import::{Import, Phase, Step};
 use crate::keys::record::ChangeId;
 use crate::keys::{Alarm, AlarmKind, KeysEvent, LeaseEnd};
 
@@ -162,7 +163,34 @@ impl fmt::Display for KeysCommand {
             Self::SetAlarm { alarm, is_raised } => {
                 write!(f, "SetAlarm {alarm} {}", raised(*is_raised))
             }
+            Self::Import(command) => write!(f, "Import {}", command.step),
+            Self::AllowNewMilvus { another: false } => f.write_str("AllowNewMilvus"),
+            Self::AllowNewMilvus { another: true } => f.write_str("AllowNewMilvus another"),
         }
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Begin { source, .. } => write!(f, "begin from {source:x}"),
+            Self::Copy { changes, through } => write!(f, "{} keys, to {through}", changes.len()),
+            Self::Listed => f.write_str("listed"),
+            Self::Seal { leases } => write!(f, "seal with {} leases", leases.len()),
+            Self::Open { .. } => f.write_str("open"),
+            Self::Abort => f.write_str("abort"),
+        }
+    }
+}
+
+impl fmt::Display for Phase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Listing => "listing",
+            Self::Following => "following",
+            Self::Sealed => "sealed",
+            Self::Open => "open",
+        })
     }
 }
 
@@ -187,6 +215,17 @@ impl fmt::Display for KeysEvent {
             }
             Self::LeaseSilenceReported { term, seq } => write!(f, "term {term} seq {seq}"),
             Self::AlarmChanged { alarm, is_raised } => write!(f, "{alarm} {}", raised(*is_raised)),
+            Self::KeySpaceEmptied => f.write_str("for an import"),
+            Self::KeysCopied { count, revision, .. } => write!(f, "{count} at {revision}"),
+            Self::ImportAdvanced(Import { phase, source, through, .. }) => {
+                write!(f, "from {source:x}: {phase} at {through}")
+            }
+            Self::ImportOpened { is_stale: false, .. } => f.write_str("at the same revision"),
+            Self::ImportOpened { is_stale: true, .. } => f.write_str("as after a restore"),
+            Self::MilvusAllowed { is_open: true } => f.write_str("to begin"),
+            Self::MilvusAllowed { is_open: false } => f.write_str("afterwards"),
+            Self::MilvusBegan { root, unasked_at: None } => write!(f, "{root} with consent"),
+            Self::MilvusBegan { root, unasked_at: Some(_) } => write!(f, "{root} without consent"),
         }
     }
 }

@@ -40,7 +40,7 @@ impl State {
         // At every level: the lost group may have been raised since. Versions without keys cannot
         // read such a state, so none of them ever applies the log of a restored group.
         let revisions = i64::from(steps).saturating_mul(GAP.into());
-        self.keys_writer().skip(revisions);
+        self.keys_writer().restore(revisions);
         Some(self)
     }
 

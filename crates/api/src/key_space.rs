@@ -1,0 +1,149 @@
+//! KeySpaceService: imports, the freeze for the way back, and the guards of Milvus' files.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use proto::v1;
+use proto::v1::import_keys_request::Step as Given;
+use proto::v1::key_space_service_server::KeySpaceService;
+use state::State;
+use state::command::Command;
+use state::keys::command::{KeysCommand, Transaction};
+use state::keys::import::{Copied, ImportCommand, Phase, Step};
+use state::keys::record::{ChangeId, Entry, KeyRevision, LeaseId};
+use state::keys::{Alarm, AlarmKind, Fingerprint};
+use tonic::{Request, Response, Status};
+
+use super::{ApiContext, status};
+use crate::limits::PAGE_ROWS_MAX;
+
+type Changed = Result<Response<v1::KeySpaceChanged>, Status>;
+
+/// Serves KeySpaceService.
+#[derive(Debug)]
+pub(crate) struct KeySpace(pub(crate) Arc<ApiContext>);
+
+impl KeySpace {
+    async fn write(&self, options: Option<v1::WriteOptions>, command: KeysCommand) -> Changed {
+        let receipt = self.0.writes.write_seen(options, Command::Keys(command)).await?;
+        Ok(Response::new(v1::KeySpaceChanged { receipt: Some(receipt) }))
+    }
+
+    fn is_query_coordinator(&self) -> bool {
+        self.0.core.doors.iter().any(|door| door.holds_keys())
+    }
+}
+
+#[tonic::async_trait]
+impl KeySpaceService for KeySpace {
+    async fn describe_key_space(
+        &self,
+        request: Request<v1::DescribeKeySpaceRequest>,
+    ) -> Result<Response<v1::DescribeKeySpaceResponse>, Status> {
+        let v1::DescribeKeySpaceRequest { read, hash_keys } = request.into_inner();
+        let turn = if hash_keys { Some(self.0.forecast_turn().await?) } else { None };
+        let view = self.0.reads.view(read.as_ref()).await?;
+        let header = Some(self.0.reads.header(&view));
+        let described = net::host::spawn_blocking(move || described(&view.state, turn.is_some()));
+        let described = described.await.map_err(|_| status::stopping())?;
+        let is_query_coordinator = self.is_query_coordinator();
+        let serves_etcd = self.0.core.doors.iter().any(|door| door.serves_keys());
+        Ok(Response::new(v1::DescribeKeySpaceResponse {
+            header,
+            is_query_coordinator,
+            serves_etcd,
+            ..described
+        }))
+    }
+
+    async fn import_keys(&self, request: Request<v1::ImportKeysRequest>) -> Changed {
+        let v1::ImportKeysRequest { write, run, number, step } = request.into_inner();
+        let step = step.ok_or_else(|| status::bad_field("step", "none", "one is needed"))?;
+        if self.is_query_coordinator() && matches!(step, Given::Begin(_) | Given::Open(_)) {
+            let why = "milvus.listen is set: restart the members without it, move in, and \
+                replace the query coordinator afterwards";
+            return Err(status::precondition("IMPORT_REFUSED", why));
+        }
+        let step = converted(step);
+        self.write(write, KeysCommand::Import(ImportCommand { run, number, step })).await
+    }
+
+    async fn freeze_keys(&self, request: Request<v1::FreezeKeysRequest>) -> Changed {
+        let v1::FreezeKeysRequest { write, frozen } = request.into_inner();
+        self.write(write, KeysCommand::SetAlarm { alarm: Alarm::FREEZE, is_raised: frozen }).await
+    }
+
+    async fn allow_new_milvus(&self, request: Request<v1::AllowNewMilvusRequest>) -> Changed {
+        let v1::AllowNewMilvusRequest { write, another } = request.into_inner();
+        self.write(write, KeysCommand::AllowNewMilvus { another }).await
+    }
+
+    async fn allow_cleanup(&self, request: Request<v1::AllowCleanupRequest>) -> Changed {
+        let v1::AllowCleanupRequest { write, key } = request.into_inner();
+        let paused = self.0.reads.view(None).await?.state.keys().paused_cleanups();
+        let nothing = Transaction { parts: vec![Default::default()] };
+        let named = paused.iter().find(|it| *it.key == *key);
+        self.write(write, KeysCommand::Transact(named.map_or(nothing, |it| it.resumption()))).await
+    }
+}
+
+fn described(state: &State, hash_keys: bool) -> v1::DescribeKeySpaceResponse {
+    let (keys, bytes) = (state.keys(), Bytes::copy_from_slice);
+    let (import, sum) = (keys.import(), |it: Fingerprint| bytes(&it.sum.to_le_bytes()));
+    let phase = import.map_or(v1::ImportPhase::Unspecified, |import| match import.phase {
+        Phase::Listing => v1::ImportPhase::Listing,
+        Phase::Following => v1::ImportPhase::Following,
+        Phase::Sealed => v1::ImportPhase::Sealed,
+        Phase::Open => v1::ImportPhase::Open,
+    });
+    let paused = keys.paused_cleanups().into_iter().take(PAGE_ROWS_MAX).map(|it| {
+        v1::PausedCleanup { key: bytes(&it.key), former: it.former.as_deref().map(bytes) }
+    });
+    v1::DescribeKeySpaceResponse {
+        revision: keys.revision().0,
+        keys: keys.len().try_into().unwrap_or(u64::MAX),
+        leases: keys.lease_count().try_into().unwrap_or(u64::MAX),
+        bytes: keys.bytes(),
+        quota_bytes: state.key_quota(),
+        frozen: keys.has_alarm(AlarmKind::Corrupt),
+        phase: phase.into(),
+        source: import.map_or(0, |import| import.source),
+        through: import.map_or(0, |import| import.through.0),
+        last_key: keys.last_key().map(|key| bytes(key)).unwrap_or_default(),
+        key_fingerprint: if hash_keys { sum(keys.key_fingerprint()) } else { Bytes::new() },
+        lease_fingerprint: sum(keys.lease_fingerprint()),
+        milvus_roots: keys.milvus_roots().take(PAGE_ROWS_MAX).map(bytes).collect(),
+        paused_cleanups: paused.collect(),
+        allows_new_milvus: keys.allows_new_milvus(),
+        ..Default::default()
+    }
+}
+
+fn converted(step: Given) -> Step {
+    match step {
+        Given::Begin(begin) => Step::Begin { source: begin.source, resumes: begin.resumes },
+        Given::Changes(given) => Step::Copy {
+            changes: given.changes.iter().map(copied).collect(),
+            through: KeyRevision(given.through),
+        },
+        Given::Listed(_) => Step::Listed,
+        Given::Seal(seal) => {
+            Step::Seal { leases: seal.leases.into_iter().map(|it| (LeaseId(it.0), it.1)).collect() }
+        }
+        Given::Open(open) => Step::Open { is_stale: open.is_stale },
+        Given::Abort(_) => Step::Abort,
+    }
+}
+
+fn copied(given: &v1::ImportedKey) -> Copied {
+    let at = ChangeId { revision: KeyRevision(given.mod_revision), order: given.order };
+    let entry = (!given.deleted).then(|| Entry {
+        value: (*given.value).into(),
+        created: KeyRevision(given.create_revision),
+        modified: at.revision,
+        version: given.version,
+        lease: (given.lease != 0).then_some(LeaseId(given.lease)),
+        held: false,
+    });
+    Copied { at, key: (*given.key).into(), entry: entry.map(Arc::new) }
+}

@@ -1,0 +1,146 @@
+//! Milvus deletes every file that its keys do not reference. Two guards keep it from doing so over
+//! keys that are missing or old: a new Milvus begins by consent, and after a restore its garbage
+//! collection is off.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use super::command::{Compare, KeyRange, Operand, Operation, Part, Put, Relation, Transaction};
+use super::events::KeysEvent;
+use super::tables::{Counter, Keys};
+use crate::epoch::Timestamp;
+use crate::event::Event;
+use crate::level;
+use crate::octets::Octets;
+use crate::tx::{ALREADY, Handled, Tx, Verdict};
+
+/// Milvus reads settings below its root path and this; they take precedence over milvus.yaml.
+const CONFIG: &[u8] = b"config/";
+const SETTING: &[u8] = b"dataCoord.enableGarbageCollection";
+const OFF: &[u8] = b"false";
+/// In place of [`CONFIG`], for what a setting was before: `=` and its value, or empty if it was not
+/// set. An ordinary key works at every level, and moves along to an etcd and back.
+const FORMER: &[u8] = b"quorate-former-config/";
+
+/// `by-dev/meta`, if this is the first key that a Milvus with that meta root writes.
+#[must_use]
+pub fn meta_root(key: &[u8]) -> Option<&[u8]> {
+    key.strip_suffix(b"/session/id")
+}
+
+/// `by-dev/` for `by-dev/meta`.
+#[must_use]
+pub fn root_path(meta_root: &[u8]) -> &[u8] {
+    let last = meta_root.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+    meta_root.strip_suffix(last).unwrap_or_default()
+}
+
+/// A setting that a restore has switched off.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PausedCleanup {
+    /// The key that Milvus reads.
+    pub key: Octets,
+    /// The user's own value.
+    pub former: Option<Octets>,
+    marker: Octets,
+}
+
+impl PausedCleanup {
+    /// Puts back what was there, unless the user has set something else since.
+    #[must_use]
+    pub fn resumption(&self) -> Transaction {
+        let [keys, marker] = [&self.key, &self.marker].map(|key| KeyRange::one(key));
+        let undo = match self.former.clone() {
+            None => Operation::Delete { keys: keys.clone() },
+            value => Operation::Put(Put { key: self.key.clone(), value, ..Put::default() }),
+        };
+        let is_off = Compare { keys, relation: Relation::Equal, with: Operand::Value(OFF.into()) };
+        let unmark = Operation::Delete { keys: marker };
+        let (success, failure) = ([undo, unmark.clone()].into(), [unmark].into());
+        Transaction { parts: [Part { compares: [is_off].into(), success, failure }].into() }
+    }
+}
+
+impl Keys {
+    /// The meta root of every Milvus that has keys here.
+    pub fn milvus_roots(&self) -> impl Iterator<Item = &[u8]> {
+        self.derived.milvus_ids.iter().filter_map(|key| meta_root(key))
+    }
+
+    /// Whether the operator has allowed one new Milvus, which has not begun yet.
+    #[must_use]
+    pub fn allows_new_milvus(&self) -> bool {
+        self.counters.contains_key(&Counter::MilvusConsent)
+    }
+
+    /// When a Milvus last began without consent, unless the operator has confirmed it since.
+    #[must_use]
+    pub fn milvus_began_unasked(&self) -> Option<Timestamp> {
+        self.counters.get(&Counter::MilvusUnasked).map(|at| Timestamp(at.value))
+    }
+
+    /// Where garbage collection stays off until the operator allows it.
+    #[must_use]
+    pub fn paused_cleanups(&self) -> Vec<PausedCleanup> {
+        let mut paused = Vec::new();
+        for root in self.root_paths() {
+            let prefix = [root, FORMER].concat();
+            paused.extend(self.with_prefix(&prefix).filter_map(|(marker, entry)| {
+                let key = [root, CONFIG, marker.get(prefix.len()..)?].concat().into();
+                let former = entry.value.strip_prefix(b"=").map(Octets::from);
+                Some(PausedCleanup { key, former, marker: marker.clone() })
+            }));
+        }
+        paused
+    }
+
+    fn root_paths(&self) -> BTreeSet<&[u8]> {
+        self.milvus_roots().map(root_path).collect()
+    }
+
+    /// The puts that switch garbage collection off, under every spelling that the user has set.
+    pub(super) fn cleanup_pause(&self) -> Vec<(Octets, Octets)> {
+        let mut puts = Vec::new();
+        for root in self.root_paths() {
+            let prefix = [root, CONFIG].concat();
+            let set = self.with_prefix(&prefix).filter_map(|(key, _)| key.get(prefix.len()..));
+            let names = set.filter(|name| spelling(name).eq(spelling(SETTING))).chain([SETTING]);
+            for name in names.collect::<BTreeSet<_>>() {
+                let [key, marker] = [CONFIG, FORMER].map(|folder| [root, folder, name].concat());
+                let present = self.get(&key).map(|entry| &*entry.value);
+                // After a second restore the value is ours, not the user's.
+                if present != Some(OFF) || self.get(&marker).is_none() {
+                    let former = present.map(|value| [b"=", value].concat()).unwrap_or_default();
+                    puts.extend([(marker.into(), former.into()), (key.into(), OFF.into())]);
+                }
+            }
+        }
+        puts
+    }
+}
+
+/// Milvus ignores case and separators in the names of settings.
+fn spelling(name: &[u8]) -> impl Iterator<Item = u8> {
+    name.iter().filter(|byte| !b"/._".contains(byte)).map(u8::to_ascii_lowercase)
+}
+
+/// Where there is a Milvus, only `another` leaves a consent behind: a script that is run again must
+/// not store one up for the day on which the keys are gone.
+pub(super) fn allow_new(tx: &mut Tx<'_>, another: bool) -> Handled {
+    level::need(tx.state(), "consent for a new Milvus", level::WHOLE_ETCD)?;
+    let keys = tx.state().keys();
+    let is_open = another || keys.allows_new_milvus() || keys.milvus_roots().next().is_none();
+    if is_open == keys.allows_new_milvus() && keys.milvus_began_unasked().is_none() {
+        return ALREADY;
+    }
+    tx.emit(Event::Keys(KeysEvent::MilvusAllowed { is_open }));
+    Ok(Verdict::Done)
+}
+
+/// After a client has created this key.
+pub(super) fn note_created(tx: &mut Tx<'_>, key: &[u8]) {
+    if let Some(root) = meta_root(key).filter(|_| tx.state().level() >= level::WHOLE_ETCD) {
+        let unasked_at = (!tx.state().keys().allows_new_milvus()).then_some(tx.now());
+        tx.emit(Event::Keys(KeysEvent::MilvusBegan { root: root.into(), unasked_at }));
+    }
+}
