@@ -29,7 +29,7 @@ use client::proto::{SetSettingsRequest, WatchChannelsRequest};
 use console::{Failure, Global, Output, Progress, catalog::CatalogFile, parse::duration, stop};
 
 use self::query::Loads;
-use crate::group::Group;
+use crate::group::{Group, Service};
 
 /// Where commands look for a coordinator unless they are told otherwise.
 const DEFAULT_PORT: u16 = 7420;
@@ -39,6 +39,9 @@ const BATCH: usize = 1000;
 /// tenth of the ttl, as by default: what it takes, a worker does not have to outlive a failover.
 const SETTINGS: [(&str, &str); 3] =
     [("ttl_ms", "3000"), ("margin_ms", "300"), ("settle_ms", "300")];
+
+/// A Milvus that has data must not start here by mistake: it would delete its files.
+const CONSENT: [(&str, &str); 1] = [("--milvus-require-consent", "true")];
 
 /// The first worker is this cleaner.
 const CLEANER: [&str; 4] = ["--cleaner", "dev", "--clean-time", "5ms"];
@@ -122,7 +125,9 @@ pub async fn run(arguments: Dev, global: &Global, output: &Output) -> Result<(),
     let needed = arguments.query_workers_min();
     let loads = arguments.query.loads(&catalog, arguments.has_query_side(), needed)?;
     let progress = Progress::spinner(output, "starting three coordinators");
-    let found = Group::found_with(&arguments.data_dir, arguments.keep, &[], &[], port, global);
+    let etcd = [Service { flag: "--etcd-listen", port: port.checked_add(3).filter(|_| port != 0) }];
+    let found =
+        Group::found_with(&arguments.data_dir, arguments.keep, &CONSENT, &etcd, port, global);
     let mut group = tokio::select! {
         group = found => group?,
         stopped = stop::requested(false) => return stopped,

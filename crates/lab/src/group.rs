@@ -132,6 +132,11 @@ impl Group {
         self.coordinators.iter().map(|one| one.client_address.clone()).collect()
     }
 
+    /// That of the first member.
+    pub(crate) fn etcd_address(&self) -> &str {
+        self.coordinators.first().and_then(|one| one.services.first()).map_or("", String::as_str)
+    }
+
     /// Where the members have the first of the listeners that they were started with.
     pub(crate) fn service_endpoints(&self) -> Result<Endpoints, Failure> {
         self.reach(self.coordinators.iter().filter_map(|one| one.services.first()))

@@ -106,6 +106,7 @@ pub(super) async fn run(group: &mut Group) -> Result<(), Failure> {
     });
     let addresses =
         exports.fold(group.addresses().join(","), |text, line| format!("{text}\n{line}"));
+    let addresses = format!("{addresses}\netcd clients at {}", group.etcd_address());
     loop {
         tokio::select! {
             item = watch.next() => {

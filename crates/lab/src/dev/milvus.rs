@@ -38,6 +38,11 @@ pub(super) async fn run(
 }
 
 async fn serve(directory: &Path, group: &mut Group, output: &Output) -> Result<(), Failure> {
+    match group.operator.allow_new_milvus(Default::default()).await {
+        // A kept group of an older level takes a Milvus without it.
+        Err(error) if error.reason() != Some("LEVEL_TOO_LOW") => return Err(error.into()),
+        Ok(_) | Err(_) => {}
+    }
     let path = directory.join(FILE);
     let text = configuration(group);
     std::fs::write(&path, &text)

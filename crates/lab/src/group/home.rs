@@ -10,6 +10,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use super::ports::{self, Port};
+use super::{MEMBERS, PORTS_EACH};
 
 const MARKER: &str = "quorate-group.json";
 
@@ -63,8 +64,14 @@ impl Home {
         let mut text = String::new();
         marker.read_to_string(&mut text).map_err(broken)?;
         let known = serde_json::from_str::<Marker>(&text).ok().filter(|_| keep);
+        let all = |each| each * usize::from(MEMBERS);
         let claims = match known {
             Some(marker) if marker.ports.len() == wishes.len() => claim_again(&marker.ports)?,
+            Some(marker)
+                if [marker.ports.len(), wishes.len()] == [PORTS_EACH, PORTS_EACH + 1].map(all) =>
+            {
+                with_last_ports(claim_again(&marker.ports)?, wishes)?
+            }
             _ => {
                 empty_out(&directory).map_err(broken)?;
                 ports::free(wishes)?
@@ -108,6 +115,15 @@ fn claim_again(ports: &[u16]) -> Result<Vec<Port>, Failure> {
         Failure::new(Code::Conflict, reason)
     };
     ports.iter().map(|port| Port::claim(*port).ok_or_else(|| taken(port))).collect()
+}
+
+/// A kept group that had no etcd ports.
+fn with_last_ports(mut kept: Vec<Port>, wishes: &[Option<u16>]) -> Result<Vec<Port>, Failure> {
+    let each = wishes.len() / usize::from(MEMBERS);
+    for at in (each - 1..wishes.len()).step_by(each) {
+        kept.splice(at..at, ports::free(&wishes[at..=at])?);
+    }
+    Ok(kept)
 }
 
 fn empty_out(directory: &Path) -> std::io::Result<()> {
