@@ -1,6 +1,7 @@
 //! The part that lives as long as a leadership: drives the nodes, keeps the catalogue, and carries
 //! out what members hand on to the leader.
 
+mod adoption;
 pub(crate) mod balance;
 mod groups;
 mod loads;
@@ -46,6 +47,15 @@ enum Failure {
 
 type Done = Result<(), Failure>;
 
+impl Failure {
+    fn why(self) -> String {
+        match self {
+            Self::Refused(status) => status.reason,
+            Self::Unavailable(why) => why,
+        }
+    }
+}
+
 impl From<Status> for Failure {
     fn from(status: Status) -> Self {
         Self::Refused(status)
@@ -78,7 +88,12 @@ impl<H: Host> Leader<H> {
     /// Drives the cluster until it is dropped.
     pub async fn run(&self) {
         let (cluster, driver) = (&self.cluster, Driver::new(Arc::clone(&self.cluster)));
-        tokio::join!(driver.run(), cluster.keep_catalogue(), cluster.keep_capacities());
+        tokio::join!(
+            driver.run(),
+            cluster.keep_catalogue(),
+            cluster.keep_capacities(),
+            self.keep_adopting()
+        );
     }
 
     /// The key by which Milvus finds its query coordinator.
@@ -137,6 +152,9 @@ impl<H: Host> Leader<H> {
 
     async fn write(&self, request: Bytes) -> Done {
         let write = Write::decode(request);
+        if write != Ok(Write::Staleness) {
+            self.adopt_groups().await;
+        }
         match write.map_err(|error| Failure::Unavailable(format!("not understood: {error}")))? {
             Write::LoadCollection(asked) => self.load(asked.into()).await,
             Write::LoadPartitions(asked) => self.load(asked.into()).await,

@@ -13,6 +13,7 @@ mod error;
 pub mod found;
 #[doc(hidden)]
 pub mod fuzz;
+mod handover;
 pub mod host;
 mod inspection;
 mod leader;
@@ -31,6 +32,7 @@ mod write;
 
 pub use catalogue::is_ours;
 pub use door::{DoorConfig, MilvusDoor, serve};
+pub use handover::hand_back;
 pub use host::{Host, Unavailable};
 pub use inspection::Growing;
 pub use leader::Leader;

@@ -6,12 +6,16 @@ use std::fmt;
 
 use serde_json::json;
 use state::State;
+use state::keys::command::{Compare, KeyRange, Operand, Part, Relation, Transaction};
 
 use crate::catalogue::is_ours;
 use crate::cluster::{Cluster, OURS};
 use crate::host::Host;
+use crate::records::Records;
 use crate::session::{Session, newest, nodes, sessions};
 
+/// The key, below the root.
+pub(crate) const PATH: &str = "session/querycoord";
 /// The version that we claim to have: what a coordinator of these clusters would say.
 const VERSION: &str = "2.3.5";
 /// Collections that are named in a message.
@@ -20,6 +24,8 @@ const NAMED_MAX: usize = 50;
 /// What is to become of the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Place {
+    /// It is to become ours by this transaction, unless Milvus' own coordinator comes first.
+    Claimed(Transaction),
     /// It is to have this value, and to be held.
     Held(Vec<u8>),
     /// It is to be deleted with its hold: a Milvus of 2.4 or later starts here.
@@ -99,7 +105,7 @@ impl fmt::Display for Unsupported {
 
 /// The key by which a cluster finds its query coordinator.
 pub(crate) fn key(root: &str) -> Vec<u8> {
-    format!("{root}/session/querycoord").into_bytes()
+    format!("{root}/{PATH}").into_bytes()
 }
 
 fn holder(state: &State, root: &str) -> Option<Session> {
@@ -107,10 +113,28 @@ fn holder(state: &State, root: &str) -> Option<Session> {
     Session::read(&key, &state.keys().get(&key)?.value)
 }
 
+/// Whether the key names this group.
+pub(crate) fn is_held(state: &State, root: &str) -> bool {
+    holder(state, root).is_some_and(|holder| holder.server.0 == OURS)
+}
+
+/// Whether Milvus' own coordinator has the key. Without a lease it is only a copy of its session.
+pub(crate) fn is_occupied(state: &State, root: &str) -> bool {
+    state.keys().get(&key(root)).is_some_and(|entry| entry.lease.is_some())
+}
+
+/// A hold would overwrite a standby that has just become active. The mark is set in the same write,
+/// so no leader finds the key ours and takes the records for leftovers.
+fn claim(records: Records<'_>, value: Vec<u8>) -> Transaction {
+    let keys = KeyRange::one(&key(records.root));
+    let compares = vec![Compare { keys, relation: Relation::Equal, with: Operand::Lease(0) }];
+    let success = vec![records.put(PATH, value), records.mark()];
+    Transaction { parts: vec![Part { compares, success, failure: Vec::new() }] }
+}
+
 /// Whether query nodes may be called: never beside Milvus' own coordinator.
 pub(crate) fn is_driven(state: &State, root: &str) -> bool {
-    holder(state, root).is_some_and(|holder| holder.server.0 == OURS)
-        || Unsupported::find(state, root).is_none()
+    is_held(state, root) || !is_occupied(state, root) && Unsupported::find(state, root).is_none()
 }
 
 impl<H: Host> Cluster<H> {
@@ -132,7 +156,9 @@ impl<H: Host> Cluster<H> {
                 return Place::Left;
             }
         }
-        if ours && holder.is_some_and(|holder| holder.address == advertised) {
+        let is_protected = state.keys().get(&key(&self.root)).is_some_and(|entry| entry.held);
+        let is_right = is_protected && holder.is_some_and(|holder| holder.address == advertised);
+        if ours && is_right || is_occupied(&state, &self.root) {
             return Place::Left;
         }
         let value = json!({
@@ -143,7 +169,9 @@ impl<H: Host> Cluster<H> {
             "TriggerKill": true,
             "Version": VERSION,
         });
-        Place::Held(value.to_string().into_bytes())
+        let (records, value) = (self.records(&state), value.to_string().into_bytes());
+        let has_run = records.get("session/id").is_some() || records.has_stored();
+        if has_run && !ours { Place::Claimed(claim(records, value)) } else { Place::Held(value) }
     }
 
     /// The session of a node that was killed stays for the rest of its lease, and does not count.

@@ -28,7 +28,15 @@ struct AliasInfo {
 }
 
 #[derive(Message)]
+struct Schema {
+    #[prost(string, tag = "1")]
+    name: String,
+}
+
+#[derive(Message)]
 struct CollectionInfo {
+    #[prost(message, optional, tag = "2")]
+    schema: Option<Schema>,
     /// 0 while it exists; otherwise it is being created or dropped.
     #[prost(int32, tag = "13")]
     state: i32,
@@ -51,7 +59,7 @@ pub(crate) struct Records<'a> {
 }
 
 impl<'a> Records<'a> {
-    fn get(self, path: &str) -> Option<&'a [u8]> {
+    pub(crate) fn get(self, path: &str) -> Option<&'a [u8]> {
         let entry = self.state.keys().get(format!("{}/{path}", self.root).as_bytes())?;
         Some(&*entry.value).filter(|value| *value != TOMBSTONE)
     }
@@ -75,6 +83,16 @@ impl<'a> Records<'a> {
     /// asked by id.
     pub(crate) fn database(self, collection: CollectionId) -> Option<String> {
         self.collection(collection).map(|(_, database)| database)
+    }
+
+    /// For messages about a collection that the catalogue may not have.
+    pub(crate) fn name(self, collection: CollectionId) -> String {
+        let named = self.collection(collection).and_then(|(record, database)| {
+            let name = CollectionInfo::decode(record).ok()?.schema?.name;
+            let is_default = matches!(database.as_str(), "" | "default");
+            Some(if is_default { name } else { format!("{database}/{name}") })
+        });
+        named.map_or_else(|| collection.to_string(), |name| name.escape_debug().to_string())
     }
 
     pub(crate) fn exists(self, collection: CollectionId) -> bool {
@@ -109,7 +127,7 @@ impl<'a> Records<'a> {
     }
 
     /// The records whose key is this prefix and a number.
-    fn numbered(self, prefix: &'a str) -> impl Iterator<Item = (u64, &'a [u8])> {
+    pub(crate) fn numbered(self, prefix: &'a str) -> impl Iterator<Item = (u64, &'a [u8])> {
         let number = |key: &[u8]| str::from_utf8(key.get(prefix.len()..)?).ok()?.parse().ok();
         let records = self.state.keys().with_prefix(prefix.as_bytes());
         let records = records.filter(|(_, entry)| *entry.value != *TOMBSTONE);
@@ -118,11 +136,6 @@ impl<'a> Records<'a> {
 
     pub(crate) fn has_segment(self, of: CollectionId, at: PartitionId, segment: SegmentId) -> bool {
         self.get(&format!("datacoord-meta/s/{}/{}/{}", of.0, at.0, segment.0)).is_some()
-    }
-
-    /// Whether Milvus' own query coordinator was asked to load it.
-    pub(crate) fn is_loaded_by_milvus(self, collection: CollectionId) -> bool {
-        self.get(&format!("querycoord-collection-loadinfo/{}", collection.0)).is_some()
     }
 }
 

@@ -273,10 +273,9 @@ impl Listeners {
 
 /// The native API is not among them: it sends its clients to the leader, and has no duty there.
 fn doors(config: &Config, bound: Bound) -> Vec<Arc<dyn Door>> {
-    let milvus = bound.milvus.map(|address| DoorConfig {
-        root: config.milvus.root.clone(),
-        advertised: config.milvus.advertise.clone().unwrap_or_else(|| address.to_string()),
-    });
+    let told = |at: SocketAddr| config.milvus.advertise.clone().unwrap_or_else(|| at.to_string());
+    let milvus =
+        DoorConfig { root: config.milvus.root.clone(), advertised: bound.milvus.map(told) };
     let etcd = bound.etcd.map(|_| etcd_port(config));
     vec![Arc::new(EtcdDoor::new(etcd)), Arc::new(MilvusDoor::new(milvus))]
 }

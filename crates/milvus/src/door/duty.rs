@@ -17,9 +17,8 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use super::DoorConfig;
 use super::member::Member;
-use crate::{Leader, Place, Unsupported};
+use crate::{Leader, Place, Unsupported, hand_back};
 
 /// Between two looks at the key.
 const LOOK: Duration = Duration::from_millis(200);
@@ -47,17 +46,36 @@ impl Drop for Seated {
 }
 
 /// Never returns.
-pub(super) async fn run(core: Arc<Core>, term: Arc<LeaderTerm>, config: DoorConfig, seat: Seat) {
+pub(super) async fn run(
+    core: Arc<Core>,
+    term: Arc<LeaderTerm>,
+    root: String,
+    advertised: String,
+    seat: Seat,
+) {
     let member = Arc::new(Member { core: Arc::clone(&core) });
-    let leader = Arc::new(Leader::new(member, config.root.clone()));
+    let leader = Arc::new(Leader::new(member, root.clone()));
     *seat.0.lock() = Some(Arc::clone(&leader));
     let _seated = Seated(seat, Arc::clone(&leader));
     tokio::join!(
         leader.run(),
         hear_renewals(&core, &term, &leader),
-        keep_place(&core, &leader, &config.advertised),
-        log_versions(&core, &config.root),
+        keep_place(&core, &leader, &advertised),
+        log_versions(&core, &root),
     );
+}
+
+/// The duty of a leader without a Milvus port. Never returns.
+pub(super) async fn stay_out(core: Arc<Core>, root: String) {
+    let (member, mut last_failure) = (Member { core }, None);
+    loop {
+        let failure = hand_back(&member, &root).await.err();
+        if let Some(error) = failure.as_ref().filter(|_| failure != last_failure) {
+            warn!(%error, "cannot hand the loads back to Milvus' own query coordinator");
+        }
+        last_failure = failure;
+        sleep(AGAIN).await;
+    }
 }
 
 /// A node that is too busy to answer is alive while it renews its lease.
@@ -92,6 +110,9 @@ async fn keep_place(core: &Core, leader: &Leader<Member>, told: &str) {
             Place::Left => {
                 sleep(LOOK).await;
                 continue;
+            }
+            Place::Claimed(claim) => {
+                (KeysCommand::Transact(claim), "claiming the place of Milvus' query coordinator")
             }
             Place::Held(value) => {
                 let (key, unless_prefix) = (key.clone(), unless_prefix.clone());

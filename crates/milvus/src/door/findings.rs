@@ -8,7 +8,8 @@ use coordinator::verdict::findings::{Reason, Verdict};
 use state::{State, level};
 
 use super::{MilvusDoor, member};
-use crate::{Unsupported, inspection};
+use crate::records::Records;
+use crate::{Unsupported, handover, inspection, place};
 
 /// A leader that does not answer is a finding of its own.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -19,7 +20,11 @@ pub(super) async fn judge(
     state: &State,
     verdict: &mut Verdict,
 ) -> Loads {
-    let Some(root) = door.config.as_ref().map(|config| &config.root) else { return Loads::Ours };
+    let root = &door.config.root;
+    if door.config.advertised.is_none() {
+        judge_way_back(state, root, verdict);
+        return Loads::Ours;
+    }
     let config = core.gate.config();
     // Under another root, Milvus works with its own query coordinator, and nothing fails.
     if state.keys().with_prefix(format!("{root}/root-coord/").as_bytes()).next().is_none() {
@@ -41,12 +46,43 @@ pub(super) async fn judge(
             return Loads::GivenUp;
         }
     }
+    judge_way_in(Records { state, root }, verdict);
     if let Some(text) = staleness(door, core, state).await {
         let remedy =
             "look at the root and data coordinators of Milvus; what is loaded stays loaded";
         verdict.add(Reason::CatalogueStale, || (text, remedy));
     }
     Loads::Ours
+}
+
+fn judge_way_in(records: Records<'_>, verdict: &mut Verdict) {
+    if place::is_occupied(records.state, records.root) {
+        let text = "milvus.listen is set, but Milvus' own query coordinator is active";
+        let remedy = "stop Milvus, and start it without that coordinator once this warning is gone";
+        verdict.add(Reason::MilvusHandover, || (text, remedy));
+    }
+    if !records.is_adopting() {
+        return;
+    }
+    let waits = |it: &_| records.state.load(*it).is_none() && records.exists(*it);
+    for collection in records.stored_collections().into_iter().filter(waits) {
+        verdict.add(Reason::MilvusLoadWaiting, || {
+            let text = format!("{} has not been loaded again yet", records.name(collection));
+            match records.adoptable(collection) {
+                Ok(_) => (text, "if this lasts, the leader's log says why"),
+                Err(wait) => (format!("{text}: {wait}"), wait.remedy()),
+            }
+        });
+    }
+}
+
+fn judge_way_back(state: &State, root: &str, verdict: &mut Verdict) {
+    if place::is_held(state, root) {
+        let text = "this group is Milvus' query coordinator, but this member has no milvus.listen";
+        let step = handover::obstacle(state, root).unwrap_or("remove it on every member");
+        let remedy = format!("set it; or, to go back to Milvus' own coordinator, {step}");
+        verdict.add(Reason::MilvusHandover, || (text, remedy));
+    }
 }
 
 /// Why the catalogue does not follow Milvus, as the leader knows it; none: it does, or the leader

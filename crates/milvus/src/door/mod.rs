@@ -29,26 +29,26 @@ use self::member::Member;
 use crate::Service;
 use crate::inspection::Growing;
 
-/// What a member with a Milvus port knows of the cluster.
+/// What a member knows of the cluster.
 #[derive(Debug, Clone)]
 pub struct DoorConfig {
     /// Where the cluster has its keys.
     pub root: String,
-    /// Where it reaches this member.
-    pub advertised: String,
+    /// Where it reaches this member; none: the member has no Milvus port.
+    pub advertised: Option<String>,
 }
 
 /// What the query coordinator of Milvus adds to the core.
 #[derive(Debug)]
 pub struct MilvusDoor {
-    config: Option<DoorConfig>,
+    config: DoorConfig,
     seat: Seat,
 }
 
 impl MilvusDoor {
-    /// `config` is none on a member without a Milvus port.
+    /// Every member has one, with or without a Milvus port.
     #[must_use]
-    pub fn new(config: Option<DoorConfig>) -> Self {
+    pub fn new(config: DoorConfig) -> Self {
         Self { config, seat: Seat::default() }
     }
 }
@@ -66,8 +66,11 @@ impl Door for MilvusDoor {
     }
 
     fn duty(&self, core: &Arc<Core>, term: &Arc<LeaderTerm>) -> Option<BoxFuture<'static, ()>> {
-        let (config, seat) = (self.config.clone()?, self.seat.clone());
-        Some(duty::run(Arc::clone(core), Arc::clone(term), config, seat).boxed())
+        let (DoorConfig { root, advertised }, core) = (self.config.clone(), Arc::clone(core));
+        Some(match advertised {
+            Some(at) => duty::run(core, Arc::clone(term), root, at, self.seat.clone()).boxed(),
+            None => duty::stay_out(core, root).boxed(),
+        })
     }
 
     async fn judge(&self, core: &Core, state: &State, verdict: &mut Verdict) -> Loads {
@@ -75,7 +78,7 @@ impl Door for MilvusDoor {
     }
 
     fn holds_keys(&self) -> bool {
-        self.config.is_some()
+        self.config.advertised.is_some()
     }
 
     /// The growing segments that shard leaders last reported.

@@ -70,6 +70,7 @@ impl<H: Host> Leader<H> {
             return self.refresh(collection).await;
         }
         let _turn = self.turn(collection).await;
+        self.adopt_before_load(collection).await?;
         let state = host.state();
         let request = asked.request(&state)?;
         let old = state.load(collection);
@@ -119,7 +120,7 @@ impl<H: Host> Leader<H> {
     }
 
     /// Brings the catalogue up to all that is flushed.
-    async fn catch_up(&self, collection: CollectionId) -> Done {
+    pub(super) async fn catch_up(&self, collection: CollectionId) -> Done {
         let began = Instant::now();
         // No wait will bring a collection of which Milvus has no record.
         let exists = || self.cluster.records(&self.cluster.host.state()).exists(collection);

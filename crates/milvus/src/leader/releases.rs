@@ -22,6 +22,7 @@ impl<H: Host> Leader<H> {
     pub(super) async fn release(&self, collection: i64) -> Done {
         let collection = CollectionId(id(collection));
         let _turn = self.turn(collection).await;
+        self.release_pending(collection, &[]).await?;
         if self.cluster.host.state().load(collection).is_some() {
             self.record(QueryCommand::Release { collection, partitions: Vec::new() }).await?;
         }
@@ -36,6 +37,7 @@ impl<H: Host> Leader<H> {
             return Ok(());
         }
         let _turn = self.turn(collection).await;
+        self.release_pending(collection, &partitions).await?;
         self.record(if host.state().level() >= level::MILVUS_LOADS {
             QueryCommand::ExcludePartitions { collection, partitions }
         } else {
@@ -57,9 +59,10 @@ impl<H: Host> Leader<H> {
     /// The root coordinator calls from inside its task, so nothing may be asked of it; and no turn
     /// is taken, since a load may be waiting for that very task.
     pub(super) async fn add_partition(&self, asked: &SyncNewCreatedPartitionRequest) -> Done {
-        let state = self.cluster.host.state();
         let collection = CollectionId(id(asked.collection_id));
         let partition = PartitionId(id(asked.partition_id));
+        self.extend_pending(collection, partition).await?;
+        let state = self.cluster.host.state();
         let Some(found) = state.collection(collection) else { return Ok(()) };
         if !found.partitions.contains_key(&partition) {
             let name = self.cluster.records(&state).partition_name(collection, partition);

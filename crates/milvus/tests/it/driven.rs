@@ -1,10 +1,12 @@
 //! Driver and service against a simulated cluster over real gRPC: a collection is loaded, counted,
 //! gets and loses a partition, survives the death of a node, and is released.
 
+mod handover;
+
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::cluster::{
@@ -34,6 +36,7 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 
+const ROOT: &str = "by-dev/meta";
 const TERM: Term = Term(1);
 const COLLECTION: i64 = 449_000_000_000_000_001;
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -44,7 +47,9 @@ struct Alone {
     ended: Mutex<Vec<String>>,
     began: Instant,
     is_replaced: AtomicBool,
-    leader: OnceLock<Arc<Leader<Alone>>>,
+    /// How many more entries the leader gets into the log.
+    entries_left: AtomicUsize,
+    leader: Mutex<Option<Arc<Leader<Alone>>>>,
 }
 
 impl Alone {
@@ -54,7 +59,8 @@ impl Alone {
             ended: Mutex::default(),
             began: Instant::now(),
             is_replaced: AtomicBool::new(false),
-            leader: OnceLock::new(),
+            entries_left: AtomicUsize::new(usize::MAX),
+            leader: Mutex::default(),
         };
         alone.apply(vec![
             Command::LeaderStart { term: TERM, member: MemberId(1) },
@@ -75,6 +81,18 @@ impl Alone {
             *shared = Arc::new(state);
         });
         outcomes
+    }
+
+    /// Begins a leadership, without its duties.
+    fn seat(self: &Arc<Self>) -> Arc<Leader<Self>> {
+        let leader = Arc::new(Leader::new(Arc::clone(self), ROOT.to_owned()));
+        *self.leader.lock().unwrap() = Some(Arc::clone(&leader));
+        leader
+    }
+
+    fn lead(self: &Arc<Self>) -> AbortHandle {
+        let (leader, host) = (self.seat(), Arc::clone(self));
+        tokio::spawn(async move { tokio::join!(leader.run(), host.plan()) }).abort_handle()
     }
 
     async fn plan(&self) {
@@ -120,11 +138,14 @@ impl Host for Alone {
     }
 
     async fn submit(&self, commands: Vec<Command>) -> Result<Vec<Outcome>, Unavailable> {
-        Ok(self.apply(commands))
+        let take = |left: usize| left.checked_sub(1);
+        let taken = self.entries_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+        taken.map(|_| self.apply(commands)).map_err(|_| Unavailable("deposed".to_owned()))
     }
 
     async fn ask(&self, request: Bytes) -> Result<Bytes, Unavailable> {
-        Ok(self.leader.get().expect("it leads").answer(request).await)
+        let leader = self.leader.lock().unwrap().clone();
+        Ok(leader.expect("it leads").answer(request).await)
     }
 
     async fn leads(&self) -> bool {
@@ -195,6 +216,14 @@ fn channel(shard: u8) -> String {
 
 impl Loaded {
     async fn start() -> Self {
+        let loaded = Self::empty().await;
+        loaded.load(false).await;
+        assert_eq!(loaded.count().await, Ok(5));
+        loaded
+    }
+
+    /// Before the load.
+    async fn empty() -> Self {
         let channels = [(channel(0), vec![101, 102, 103]), (channel(1), vec![201, 202])];
         let segments = channels.iter().flat_map(|(_, segments)| segments);
         let partition_of = segments.map(|segment| (*segment, FIRST_PARTITION)).collect();
@@ -213,17 +242,10 @@ impl Loaded {
             host.put(&format!("querynode-{server}"), server, &address.to_string());
             nodes.insert(server, task);
         }
-        let root = "by-dev/meta".to_owned();
-        let leader = Arc::new(Leader::new(Arc::clone(&host), root.clone()));
-        assert!(host.leader.set(Arc::clone(&leader)).is_ok());
-        let planned = Arc::clone(&host);
-        let duties = tokio::spawn(async move { tokio::join!(leader.run(), planned.plan()) });
-        let (service, duties) = (Service::new(Arc::clone(&host), root), duties.abort_handle());
+        let (service, duties) = (Service::new(Arc::clone(&host), ROOT.to_owned()), host.lead());
         let loaded = Self { host, service, world, stored, nodes, duties };
         let joined = async || loaded.host.state().nodes_in(&GroupName::default_group()).len() == 3;
         until("nodes are registered", joined).await;
-        loaded.load(false).await;
-        assert_eq!(loaded.count().await, Ok(5));
         loaded
     }
 
