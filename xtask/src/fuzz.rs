@@ -11,8 +11,8 @@ use anyhow::{Context, anyhow, ensure};
 use crate::workspace::{Workspace, run as run_command};
 
 /// As in `tests/fuzz/src/lib.rs`.
-pub(crate) const TARGETS: [&str; 6] =
-    ["log-record", "entry", "snapshot", "event-file", "catalogue", "messages"];
+pub(crate) const TARGETS: [&str; 7] =
+    ["log-record", "entry", "snapshot", "event-file", "catalogue", "messages", "etcd-files"];
 
 const FLAGS: [&str; 7] = [
     // The fuzzer finds hangs itself, by processor time.

@@ -4,6 +4,7 @@
 
 mod catalogue;
 mod entry;
+mod etcd_files;
 mod event_file;
 mod log_record;
 mod memory;
@@ -20,13 +21,14 @@ use std::sync::LazyLock;
 pub use widen::widen;
 
 /// All targets; `xtask/src/fuzz.rs` repeats their names.
-pub static TARGETS: [Target; 6] = [
+pub static TARGETS: [Target; 7] = [
     Target { name: "log-record", seeds: log_record::seeds, body: log_record::run },
     Target { name: "entry", seeds: entry::seeds, body: entry::run },
     Target { name: "snapshot", seeds: snapshot::seeds, body: snapshot::run },
     Target { name: "event-file", seeds: event_file::seeds, body: event_file::run },
     Target { name: "catalogue", seeds: catalogue::seeds, body: catalogue::run },
     Target { name: "messages", seeds: messages::seeds, body: messages::run },
+    Target { name: "etcd-files", seeds: etcd_files::seeds, body: etcd_files::run },
 ];
 
 /// A decoder, or several that work together.

@@ -7,22 +7,23 @@ use std::path::Path;
 use crate::tidy::tree;
 
 /// Our crates, each with those of ours that it may name; both without `quorate-` before the name.
-const OURS: [(&str, &str); 15] = [
+const OURS: [(&str, &str); 16] = [
     ("state", ""),
     ("planner", "state"),
     ("proto", ""),
     ("input", ""),
+    ("etcd-file", ""),
     ("net", "input"),
     ("raft", "proto net"),
     ("coordinator", "state planner proto net raft"),
     ("api", "coordinator state planner proto input net raft"),
-    ("etcd", "coordinator state proto net raft"),
+    ("etcd", "coordinator state etcd-file proto net raft"),
     ("milvus", "coordinator state proto net"),
-    ("server", "api etcd milvus coordinator state proto input net raft"),
+    ("server", "api etcd etcd-file milvus coordinator state proto input net raft"),
     ("client", "proto net"),
     ("console", "client input net"),
     ("lab", "client console proto net"),
-    ("quorate", "client server console lab input net"),
+    ("quorate", "client server console lab etcd-file input net"),
 ];
 
 /// Our packages that are not part of the program, with the same.
