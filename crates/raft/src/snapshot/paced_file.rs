@@ -5,8 +5,9 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
 
 use crate::log::disk::free_bytes;
 use crate::space::disk::RESERVE_BYTES;
@@ -15,22 +16,39 @@ const STEP_BYTES: usize = 1 << 20;
 /// Virtual disks have a budget of bytes, and stall every sync once a burst has used it up.
 const REST: Duration = Duration::from_millis(40);
 
+/// Whether a file rests after each step.
+#[derive(Default)]
+pub(crate) struct Pace {
+    is_slow: Mutex<bool>,
+    changed: Condvar,
+}
+
+impl Pace {
+    pub(crate) fn set_slow(&self, is_slow: bool) {
+        *self.is_slow.lock() = is_slow;
+        self.changed.notify_all();
+    }
+
+    fn rest(&self) {
+        self.changed.wait_while_for(&mut self.is_slow.lock(), |is_slow| *is_slow, REST);
+    }
+}
+
 /// Durable once it is flushed.
 pub(crate) struct PacedFile {
     file: File,
     path: PathBuf,
     unsynced_bytes: usize,
-    /// While set, it rests after each step.
-    yields: Arc<AtomicBool>,
+    pace: Arc<Pace>,
 }
 
 impl PacedFile {
     pub(crate) fn create(path: &Path) -> io::Result<Self> {
-        Self::yielding(path, Arc::default())
+        Self::with_pace(path, Arc::default())
     }
 
-    pub(crate) fn yielding(path: &Path, yields: Arc<AtomicBool>) -> io::Result<Self> {
-        Ok(Self { file: File::create(path)?, path: path.to_owned(), unsynced_bytes: 0, yields })
+    pub(crate) fn with_pace(path: &Path, pace: Arc<Pace>) -> io::Result<Self> {
+        Ok(Self { file: File::create(path)?, path: path.to_owned(), unsynced_bytes: 0, pace })
     }
 }
 
@@ -42,13 +60,7 @@ impl Write for PacedFile {
             if free_bytes(&self.path).is_some_and(|free| free < RESERVE_BYTES) {
                 return Err(io::ErrorKind::StorageFull.into());
             }
-            if self.yields.load(Ordering::Relaxed) {
-                #[expect(
-                    clippy::disallowed_methods,
-                    reason = "a pace, on a thread that may block"
-                )]
-                std::thread::sleep(REST);
-            }
+            self.pace.rest();
         }
         self.file.write(bytes).inspect(|written| self.unsynced_bytes += written)
     }

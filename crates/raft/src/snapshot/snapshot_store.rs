@@ -5,13 +5,12 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
 use crate::error::StartError;
 use crate::machine::{SnapshotError, SnapshotJob};
-use crate::snapshot::paced_file::PacedFile;
+use crate::snapshot::paced_file::{Pace, PacedFile};
 use crate::snapshot::snapshot_file::{self, SnapshotFile};
 use crate::status::SnapshotInfo;
 use crate::transport::wire::MetaRecord;
@@ -26,7 +25,7 @@ pub(crate) struct SnapshotStore {
     newest: Mutex<Option<SnapshotFile>>,
     /// Held while files are listed, renamed or removed.
     names: Mutex<()>,
-    yields: Arc<AtomicBool>,
+    pace: Arc<Pace>,
 }
 
 impl SnapshotStore {
@@ -40,12 +39,12 @@ impl SnapshotStore {
                 fs::remove_file(&path).map_err(StartError::io(fail()))?;
             }
         }
-        Ok(Self { dir, newest: Mutex::new(None), names: Mutex::new(()), yields: Arc::default() })
+        Ok(Self { dir, newest: Mutex::new(None), names: Mutex::new(()), pace: Arc::default() })
     }
 
     /// Whether snapshots are written slowly, to leave the disk to the log.
     pub(crate) fn yield_to_log(&self, yields: bool) {
-        self.yields.store(yields, Ordering::Relaxed);
+        self.pace.set_slow(yields);
     }
 
     /// The files, newest first; none was looked into.
@@ -88,7 +87,7 @@ impl SnapshotStore {
         job: Box<dyn SnapshotJob>,
     ) -> Result<SnapshotFile, SnapshotError> {
         let temporary = self.dir.join(format!("written{TEMPORARY}"));
-        let create = || PacedFile::yielding(&temporary, Arc::clone(&self.yields));
+        let create = || PacedFile::with_pace(&temporary, Arc::clone(&self.pace));
         let write = || snapshot_file::write(&mut create()?, cluster, meta, job);
         // Half a file would take the room that the log needs. The next start removes it as well.
         write().inspect_err(|_| _ = fs::remove_file(&temporary))?;
