@@ -97,6 +97,12 @@ pub(crate) enum Command {
     /// Take, save and verify snapshots.
     #[command(subcommand)]
     Snapshot(snapshot::Snapshot),
+    /// Move the keys of an etcd into the group, and back.
+    #[command(subcommand)]
+    Etcd(migrate::Etcd),
+    /// Let a new Milvus start, or a restored one collect garbage.
+    #[command(subcommand)]
+    Milvus(migrate::Milvus),
     /// Inspect the Raft log of a stopped coordinator.
     #[command(subcommand)]
     Log(log::Log),

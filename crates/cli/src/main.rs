@@ -96,6 +96,8 @@ async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         Command::Member(member) => member::run(member, &global, &output).await,
         Command::Snapshot(snapshot) => snapshot::run(snapshot, &global, &output).await,
         Command::User(user) => user::run(user, &global, &output).await,
+        Command::Etcd(etcd) => etcd.run(&global, &output).await,
+        Command::Milvus(milvus) => milvus.run(&global, &output).await,
         Command::Cert(cert) => cert::run(cert, &output),
         Command::Log(log) => log::run(&log, &output),
         Command::Settings(settings) => settings::run(settings, &global, &output).await,

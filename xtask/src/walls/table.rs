@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::tidy::tree;
 
 /// Our crates, each with those of ours that it may name; both without `quorate-` before the name.
-const OURS: [(&str, &str); 16] = [
+const OURS: [(&str, &str); 17] = [
     ("state", ""),
     ("planner", "state"),
     ("proto", ""),
@@ -23,7 +23,8 @@ const OURS: [(&str, &str); 16] = [
     ("client", "proto net"),
     ("console", "client input net"),
     ("lab", "client console proto net"),
-    ("quorate", "client server console lab etcd-file input net"),
+    ("migrate", "client console etcd-file state proto input net"),
+    ("quorate", "client server console migrate lab etcd-file input net"),
 ];
 
 /// Our packages that are not part of the program, with the same.
@@ -62,7 +63,7 @@ const RESERVED: [(&str, &[&str]); 6] = [
     ("bincode", &["quorate-state", "quorate-raft"]),
     ("axum", &["quorate-server"]),
     ("prometheus-client", &["quorate-raft", "quorate-coordinator", "quorate-server"]),
-    ("clap", &["quorate", "quorate-console", "quorate-lab", "xtask"]),
+    ("clap", &["quorate", "quorate-console", "quorate-lab", "quorate-migrate", "xtask"]),
 ];
 
 /// Every package of ours, with the short names of what it may depend on; none: anything.

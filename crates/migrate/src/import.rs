@@ -1,0 +1,219 @@
+//! `etcd import`: from an etcd that Milvus uses, or one that it has left; and the abort.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use console::{Failure, Global, Output};
+use proto::etcdserverpb::alarm_request::AlarmAction;
+use serde_json::json;
+use state::keys::{Alarm, Fingerprint};
+
+use crate::copier::Copier;
+use crate::pages::Span;
+use crate::report::{Report, WOODPECKER, own_prefix};
+use crate::source::{Source, SourceFlags};
+use crate::survey::Survey;
+use crate::target::{KeySpace, Target, check_quota, is_importing};
+use crate::{advised, conflict, file, shown};
+
+pub(crate) const DRY_RUN: &str = "The group can import this. Nothing was changed.";
+pub(crate) const NO_USERS: &str = "etcd's users are not copied: `quorate user add` makes them, and \
+    TLS or auth.require_login makes the group demand them";
+
+/// Arguments of `etcd import`.
+#[derive(Debug, Args)]
+pub struct Import {
+    #[command(flatten)]
+    source: SourceFlags,
+    /// Milvus is stopped: serve the copy at once, without a switch. The etcd is not changed.
+    #[arg(long, requires = "from")]
+    milvus_stopped: bool,
+    /// Copy only the keys that begin so, from a shared etcd; repeatable. Implies --milvus-stopped.
+    #[arg(long, requires = "from", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    prefix: Vec<String>,
+    /// A file of `etcdctl snapshot save`. It may be old, so this is a restore: stop Milvus first.
+    #[arg(long, conflicts_with_all = ["from", "prefix", "milvus_stopped"], value_name = "SNAPSHOT")]
+    file: Option<PathBuf>,
+    /// Take a file without a checksum, such as member/snap/db, which may lack the last writes.
+    #[arg(long, requires = "file")]
+    skip_hash_check: bool,
+    /// Only read the source, and say whether the group can import it.
+    #[arg(long)]
+    dry_run: bool,
+    /// Drop an unfinished import; with --from, also unfreeze that etcd.
+    #[arg(long, conflicts_with_all = ["file", "dry_run", "prefix", "milvus_stopped"])]
+    abort: bool,
+}
+
+impl Import {
+    pub(crate) async fn run(self, global: &Global, output: &Output) -> Result<(), Failure> {
+        let target = &mut Target::new(global)?;
+        if self.abort {
+            return self.abort(target, global, output).await;
+        }
+        if let Some(path) = &self.file {
+            let store = file::open(path, !self.skip_hash_check)?;
+            return file::import(path, &store, self.dry_run, target, output).await;
+        }
+        if self.source.from.is_empty() {
+            return Err(Failure::usage("give --from HOST:PORT, --file SNAPSHOT or --abort"));
+        }
+        let source = &Source::connect(&self.source, global).await?;
+        if self.dry_run || self.is_stopped() {
+            return self.without_watch(source, target, output).await;
+        }
+        let (_, report) = follow(source, target, output).await?;
+        let next =
+            "Copied and compared. Milvus still uses the etcd; `quorate etcd switch` moves it.";
+        report.show(next, output)
+    }
+
+    const fn is_stopped(&self) -> bool {
+        self.milvus_stopped || !self.prefix.is_empty()
+    }
+
+    /// Reads the keys, copies them in a second listing, and compares the group with the first.
+    async fn without_watch(
+        &self,
+        source: &Source,
+        target: &mut Target,
+        output: &Output,
+    ) -> Result<(), Failure> {
+        let (group, is_whole) = (check(source, target, output).await?, self.prefix.is_empty());
+        let spans = Span::of_prefixes(self.prefix.iter().map(String::as_bytes).collect());
+        let spans = if is_whole { vec![Span::ALL] } else { spans };
+        let survey = Survey::take(source, &spans, None, output).await?;
+        check_quota(&group, survey.keys)?;
+        if !is_whole {
+            self.check_prefixes(source, &survey, output).await?;
+        }
+        let mut report = Report::of(source, &survey, is_whole, &group).await?;
+        if self.dry_run {
+            return report.show(DRY_RUN, output);
+        }
+        if let Some(running) = report.milvus.iter().find(|it| it.sessions > 0) {
+            return Err(conflict(format!(
+                "the Milvus under {} has {} sessions: stop it, wait until their leases expire, and \
+                 repeat the command",
+                running.root, running.sessions
+            )));
+        }
+        if survey.keys.count == 0 {
+            return Err(conflict("this etcd has no keys: check --from"));
+        }
+        target.begin(source.cluster_id, false).await?;
+        let copied = Survey::take(source, &spans, Some(target), output).await?;
+        target.through = copied.revision;
+        target.listed().await?;
+        if !target.has(survey.keys).await? {
+            return Err(conflict(
+                "keys changed while they were copied: stop their writers, or name only Milvus' \
+                 keys with --prefix, and repeat the command",
+            ));
+        }
+        let leases = source.leases((!is_whole).then(|| survey.leases().collect())).await?;
+        report.update(&copied, &leases);
+        target.seal(leases, survey.leases()).await?;
+        target.open(false).await?;
+        report.open = true;
+        let end = "Copied and compared. Start Milvus with the group as its etcd, and never again \
+            with the old one.";
+        report.show(end, output)
+    }
+
+    /// With a part of its keys, a Milvus would hand out ids twice or delete files.
+    async fn check_prefixes(
+        &self,
+        source: &Source,
+        survey: &Survey,
+        output: &Output,
+    ) -> Result<(), Failure> {
+        let covers = |own: &[u8]| self.prefix.iter().any(|it| own.starts_with(it.as_bytes()));
+        if survey.keys.count == 0 {
+            return Err(conflict(
+                "no key has this prefix: --dry-run without it shows Milvus' root",
+            ));
+        }
+        if let Some(own) = survey.milvus.iter().map(|it| own_prefix(it)).find(|it| !covers(it)) {
+            let own = shown(own);
+            return Err(conflict(format!("this is only a part of a Milvus: use --prefix {own}")));
+        }
+        // The user may not be allowed to look there.
+        if !covers(WOODPECKER)
+            && matches!(Span::of_prefix(WOODPECKER).count(source).await, Ok((1.., _)))
+        {
+            output.note(
+                "warning: the keys under woodpecker/ are left out; a Milvus 2.6 that uses \
+                 Woodpecker also needs --prefix woodpecker/",
+            );
+        }
+        Ok(())
+    }
+
+    async fn abort(
+        &self,
+        target: &mut Target,
+        global: &Global,
+        output: &Output,
+    ) -> Result<(), Failure> {
+        const DISARM: &str = "If a switch has frozen the etcd, `etcdctl alarm disarm` unfreezes it";
+        let aborted = is_importing(&target.describe().await?);
+        // First, so that no switch can open the group once the etcd takes writes again.
+        target.abort().await?;
+        let mut text = String::from(if aborted {
+            "The import is aborted and the group is empty: no Milvus may connect to it."
+        } else {
+            "There is no import."
+        });
+        let unfreeze = async {
+            Source::connect(&self.source, global).await?.alarm(AlarmAction::Deactivate).await
+        };
+        if self.source.from.is_empty() {
+            text += &format!("\n{DISARM}.");
+        } else {
+            unfreeze.await.map_err(|failure| advised(failure, &text))?;
+            text += "\nThe etcd is not frozen.";
+        }
+        output.show(&json!({ "aborted": aborted }), |_| text)
+    }
+}
+
+/// Copies or resumes until the group is equal to the source.
+pub(crate) async fn follow<'a>(
+    source: &'a Source,
+    target: &mut Target,
+    output: &Output,
+) -> Result<(Copier<'a>, Report), Failure> {
+    let group = check(source, target, output).await?;
+    let each = Fingerprint::of_key(&[], &[], [0; 4]).bytes;
+    let most =
+        Span::ALL.count(source).await?.0.saturating_mul(each).saturating_add(source.file_bytes);
+    if most > group.quota_bytes && !is_importing(&group) {
+        check_quota(&group, Survey::take(source, &[Span::ALL], None, output).await?.keys)?;
+    }
+    let copier = Copier::copy(source, target, output).await?;
+    let report = Report::of(source, &copier.survey, true, &group).await?;
+    Ok((copier, report))
+}
+
+async fn check(source: &Source, target: &Target, output: &Output) -> Result<KeySpace, Failure> {
+    let group = target.check(source.cluster_id).await?;
+    let corrupt = match source.alarm(AlarmAction::Get).await {
+        // The user of a prefix may not be allowed to ask.
+        Err(Failure::Because(console::Code::Denied, _)) => Vec::new(),
+        listed => listed?,
+    };
+    if let Some(member) = corrupt.iter().find(|member| **member != Alarm::FREEZE.member) {
+        return Err(conflict(format!(
+            "etcd has the alarm CORRUPT for member {member:x}: repair it first, or save a \
+             snapshot of a sound member and import that with --file"
+        )));
+    }
+    if !corrupt.is_empty() {
+        output.note("warning: a switch has frozen this etcd; if it was finished, its keys are old");
+    }
+    if source.has_login() {
+        output.note(NO_USERS);
+    }
+    Ok(group)
+}

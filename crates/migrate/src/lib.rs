@@ -1,0 +1,68 @@
+//! `quorate etcd` and `quorate milvus`. The command copies, not the leader: no credentials of an
+//! etcd get into the group, and no member calls one.
+
+mod changes;
+mod copier;
+mod file;
+mod import;
+mod milvus;
+mod pages;
+mod report;
+mod source;
+mod status;
+mod survey;
+mod switch;
+mod target;
+
+use clap::Subcommand;
+use console::{Code, Failure, Global, Output};
+
+pub use self::milvus::Milvus;
+
+/// Subcommands of `etcd`.
+#[derive(Debug, Subcommand)]
+pub enum Etcd {
+    /// Copy all keys and leases from a running etcd or a snapshot file into an empty group.
+    Import(import::Import),
+    /// Freeze the etcd, compare, and serve its clients as soon as it is stopped.
+    Switch(switch::Switch),
+    /// Show the keys in numbers, and how far an import is.
+    Status,
+    /// Stop all writes and the expiry of leases, to move back to an etcd.
+    Freeze,
+    /// Take a freeze back.
+    Unfreeze,
+}
+
+impl Etcd {
+    /// Runs it.
+    pub async fn run(self, global: &Global, output: &Output) -> Result<(), Failure> {
+        match self {
+            Self::Import(import) => import.run(global, output).await,
+            Self::Switch(switch) => switch.run(global, output).await,
+            Self::Status => status::show(&console::connect(global)?, output).await,
+            Self::Freeze => status::freeze(true, global, output).await,
+            Self::Unfreeze => status::freeze(false, global, output).await,
+        }
+    }
+}
+
+fn conflict(reason: impl Into<String>) -> Failure {
+    Failure::new(Code::Conflict, reason)
+}
+
+/// The same failure, with what to do about it.
+fn advised(failure: Failure, advice: &str) -> Failure {
+    match failure {
+        Failure::Because(code, reason) => Failure::new(code, format!("{reason}. {advice}")),
+        Failure::Unread => failure,
+    }
+}
+
+/// A key as text that a terminal does not act on.
+fn shown(key: &[u8]) -> String {
+    match str::from_utf8(key) {
+        Ok(text) if text.len() <= 512 && !text.contains(char::is_control) => text.to_owned(),
+        _ => state::octets::Octets::from(key).to_string(),
+    }
+}

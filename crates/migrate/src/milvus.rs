@@ -1,0 +1,77 @@
+//! `milvus new` and `milvus allow-cleanup`: the operator lifts the guards of Milvus' files.
+
+use clap::Subcommand;
+use client::Operator;
+use client::proto::{AllowCleanupRequest, AllowNewMilvusRequest};
+use console::{Failure, Global, Output, connect};
+use serde_json::json;
+
+use crate::shown;
+use crate::status::Setting;
+use crate::target::{describe, refused};
+
+/// Subcommands of `milvus`.
+#[derive(Debug, Subcommand)]
+pub enum Milvus {
+    /// Let one Milvus start without metadata. If it has data, it deletes all its files.
+    New {
+        /// The group has a Milvus already, and this is one more with another root path.
+        #[arg(long)]
+        another: bool,
+    },
+    /// Turn garbage collection on again after a restore. It deletes files newer than the backup.
+    AllowCleanup {
+        /// Only for the Milvus with this etcd.rootPath; default: for all.
+        #[arg(long, value_name = "PATH")]
+        root: Option<String>,
+    },
+}
+
+impl Milvus {
+    /// Runs it.
+    pub async fn run(self, global: &Global, output: &Output) -> Result<(), Failure> {
+        let operator = connect(global)?;
+        match self {
+            Self::New { another } => allow_new(another, &operator, output).await,
+            Self::AllowCleanup { root } => allow_cleanup(root, &operator, output).await,
+        }
+    }
+}
+
+async fn allow_new(another: bool, operator: &Operator, output: &Output) -> Result<(), Failure> {
+    let before = describe(operator).await?;
+    operator
+        .allow_new_milvus(AllowNewMilvusRequest { write: None, another })
+        .await
+        .map_err(refused)?;
+    let roots = Vec::from_iter(before.milvus_roots.iter().map(|root| shown(root)));
+    let is_allowed = another || before.allows_new_milvus || roots.is_empty();
+    let text = if is_allowed {
+        String::from("One new Milvus may start. Restart it if it was refused before.")
+    } else {
+        format!("The group has its Milvus: {}. One more needs --another.", roots.join(", "))
+    };
+    output.show(&json!({ "allows_new_milvus": is_allowed, "milvus": roots }), |_| text)
+}
+
+async fn allow_cleanup(
+    root: Option<String>,
+    operator: &Operator,
+    output: &Output,
+) -> Result<(), Failure> {
+    let prefix = root.map_or(String::new(), |it| format!("{}/config/", it.trim_end_matches('/')));
+    let mut paused = describe(operator).await?.paused_cleanups;
+    paused.retain(|setting| setting.key.starts_with(prefix.as_bytes()));
+    for setting in &paused {
+        let asked = AllowCleanupRequest { write: None, key: setting.key.clone() };
+        operator.allow_cleanup(asked).await.map_err(refused)?;
+    }
+    let settings = Vec::from_iter(paused.iter().map(Setting::from));
+    let lines = settings.iter().map(|it| format!("{} is no longer overridden.\n", it.key));
+    let end = match settings.len() {
+        0 if prefix.is_empty() => String::from("No restore has turned garbage collection off."),
+        0 => format!("Nothing is turned off under {prefix}: see `quorate etcd status`."),
+        _ => String::from("Your own setting applies from Milvus' next start."),
+    };
+    output.show(&json!({ "settings": settings }), |_| lines.chain([end]).collect())
+}

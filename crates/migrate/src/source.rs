@@ -1,0 +1,325 @@
+//! The etcd that is copied: its members, the login, and calls that go on at another member.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeSet, HashMap};
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use console::{Code as Exit, Failure, Global};
+use futures::future::join_all;
+use futures::{StreamExt, TryStreamExt, stream};
+use net::tls::{Connector, KeyPairFiles, client_channel};
+use proto::etcdserverpb as pb;
+use proto::etcdserverpb::alarm_request::AlarmAction;
+use proto::etcdserverpb::auth_client::AuthClient;
+use proto::etcdserverpb::cluster_client::ClusterClient;
+use proto::etcdserverpb::kv_client::KvClient;
+use proto::etcdserverpb::lease_client::LeaseClient;
+use proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use state::keys::Alarm;
+use tokio::time::{Instant, sleep, timeout};
+use tonic::metadata::AsciiMetadataValue;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Request, Response, Status};
+
+use crate::conflict;
+
+pub(crate) const CONNECT_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const MESSAGE_BYTES_MAX: usize = 32 << 20;
+pub(crate) const AGAIN: Duration = Duration::from_millis(100);
+/// The connection has more, so that a watch that is not read holds up no other call.
+const WINDOW_BYTES: u32 = 4 << 20;
+const LEASES_AT_ONCE: usize = 64;
+
+/// How to reach the etcd.
+#[derive(Debug, Args)]
+pub(crate) struct SourceFlags {
+    /// Client addresses of the etcd's members, separated by commas.
+    #[arg(long, value_delimiter = ',', value_parser = console::url, value_name = "HOST:PORT,...")]
+    pub(crate) from: Vec<String>,
+    /// Use TLS for the etcd, and trust the CAs in this file (PEM).
+    #[arg(long, requires = "from", value_name = "FILE")]
+    from_cacert: Option<PathBuf>,
+    /// Client certificate for the etcd (PEM).
+    #[arg(long, requires_all = ["from_cacert", "from_key"], value_name = "FILE")]
+    from_cert: Option<PathBuf>,
+    /// Private key of that certificate (PEM).
+    #[arg(long, requires = "from_cert", value_name = "FILE")]
+    from_key: Option<PathBuf>,
+    /// User of the etcd; a switch needs the role root.
+    #[arg(long, requires_all = ["from", "from_password_file"], value_name = "NAME")]
+    from_user: Option<String>,
+    /// File with that user's password; `-` is standard input.
+    #[arg(long, requires = "from_user", value_name = "FILE")]
+    from_password_file: Option<PathBuf>,
+}
+
+pub(crate) struct Member {
+    pub(crate) address: String,
+    pub(crate) id: u64,
+    channel: Channel,
+}
+
+pub(crate) struct Source {
+    /// Those that answered at first.
+    pub(crate) members: Vec<Member>,
+    pub(crate) cluster_id: u64,
+    pub(crate) version: String,
+    /// Its keys and values take no more.
+    pub(crate) file_bytes: u64,
+    /// For one attempt; all attempts of a call take about twice that.
+    pub(crate) patience: Duration,
+    login: Option<pb::AuthenticateRequest>,
+    token: RefCell<Option<AsciiMetadataValue>>,
+    turn: Cell<usize>,
+}
+
+impl SourceFlags {
+    fn members(&self) -> Result<Vec<Member>, Failure> {
+        let own = self.from_cert.clone().zip(self.from_key.clone());
+        let own = own.map(|(cert, key)| KeyPairFiles { cert, key });
+        let tls = self.from_cacert.as_deref().map(|ca| Connector::open(ca, own)).transpose();
+        let tls = tls.map_err(|error| Failure::usage(format!("TLS for the etcd: {error}")))?;
+        let member = |url: &String| {
+            let address = url.trim_start_matches("https://").to_owned();
+            if address != *url && tls.is_none() {
+                return Err(Failure::usage(format!("{url} needs --from-cacert")));
+            }
+            let endpoint = Endpoint::from_shared(format!("http://{address}"))
+                .map_err(|error| Failure::usage(format!("--from {url}: {error}")))?
+                .connect_timeout(CONNECT_WAIT)
+                .initial_stream_window_size(WINDOW_BYTES)
+                .initial_connection_window_size(4 * WINDOW_BYTES);
+            Ok(Member { address, id: 0, channel: client_channel(&endpoint, tls.clone()) })
+        };
+        self.from.iter().map(member).collect()
+    }
+}
+
+fn password(path: &Path) -> Result<String, Failure> {
+    let bytes = input::file::read(path, 1 << 16).and_then(|bytes| input::file::decode(&bytes));
+    let text = bytes.and_then(|it| Ok(input::file::text(&it)?.trim_matches('\n').to_owned()));
+    text.map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
+}
+
+impl Source {
+    pub(crate) async fn connect(flags: &SourceFlags, global: &Global) -> Result<Self, Failure> {
+        let password = flags.from_password_file.as_deref().map(password).transpose()?;
+        let login = flags.from_user.clone().zip(password);
+        let login = login.map(|(name, password)| pb::AuthenticateRequest { name, password });
+        let (members, cluster_id, version, file_bytes, token, turn) = Default::default();
+        let patience = global.timeout;
+        let mut source =
+            Self { members, cluster_id, version, file_bytes, patience, login, token, turn };
+        let (members, mut failed) = (flags.members()?, Failure::usage("--from is missing"));
+        let ask = async |member| {
+            source.log_in(member).await?;
+            source.status(member).await
+        };
+        let answers = join_all(members.iter().map(|it| limited(patience, ask(it)))).await;
+        for (member, answer) in members.into_iter().zip(answers) {
+            let status = match answer {
+                Ok(status) => status,
+                Err(status) if is_denied(&status) => return Err(failure(&member, &status)),
+                Err(status) => {
+                    failed = failure(&member, &status);
+                    continue;
+                }
+            };
+            let header = status.header.unwrap_or_default();
+            if let Some(first) = source.members.first()
+                && header.cluster_id != source.cluster_id
+            {
+                let both = format!("{} and {}", first.address, member.address);
+                return Err(conflict(format!("{both} belong to different clusters: check --from")));
+            }
+            (source.cluster_id, source.version) = (header.cluster_id, status.version);
+            source.file_bytes = source.file_bytes.max(status.db_size.unsigned_abs());
+            source.members.push(Member { id: header.member_id, ..member });
+        }
+        if source.members.is_empty() { Err(failed) } else { Ok(source) }
+    }
+
+    pub(crate) const fn has_login(&self) -> bool {
+        self.login.is_some()
+    }
+
+    async fn log_in(&self, member: &Member) -> Result<(), Status> {
+        let Some(login) = self.login.clone() else { return Ok(()) };
+        match AuthClient::new(member.channel.clone()).authenticate(login).await {
+            Ok(answer) => drop(self.token.replace(answer.get_ref().token.parse().ok())),
+            Err(status) if status.message().ends_with("authentication is not enabled") => {}
+            Err(status) => return Err(status),
+        }
+        Ok(())
+    }
+
+    pub(crate) fn request<T>(&self, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        if let Some(token) = self.token.borrow().clone() {
+            request.metadata_mut().insert("token", token);
+        }
+        request
+    }
+
+    pub(crate) async fn status(&self, member: &Member) -> Result<pb::StatusResponse, Status> {
+        let mut client = MaintenanceClient::new(member.channel.clone());
+        client.status(self.request(pb::StatusRequest {})).await.map(Response::into_inner)
+    }
+
+    /// The next call goes to another member.
+    pub(crate) fn turn_away(&self) {
+        self.turn.set(self.turn.get().wrapping_add(1));
+    }
+
+    /// `ask` may be repeated. It also gives the head of its answer: an address may lead to another
+    /// server by now.
+    pub(crate) async fn call<T>(
+        &self,
+        ask: impl AsyncFn(Channel) -> Result<(Option<pb::ResponseHeader>, T), Status>,
+    ) -> Result<T, Failure> {
+        let (begun, mut needs_login) = (Instant::now(), false);
+        loop {
+            let turn = self.turn.get();
+            let member = &self.members[turn % self.members.len()];
+            let attempt = async {
+                if needs_login {
+                    self.log_in(member).await?;
+                }
+                ask(member.channel.clone()).await
+            };
+            let status = match limited(self.patience, attempt).await {
+                Ok((Some(header), _)) if header.cluster_id != self.cluster_id => {
+                    Status::unavailable("another cluster answers there now")
+                }
+                Ok((_, answer)) => return Ok(answer),
+                Err(status) => status,
+            };
+            // Tokens expire, and do not outlast a restart.
+            needs_login = is_denied(&status) && !needs_login && self.has_login();
+            if (is_denied(&status) && !needs_login) || begun.elapsed() / 2 >= self.patience {
+                return Err(failure(member, &status));
+            }
+            self.turn.set(turn.wrapping_add(1));
+            sleep(AGAIN).await;
+        }
+    }
+
+    /// With fewer keys than its limit if those would be too large.
+    pub(crate) async fn range(
+        &self,
+        asked: pb::RangeRequest,
+    ) -> Result<pb::RangeResponse, Failure> {
+        self.call(async |channel| {
+            let mut client = KvClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+            let mut asked = asked.clone();
+            loop {
+                match client.range(self.request(asked.clone())).await {
+                    Err(status) if is_too_large(&status) && asked.limit > 1 => {
+                        asked.limit = (asked.limit / 16).max(1);
+                    }
+                    answer => return answer.map(|it| (it.get_ref().header, it.into_inner())),
+                }
+            }
+        })
+        .await
+    }
+
+    pub(crate) async fn member_list(&self) -> Result<Vec<pb::Member>, Failure> {
+        self.call(async |channel| {
+            let asked = self.request(pb::MemberListRequest::default());
+            let answer = ClusterClient::new(channel).member_list(asked).await?.into_inner();
+            Ok((answer.header, answer.members))
+        })
+        .await
+    }
+
+    /// The granted seconds of these leases, or of all.
+    pub(crate) async fn leases(
+        &self,
+        only: Option<BTreeSet<i64>>,
+    ) -> Result<HashMap<i64, i64>, Failure> {
+        let list = async |channel: Channel| {
+            // A member lists what it has applied; a read makes it catch up.
+            let read = pb::RangeRequest { key: vec![0].into(), ..Default::default() };
+            KvClient::new(channel.clone()).range(self.request(read)).await?;
+            let mut client = LeaseClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+            let answer = client.lease_leases(self.request(Default::default())).await?.into_inner();
+            Ok((answer.header, answer.leases.iter().map(|lease| lease.id).collect()))
+        };
+        let ids = match only {
+            Some(ids) => ids,
+            None => self.call(list).await?,
+        };
+        let granted = |id| {
+            self.call(async move |channel| {
+                let asked = self.request(pb::LeaseTimeToLiveRequest { id, keys: false });
+                let answer = LeaseClient::new(channel).lease_time_to_live(asked).await?;
+                Ok((answer.get_ref().header, (id, answer.get_ref().granted_ttl)))
+            })
+        };
+        let all = stream::iter(ids).map(granted).buffer_unordered(LEASES_AT_ONCE);
+        all.try_filter(|(_, ttl_s)| std::future::ready(*ttl_s > 0)).try_collect().await
+    }
+
+    /// Raises or clears the freeze, or lists the members that have a CORRUPT alarm.
+    pub(crate) async fn alarm(&self, action: AlarmAction) -> Result<Vec<u64>, Failure> {
+        let (member_id, alarm) = (Alarm::FREEZE.member, pb::AlarmType::Corrupt.into());
+        self.call(async |channel| {
+            // Looked at first: the alarm must not be raised in another cluster.
+            let mut client = MaintenanceClient::new(channel);
+            let header = client.status(self.request(pb::StatusRequest {})).await?.get_ref().header;
+            if header.is_some_and(|header| header.cluster_id != self.cluster_id) {
+                return Ok((header, Vec::new()));
+            }
+            let asked = pb::AlarmRequest { action: action.into(), member_id, alarm };
+            let raised = client.alarm(self.request(asked)).await?.into_inner().alarms;
+            Ok((
+                header,
+                raised.iter().filter(|it| it.alarm == alarm).map(|it| it.member_id).collect(),
+            ))
+        })
+        .await
+    }
+}
+
+async fn limited<T>(
+    wait: Duration,
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    timeout(wait, call)
+        .await
+        .unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")))
+}
+
+fn is_too_large(status: &Status) -> bool {
+    matches!(status.code(), Code::OutOfRange | Code::ResourceExhausted)
+}
+
+/// By the text: etcd gives several codes, and to a watch none.
+fn is_denied(status: &Status) -> bool {
+    let texts = [
+        "permission denied",
+        "user name is empty",
+        "auth token",
+        "authentication failed",
+        "auth store",
+    ];
+    status.source().is_none() && texts.iter().any(|text| status.message().contains(text))
+}
+
+fn failure(member: &Member, status: &Status) -> Failure {
+    let cause = std::iter::successors(status.source(), |error| (*error).source()).last();
+    let cause = cause.map_or_else(|| status.message().to_owned(), ToString::to_string);
+    let cause = if cause.is_empty() { status.code().to_string() } else { cause };
+    let (code, advice) = if is_denied(status) {
+        (Exit::Denied, "give --from-user and --from-password-file of a user with the role root")
+    } else {
+        let advice = "check that an etcd serves clients there and has a leader, and whether it \
+            needs TLS (--from-cacert, --from-cert); then repeat the command";
+        (Exit::Unavailable, advice)
+    };
+    Failure::new(code, format!("etcd at {}: {cause}; {advice}", member.address))
+}

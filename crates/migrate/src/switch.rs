@@ -1,0 +1,250 @@
+//! `etcd switch`. The alarm CORRUPT stops etcd's writes and the expiry of its leases, and outlasts
+//! a restart; NOSPACE would let deletes through. A frozen etcd still serves reads, so the group
+//! opens only when no member of it answers.
+
+use std::error::Error;
+use std::io::{IsTerminal, stderr, stdin};
+use std::process::Stdio;
+use std::time::Duration;
+
+use clap::Args;
+use client::proto::ImportPhase;
+use console::{Code, Failure, Global, Output, parse, stop};
+use futures::future::join_all;
+use proto::etcdserverpb::alarm_request::AlarmAction;
+use tokio::net::TcpStream;
+use tokio::process::{Child, Command};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::copier::Copier;
+use crate::report::Report;
+use crate::source::{CONNECT_WAIT, Member, Source, SourceFlags};
+use crate::target::Target;
+use crate::{advised, conflict, import, shown, status};
+
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+const FINISH: &str = "`quorate etcd switch --etcd-is-stopped`";
+
+/// Arguments of `etcd switch`.
+#[derive(Debug, Args)]
+pub struct Switch {
+    #[command(flatten)]
+    source: SourceFlags,
+    /// Go on although keys lie outside Milvus' own, or a member of the etcd is not reached.
+    #[arg(long)]
+    yes: bool,
+    /// A shell command that stops all members of the etcd; otherwise you are asked to.
+    #[arg(long, value_name = "COMMAND")]
+    stop_command: Option<String>,
+    /// If the etcd still answers after this long, it is unfrozen.
+    #[arg(long, default_value = "60s", value_parser = parse::duration)]
+    stop_timeout: Duration,
+    /// Finish an interrupted switch: the etcd has stayed frozen, and all its members are stopped.
+    #[arg(long, conflicts_with = "stop_command")]
+    etcd_is_stopped: bool,
+}
+
+impl Switch {
+    pub(crate) async fn run(self, global: &Global, output: &Output) -> Result<(), Failure> {
+        if self.source.from.is_empty() && !self.etcd_is_stopped {
+            return Err(Failure::usage(
+                "give --from with the addresses of all members of the etcd",
+            ));
+        }
+        let target = &mut Target::new(global)?;
+        let group = target.describe().await?;
+        let source = Source::connect(&self.source, global).await;
+        match (source, group.phase(), self.etcd_is_stopped) {
+            (Ok(source), _, false) => return self.switch(&source, target, output).await,
+            (Ok(source), _, true) if source.cluster_id == group.source => {
+                return Err(conflict("the etcd still answers: repeat without --etcd-is-stopped"));
+            }
+            (_, ImportPhase::Open, _) => output.note("the group is open already: nothing changed"),
+            (_, ImportPhase::Sealed, true) => {
+                target.begin(group.source, true).await?;
+                target.open(false).await?;
+            }
+            (_, _, true) => {
+                return Err(conflict(
+                    "no switch has compared the group with a frozen etcd, so it may lack writes: \
+                     start the etcd, and run `quorate etcd switch --from`",
+                ));
+            }
+            (Err(failure), ImportPhase::Sealed, false) => {
+                let advice = format!("If you have stopped it while it was frozen, run {FINISH}");
+                return Err(advised(failure, &advice));
+            }
+            (Err(failure), _, false) => return Err(failure),
+        }
+        status::show(&console::connect(global)?, output).await
+    }
+
+    async fn switch(
+        &self,
+        source: &Source,
+        target: &mut Target,
+        output: &Output,
+    ) -> Result<(), Failure> {
+        let (mut copier, mut report) = import::follow(source, target, output).await?;
+        self.confirm(source, &report, output).await?;
+        copier.catch_up(target).await?;
+        output.note(
+            "freezing etcd; if this command is killed, repeat it, or go back with `etcdctl alarm \
+             disarm`",
+        );
+        let frozen_at = Instant::now();
+        let freeze = async {
+            source.alarm(AlarmAction::Activate).await?;
+            let (compared, leases) = tokio::join!(copier.compare(target), source.leases(None));
+            let leases = compared.map_err(Failure::from).and(leases)?;
+            report.update(&copier.survey, &leases);
+            target.seal(leases, copier.survey.leases()).await?;
+            output.note("all keys and leases are equal: stop etcd now");
+            self.stopped(source, &copier).await
+        };
+        let stopped = tokio::select! {
+            biased;
+            told = stop::requested(false) => told.and(Err(Failure::failed("interrupted"))),
+            stopped = freeze => stopped,
+        };
+        let command = match stopped {
+            Ok(command) => command,
+            Err(failure) => return Err(advised(failure, &thaw(source, target).await)),
+        };
+        target.open(false).await.map_err(|it| advised(it, &format!("Finish with {FINISH}")))?;
+        let frozen = frozen_at.elapsed();
+        (report.open, report.frozen_ms) = (true, Some(frozen.as_millis()));
+        let end = format!(
+            "The group serves now, {:.1} s after the freeze. Keep the old etcd stopped.",
+            frozen.as_secs_f64()
+        );
+        report.show(&end, output)?;
+        if let Some(mut command) = command {
+            let _it_has_done_its_job = timeout(self.stop_timeout, command.wait()).await;
+        }
+        Ok(())
+    }
+
+    async fn confirm(
+        &self,
+        source: &Source,
+        report: &Report,
+        output: &Output,
+    ) -> Result<(), Failure> {
+        let mut doubts = Vec::from_iter(report.other_keys().map(|keys| {
+            format!(
+                "there are keys outside Milvus' own ({keys}): their clients are frozen and moved \
+                 too, unlike with `quorate etcd import --prefix`"
+            )
+        }));
+        if report.milvus.is_empty() {
+            doubts.push(String::from("this etcd holds no Milvus"));
+        }
+        for member in source.member_list().await? {
+            if source.members.iter().all(|reached| reached.id != member.id) {
+                let name = format!("{} ({})", member.name, member.client_ur_ls.join(", "));
+                doubts.push(format!(
+                    "member {} is not reached by --from, and would serve old keys if it runs on",
+                    shown(name.as_bytes())
+                ));
+            }
+        }
+        if doubts.is_empty() {
+            return Ok(());
+        }
+        let (doubts, mut answer) = (doubts.join("; "), String::new());
+        if self.yes {
+            output.note(&format!("warning: {doubts}"));
+        } else if stdin().is_terminal() {
+            output.note(&format!("{doubts}. Freeze this etcd? [y/N]"));
+            let _unread_is_no = stdin().read_line(&mut answer);
+        }
+        if self.yes || matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
+            return Ok(());
+        }
+        Err(conflict(format!("{doubts}. The etcd was not changed; to go on, repeat with --yes")))
+    }
+
+    /// Waits until no member answers. The command that stops them may still be running then.
+    async fn stopped(
+        &self,
+        source: &Source,
+        copier: &Copier<'_>,
+    ) -> Result<Option<Child>, Failure> {
+        let start = |text| {
+            let mut shell = Command::new("sh");
+            shell
+                .args(["-c", text])
+                .stdin(Stdio::null())
+                .stdout(stderr())
+                .kill_on_drop(true)
+                .spawn()
+        };
+        let command = self.stop_command.as_deref().map(start).transpose();
+        let mut command = command.map_err(|it| Failure::failed(format!("--stop-command: {it}")))?;
+        let (begun, mut was_silent) = (Instant::now(), false);
+        loop {
+            let ended = command.as_mut().and_then(|command| command.try_wait().ok()?);
+            let asked = source.members.iter().map(|it| running(source, it, copier.survey.revision));
+            let found: Result<Vec<_>, _> = join_all(asked).await.into_iter().collect();
+            let left = Vec::from_iter(found?.into_iter().flatten()).join(", ");
+            // Twice, since a broken connection is opened again only by the next call.
+            if std::mem::replace(&mut was_silent, left.is_empty()) && left.is_empty() {
+                return Ok(command);
+            }
+            if let Some(status) = ended.filter(|status| !status.success() && !left.is_empty()) {
+                return Err(Failure::failed(format!("--stop-command failed ({status})")));
+            }
+            if begun.elapsed() >= self.stop_timeout && !left.is_empty() {
+                let reason =
+                    format!("etcd was not stopped within --stop-timeout: {left} still runs");
+                return Err(Failure::new(Code::Unavailable, reason));
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    }
+}
+
+/// Its address, unless it is gone. Fails if it has gone on after the comparison.
+async fn running<'a>(
+    source: &Source,
+    member: &'a Member,
+    revision: i64,
+) -> Result<Option<&'a str>, Failure> {
+    let runs = match timeout(CONNECT_WAIT, source.status(member)).await {
+        Ok(Ok(status)) => {
+            let header = status.header.unwrap_or_default();
+            if header.cluster_id == source.cluster_id && header.revision > revision {
+                return Err(conflict("etcd took a write after the freeze: was its alarm cleared?"));
+            }
+            header.cluster_id == source.cluster_id
+        }
+        // An error without a cause of its own is one that a server sent.
+        Ok(Err(status)) => status.source().is_none(),
+        // A process that hangs keeps its clients, and may wake up.
+        Err(_) => {
+            matches!(timeout(CONNECT_WAIT, TcpStream::connect(&member.address)).await, Ok(Ok(_)))
+        }
+    };
+    Ok(runs.then_some(&member.address))
+}
+
+/// Lets the etcd go on, and says where that leaves the operator. The seal goes first: nobody may
+/// open the group once the etcd can have taken a write.
+async fn thaw(source: &Source, target: &mut Target) -> String {
+    let is_unsealed = target.unseal().await.is_ok();
+    if target.is_superseded {
+        return String::from(
+            "Another command has the import now, so the etcd stays frozen: see `quorate etcd \
+             status`; after an abort, run `etcdctl alarm disarm`",
+        );
+    }
+    let never = if is_unsealed { "" } else { ", but not with --etcd-is-stopped" };
+    match source.alarm(AlarmAction::Deactivate).await {
+        Ok(_) => format!("The etcd is unfrozen and in use; the switch can be repeated{never}"),
+        Err(_) => String::from(
+            "The etcd may still be frozen: start its members, then repeat the switch, or go back \
+             with `etcdctl alarm disarm`",
+        ),
+    }
+}

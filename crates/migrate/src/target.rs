@@ -1,0 +1,210 @@
+//! The group that is copied into: what keeps it from importing, its steps, and the comparison.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use client::Operator;
+use client::proto::import_keys_request::{Abort, Begin, Changes, Listed, Open, Seal, Step};
+use client::proto::{
+    DescribeKeySpaceRequest, DescribeKeySpaceResponse, ImportKeysRequest, ImportPhase, ImportedKey,
+    WriteOptions,
+};
+use console::{Code, Consistency, Failure, Global, connect, render};
+use futures::future::join_all;
+use proto::mvccpb::KeyValue;
+use state::keys::Fingerprint;
+use state::keys::import::{CHANGES_MAX, ttl_s};
+
+use crate::{advised, conflict};
+
+const STEP_BYTES: usize = 1 << 20;
+const KEY_BYTES: usize = 64;
+const _: () = assert!(STEP_BYTES / KEY_BYTES < CHANGES_MAX);
+/// For a member that may be down.
+const MEMBER_WAIT: Duration = Duration::from_secs(2);
+const RAISE_QUOTA: &str = "If all members have the memory, raise it with `quorate settings set \
+    etcd_quota_bytes=BYTES` and repeat the command";
+
+pub(crate) type KeySpace = DescribeKeySpaceResponse;
+
+pub(crate) struct Target {
+    operator: Operator,
+    global: Global,
+    run: u64,
+    steps: u64,
+    /// Not sent yet.
+    batch: Vec<ImportedKey>,
+    batch_bytes: usize,
+    /// With the batch, the group has all changes up to this revision.
+    pub(crate) through: i64,
+    /// Another command has the import now.
+    pub(crate) is_superseded: bool,
+}
+
+impl Target {
+    pub(crate) fn new(global: &Global) -> Result<Self, Failure> {
+        // A stale read must not decide where to resume.
+        let global = Global { consistency: None, ..global.clone() };
+        let operator = connect(&global)?;
+        let run = getrandom::u64().map_err(|error| Failure::failed(error.to_string()))?;
+        let (steps, batch, batch_bytes, through, is_superseded) = Default::default();
+        Ok(Self { operator, global, run, steps, batch, batch_bytes, through, is_superseded })
+    }
+
+    pub(crate) async fn describe(&self) -> Result<KeySpace, Failure> {
+        describe(&self.operator).await
+    }
+
+    /// Fails unless this source could be imported now.
+    pub(crate) async fn check(&self, source: u64) -> Result<KeySpace, Failure> {
+        let found = self.describe().await?;
+        let members = self.operator.list_members(Default::default()).await?.members;
+        let ask = async |address: &str| {
+            let read = self.global.read_or(Consistency::Stale);
+            let one = self.operator.pinned(address)?.with_deadline(MEMBER_WAIT);
+            one.describe_key_space(DescribeKeySpaceRequest { read, hash_keys: false }).await
+        };
+        let others = members.iter().filter(|_| members.len() > 1);
+        let others = join_all(others.map(|member| ask(&member.client_address))).await;
+        let all = || others.iter().flatten().chain([&found]);
+        if all().any(|member| member.is_query_coordinator) {
+            return Err(conflict(
+                "milvus.listen is set: restart all members without it, move in, and replace the \
+                 query coordinator afterwards",
+            ));
+        }
+        if !all().any(|member| member.serves_etcd) {
+            return Err(conflict("the group has no etcd port: restart it with --etcd-listen"));
+        }
+        let group = found.header.as_ref().map_or("", |header| &header.cluster_id);
+        if group.starts_with(&format!("{source:016x}")) {
+            return Err(conflict(
+                "--from leads to this group itself: name the members of the etcd",
+            ));
+        }
+        let write = Some(WriteOptions { validate_only: true, ..Default::default() });
+        let step = Some(Step::Begin(Begin { source, resumes: true }));
+        let asked = ImportKeysRequest { write, run: self.run, number: self.steps + 1, step };
+        self.operator.import_keys(asked).await.map_err(refused)?;
+        Ok(found)
+    }
+
+    async fn step(&mut self, step: Step) -> Result<(), Failure> {
+        self.steps += 1;
+        let (run, number, step) = (self.run, self.steps, Some(step));
+        let done =
+            self.operator.import_keys(ImportKeysRequest { write: None, run, number, step }).await;
+        self.is_superseded |=
+            done.as_ref().is_err_and(|it| it.reason() == Some("IMPORT_SUPERSEDED"));
+        done.map(drop).map_err(refused)
+    }
+
+    /// Returns what the group has afterwards.
+    pub(crate) async fn begin(&mut self, source: u64, resumes: bool) -> Result<KeySpace, Failure> {
+        self.step(Step::Begin(Begin { source, resumes })).await?;
+        let found = self.describe().await?;
+        (self.batch, self.batch_bytes, self.through) = (Vec::new(), 0, found.through);
+        Ok(found)
+    }
+
+    /// A deleted key has version 0.
+    pub(crate) async fn push(&mut self, order: u32, pair: KeyValue) -> Result<(), Failure> {
+        let KeyValue { key, value, create_revision, mod_revision, version, lease } = pair;
+        self.batch_bytes += key.len() + value.len() + KEY_BYTES;
+        let deleted = version == 0;
+        self.batch.push(ImportedKey {
+            key,
+            value,
+            create_revision,
+            mod_revision,
+            version,
+            lease,
+            order,
+            deleted,
+        });
+        if self.batch_bytes >= STEP_BYTES { self.flush().await } else { Ok(()) }
+    }
+
+    /// Claims no revision, since the step before may have been cut short.
+    pub(crate) async fn unseal(&mut self) -> Result<(), Failure> {
+        self.step(Step::Changes(Changes::default())).await
+    }
+
+    pub(crate) async fn flush(&mut self) -> Result<(), Failure> {
+        let changes = std::mem::take(&mut self.batch);
+        self.batch_bytes = 0;
+        self.step(Step::Changes(Changes { changes, through: self.through })).await
+    }
+
+    pub(crate) async fn listed(&mut self) -> Result<(), Failure> {
+        self.flush().await?;
+        self.step(Step::Listed(Listed {})).await
+    }
+
+    /// Whether the group has exactly these keys; it hashes what it has stored.
+    pub(crate) async fn has(&self, keys: Fingerprint) -> Result<bool, Failure> {
+        let asked = DescribeKeySpaceRequest { read: None, hash_keys: true };
+        let found = self.operator.describe_key_space(asked).await?;
+        Ok(found.revision == self.through && *found.key_fingerprint == keys.sum.to_le_bytes())
+    }
+
+    /// `named`: the leases that keys have; the source may have lost one of them.
+    pub(crate) async fn seal(
+        &mut self,
+        mut leases: HashMap<i64, i64>,
+        named: impl Iterator<Item = i64>,
+    ) -> Result<(), Failure> {
+        named.for_each(|lease| _ = leases.entry(lease).or_default());
+        let each = leases.iter().map(|(id, granted)| Fingerprint::of_lease(*id, ttl_s(*granted)));
+        let expected = each.fold(Fingerprint::default(), Fingerprint::with);
+        self.step(Step::Seal(Seal { leases })).await?;
+        if *self.describe().await?.lease_fingerprint == expected.sum.to_le_bytes() {
+            return Ok(());
+        }
+        self.unseal().await?;
+        Err(unequal("leases"))
+    }
+
+    pub(crate) async fn open(&mut self, is_stale: bool) -> Result<(), Failure> {
+        self.step(Step::Open(Open { is_stale })).await
+    }
+
+    pub(crate) async fn abort(&mut self) -> Result<(), Failure> {
+        self.step(Step::Abort(Abort {})).await
+    }
+}
+
+pub(crate) async fn describe(operator: &Operator) -> Result<KeySpace, Failure> {
+    Ok(operator.describe_key_space(Default::default()).await?)
+}
+
+pub(crate) fn is_importing(group: &KeySpace) -> bool {
+    !matches!(group.phase(), ImportPhase::Unspecified | ImportPhase::Open)
+}
+
+pub(crate) fn check_quota(group: &KeySpace, keys: Fingerprint) -> Result<(), Failure> {
+    if keys.bytes <= group.quota_bytes {
+        return Ok(());
+    }
+    let [needed, quota] = [keys.bytes, group.quota_bytes].map(render::bytes);
+    Err(conflict(format!("the keys take {needed}, and the quota is {quota}. {RAISE_QUOTA}")))
+}
+
+pub(crate) fn unequal(what: &str) -> Failure {
+    let reason = format!(
+        "the group's {what} differ from those of the source. Is it the source that the import \
+         began with? To start over, run `quorate etcd import --abort`"
+    );
+    Failure::new(Code::Integrity, reason)
+}
+
+pub(crate) fn refused(error: client::Error) -> Failure {
+    let advice = match error.reason() {
+        Some("KEYS_FULL") => &format!("That is the quota. {RAISE_QUOTA}"),
+        Some("LEVEL_TOO_LOW") => "Upgrade all members, then run `quorate member raise-level`",
+        Some("ALARM") => "Clear it with `quorate etcd unfreeze` or `etcdctl alarm disarm`",
+        _ if error.is_passing() => "Repeat the command once the group has a leader",
+        _ => return error.into(),
+    };
+    advised(error.into(), advice)
+}
