@@ -45,13 +45,13 @@ impl Cluster for Etcd {
 
 #[tonic::async_trait]
 impl Maintenance for Etcd {
-    type SnapshotStream = futures::stream::BoxStream<'static, Result<pb::SnapshotResponse, Status>>;
+    type SnapshotStream = crate::snapshot::Pieces;
 
     async fn snapshot(
         &self,
         _: Request<pb::SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        Err(Status::unimplemented("use `quorate snapshot save`"))
+        self.snapshot_pieces().await.map(Response::new)
     }
 
     async fn move_leader(

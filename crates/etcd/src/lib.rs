@@ -20,6 +20,7 @@ mod request;
 mod response;
 mod roles;
 mod sizes;
+mod snapshot;
 mod space;
 mod transaction;
 mod unserved;
@@ -33,6 +34,7 @@ use coordinator::{Core, limits};
 use net::host::Listener;
 use proto::etcdserverpb as pb;
 use state::{State, level};
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::service::Routes;
@@ -61,6 +63,7 @@ struct Etcd {
     hub: Arc<watch::Hub>,
     budgets: Arc<wire::Budgets>,
     turns: wire::Turns,
+    snapshots: Arc<Semaphore>,
     requires_consent: bool,
 }
 
@@ -68,7 +71,16 @@ impl Etcd {
     fn new(core: Arc<Core>, config: PortConfig, stop: CancellationToken) -> Self {
         let hub = watch::Hub::start(&core.views, stop.clone());
         let (budgets, turns) = Default::default();
-        Self { core, stop, hub, budgets, turns, requires_consent: config.requires_consent }
+        let snapshots = Arc::new(Semaphore::new(snapshot::AT_ONCE));
+        Self {
+            core,
+            stop,
+            hub,
+            budgets,
+            turns,
+            snapshots,
+            requires_consent: config.requires_consent,
+        }
     }
 
     /// For the answer to a request of the current caller.

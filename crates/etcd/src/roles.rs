@@ -17,7 +17,7 @@ const TABLE: Table = &[
     ]),
     ("etcdserverpb.Maintenance", &[
         (READ, "Alarm Status Hash HashKV"),
-        (OPERATE, "Defragment MoveLeader"),
+        (OPERATE, "Defragment MoveLeader Snapshot"),
     ]),
     ("etcdserverpb.Watch", &[(READ, "Watch")]),
     ("grpc.health.v1.Health", &[(Needs::Listed("grpc.health"), "Check Watch")]),
@@ -26,10 +26,10 @@ const TABLE: Table = &[
 ];
 
 /// Lock and Campaign have one answer, but stay open as long as a stream.
-const STREAMS: &str = "Watch LeaseKeepAlive RangeStream Observe Lock Campaign";
+const STREAMS: &str = "Watch LeaseKeepAlive RangeStream Observe Lock Campaign Snapshot";
 
 pub(crate) fn rules() -> Rules {
-    Rules::by_path(TABLE, STREAMS, "MoveLeader", |rule| Rule {
+    Rules::by_path(TABLE, STREAMS, "MoveLeader Snapshot", |rule| Rule {
         // The Go client logs in before it opens any stream.
         is_renewal: matches!(rule.call, "LeaseKeepAlive" | "Authenticate"),
         // It does not try again after "too many requests".

@@ -3,7 +3,7 @@
 use tonic::Status;
 
 /// By the beginning of service and method.
-const ADVICE: [(&str, &str); 10] = [
+const ADVICE: [(&str, &str); 9] = [
     ("Auth/AuthDisable", "TLS or `quorate serve --auth-require-login` decides who must log in"),
     ("Auth/AuthEnable", "run `quorate user add`, then set up TLS or set auth.require_login"),
     ("Auth/Role", "roles are fixed; give one with `quorate user update NAME --role ROLE`"),
@@ -13,7 +13,6 @@ const ADVICE: [(&str, &str); 10] = [
     ("Cluster/MemberRemove", "use `quorate member remove`"),
     ("Cluster/MemberUpdate", "use `quorate member replace`"),
     ("Maintenance/Downgrade", "a group keeps its behaviour until `quorate member raise-level`"),
-    ("Maintenance/Snapshot", "use `quorate snapshot save`"),
 ];
 
 pub(crate) fn refusal(path: &str) -> Option<Status> {
