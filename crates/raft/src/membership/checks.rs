@@ -2,6 +2,8 @@
 //! number or address can cost the group its quorum.
 
 use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::net::{SocketAddr, UdpSocket};
 
 use futures::future::join_all;
 use proto::raft::v1::ProbeResponse;
@@ -27,6 +29,15 @@ pub(super) fn unreachable(member: &Member, status: &Status) -> MembershipError {
 
 pub(super) fn share_address(one: &Member, other: &Member) -> bool {
     one.peer_address == other.peer_address
+}
+
+/// Whether it is known to be no address of this machine.
+async fn is_elsewhere(address: &str) -> bool {
+    let is_foreign = |at: SocketAddr| {
+        UdpSocket::bind((at.ip(), 0)).is_err_and(|it| it.kind() == ErrorKind::AddrNotAvailable)
+    };
+    !net::host::is_simulated()
+        && tokio::net::lookup_host(address).await.is_ok_and(|mut found| found.all(is_foreign))
 }
 
 impl Leader<'_> {
@@ -94,6 +105,14 @@ impl Leader<'_> {
     ) -> Result<(), MembershipError> {
         if self.replica.status.seats().len() >= MEMBERS_MAX {
             return refused(format!("a group has at most {MEMBERS_MAX} members"));
+        }
+        let own = self.seat(self.replica.me.member)?.member;
+        let is_hidden = own.peer_address.parse().is_ok_and(|at: SocketAddr| at.ip().is_loopback());
+        if is_hidden && is_elsewhere(&new.peer_address).await {
+            return refused(format!(
+                "member {new} is on another machine, and could not reach member {own}: restart \
+                 that one with a --peer-listen and a --client-listen that others can reach"
+            ));
         }
         self.check_successor(new, new.member, requirements).await
     }
