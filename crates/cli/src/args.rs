@@ -9,7 +9,8 @@ use lab::{bench, dev, query_bench};
 
 use crate::{
     channel, cleaner, collection, completions, config, events, explain, health, log, member, moves,
-    node, placement, plan, replica, resource_group, serve, settings, snapshot, version, worker,
+    node, placement, plan, replica, resource_group, serve, settings, snapshot, standalone, version,
+    worker,
 };
 
 /// A Raft-replicated coordinator for vector-database clusters.
@@ -29,6 +30,8 @@ pub(crate) struct Arguments {
 pub(crate) enum Command {
     /// Run one coordinator.
     Serve(Box<serve::Serve>),
+    /// Replace etcd on one machine: take over its data, serve, and save backups.
+    Standalone(Box<standalone::Standalone>),
     /// Run a whole group on this machine, and break it in drills.
     Dev(dev::Dev),
     /// Run a demo worker.

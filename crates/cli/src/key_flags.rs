@@ -10,6 +10,9 @@ use server::config::{ConfigError, Key, Layers};
 /// The configuration of a coordinator: defaults < file < environment < flags.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct KeyFlags {
+    /// Where those of the command differ.
+    #[arg(skip)]
+    pub(crate) defaults: &'static [(&'static str, &'static str)],
     /// Configuration file (TOML).
     #[arg(long, env = "QUORATE_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
@@ -144,7 +147,7 @@ impl KeyFlags {
     }
 
     fn read(&self) -> Result<Layers, ConfigError> {
-        let mut layers = Layers::default();
+        let mut layers = Layers::with_defaults(self.defaults);
         if let Some(path) = &self.config {
             layers.file(path)?;
         }

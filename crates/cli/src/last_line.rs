@@ -44,7 +44,7 @@ pub(crate) fn write(reason: &str) {
 /// The format that `serve` was given, where the rest of what it was given cannot be read.
 fn asked_format() -> Option<String> {
     let lenient = Arguments::command().ignore_errors(true).try_get_matches().ok()?;
-    lenient.subcommand_matches("serve")?;
+    lenient.subcommand_name().filter(|name| ["serve", "standalone"].contains(name))?;
     given("--log-format", "QUORATE_LOG__FORMAT").or_else(|| {
         // A pipe cannot be read twice.
         let path = given("--config", "QUORATE_CONFIG").map(PathBuf::from);

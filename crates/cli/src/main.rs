@@ -39,6 +39,7 @@ mod serve;
 mod settings;
 mod shape;
 mod snapshot;
+mod standalone;
 mod status;
 mod timeline;
 mod user;
@@ -84,7 +85,8 @@ async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     let output = Output::new(&global);
     one_group::check(&mut arguments.command, &mut global, &output).await?;
     match arguments.command {
-        Command::Serve(serve) => serve::run(*serve).await,
+        Command::Serve(serve) => serve::run(*serve, None).await,
+        Command::Standalone(standalone) => standalone::run(*standalone, &output).await,
         Command::Dev(dev) => dev::run(dev, &global, &output).await,
         Command::Worker(worker) => worker::run(worker, &global, &output).await,
         Command::Status(status) => status::run(status, &global, &output).await,

@@ -17,6 +17,7 @@ pub(crate) async fn check(
     let is_exempt = matches!(
         command,
         Command::Serve(_)
+            | Command::Standalone(_)
             | Command::Dev(_)
             | Command::Worker(_)
             | Command::Cert(_)

@@ -6,6 +6,7 @@ use clap::Args;
 use console::{Code, Failure, stop};
 use futures::StreamExt;
 use server::config::{Config, LogConfig, LogFormat};
+use server::standalone::{self, Refusal};
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::{EnvFilter, reload};
 
@@ -16,14 +17,17 @@ use crate::reload::{FilterHandle, Reload};
 #[derive(Debug, Args)]
 pub(crate) struct Serve {
     #[command(flatten)]
-    keys: KeyFlags,
+    pub(crate) keys: KeyFlags,
     /// Also stop when standard input closes: whoever started this one is gone.
     #[arg(long, hide = true)]
     stop_with_stdin: bool,
 }
 
 /// Serves until it is told to stop; told again, it stops at once.
-pub(crate) async fn run(arguments: Serve) -> Result<(), Failure> {
+pub(crate) async fn run(
+    arguments: Serve,
+    standalone: Option<standalone::Options>,
+) -> Result<(), Failure> {
     let layers = arguments.keys.layers()?;
     // A misspelt variable is the likely cause of a value that is missing.
     let mut config = Config::from_layers(&layers).map_err(|error| {
@@ -44,7 +48,12 @@ pub(crate) async fn run(arguments: Serve) -> Result<(), Failure> {
         // The other end lives until the second time.
         let _told = wait.await;
     };
-    let mut serving = std::pin::pin!(server::run(&config, reloads, shutdown));
+    let mut serving = std::pin::pin!(async {
+        match &standalone {
+            Some(options) => standalone::run(&config, options, reloads, shutdown).await,
+            None => server::run(&config, reloads, shutdown).await,
+        }
+    });
     tokio::select! {
         result = &mut serving => return result.map_err(ended),
         stopped = stop::requested(arguments.stop_with_stdin) => stopped?,
@@ -85,10 +94,13 @@ impl Write for VisibleLines {
     }
 }
 
-fn ended(error: server::Error) -> Failure {
+pub(crate) fn ended(error: server::Error) -> Failure {
     let code = match &error {
         error if error.is_integrity() => Code::Integrity,
         server::Error::Listen { .. } | server::Error::Start(_) => Code::Conflict,
+        server::Error::Standalone(Refusal::BackupsInside(_) | Refusal::Memory) => Code::Usage,
+        server::Error::Standalone(Refusal::Io { .. }) => Code::Failed,
+        server::Error::Standalone(_) => Code::Conflict,
         // Service managers do not restart after a wrong configuration.
         server::Error::Tls(error) if net::tls::is_out_of_date(error) => Code::Unavailable,
         server::Error::Tls(_) => Code::Usage,

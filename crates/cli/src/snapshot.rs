@@ -1,6 +1,6 @@
 //! `snapshot ...`: take, save and restore one online; look into one offline, which only reads.
 
-mod restore;
+pub(crate) mod restore;
 mod save;
 pub(crate) mod source;
 

@@ -59,5 +59,5 @@ impl Replay for Past {
 pub fn seed(state: State, generation: u16, replaced: Vec<String>) -> Option<Seed> {
     let lineage = Lineage::new(replaced, generation, wall_ms(), state.witness().0);
     let state = state.in_generation(generation, Timestamp(wall_ms()))?;
-    Some(Seed { term: state.leader().term.0, job: job(state), lineage })
+    Some(Seed { term: state.leader().term.0, job: job(state), lineage: Some(lineage) })
 }

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use raft::{Fault, StartError};
 
+use crate::standalone::Refusal;
+
 /// Why a coordinator did not start, or had to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -32,6 +34,9 @@ pub enum Error {
         /// Why.
         source: std::io::Error,
     },
+    /// The volume of `standalone` is not one to begin with.
+    #[error(transparent)]
+    Standalone(#[from] Refusal),
     /// This member had to stop by itself.
     #[error("stopped by itself: {0}")]
     Fault(Fault),
@@ -45,6 +50,7 @@ impl Error {
             Self::Fault(fault) => fault.is_integrity(),
             Self::Start(StartError::Damaged { .. }) => true,
             Self::Start(StartError::Fault(fault)) => fault.is_integrity(),
+            Self::Standalone(refusal) => matches!(refusal, Refusal::EtcdDamaged { .. }),
             Self::Listen { .. } | Self::Tls(_) | Self::Start(_) | Self::Io { .. } => false,
         }
     }

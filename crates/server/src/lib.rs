@@ -7,6 +7,7 @@ use futures::{Stream, StreamExt};
 use sd_notify::NotifyState;
 use tracing::{error, warn};
 
+pub mod backup_dir;
 pub mod config;
 mod descriptors;
 mod error;
@@ -17,6 +18,7 @@ mod node;
 pub mod offline;
 pub mod restore;
 pub mod shutdown;
+pub mod standalone;
 mod telemetry;
 
 pub use api::{READ_SERVICE, WRITE_SERVICE};
@@ -41,9 +43,18 @@ pub async fn run(
     reloads: impl Stream<Item = AccessConfig>,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), Error> {
+    run_with(config, None, reloads, shutdown).await
+}
+
+async fn run_with(
+    config: &Config,
+    standalone: Option<standalone::Duties>,
+    reloads: impl Stream<Item = AccessConfig>,
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), Error> {
     descriptors::raise();
     descriptors::compare(config.access.connections);
-    let coordinator = Coordinator::start(config).await?;
+    let coordinator = Coordinator::start_with(config, node::backend(config), standalone).await?;
     if let Some(path) = &config.port_file {
         write_ports(path, coordinator.bound())
             .map_err(|source| Error::Io { path: path.clone(), source })?;

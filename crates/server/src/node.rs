@@ -30,6 +30,7 @@ use tracing::{info, warn};
 
 use crate::config::{AccessConfig, Backend, Config};
 use crate::error::Error;
+use crate::standalone::{self, Duties};
 use crate::telemetry::etcd_names;
 use crate::{descriptors, http, shutdown};
 
@@ -61,6 +62,14 @@ pub struct Coordinator {
     gate: Arc<Gate>,
     stop: CancellationToken,
     tasks: JoinSet<()>,
+}
+
+pub(crate) fn backend(config: &Config) -> BackendKind {
+    match config.raft.backend {
+        Backend::Journal => BackendKind::Journal,
+        Backend::Sled => BackendKind::Sled,
+        Backend::Memory => BackendKind::Memory(MemoryDisk::default()),
+    }
 }
 
 fn options(config: &Config, client: SocketAddr, backend: BackendKind) -> Options {
@@ -119,12 +128,7 @@ impl Coordinator {
     /// # Errors
     /// [`Error`] names the address, file or directory; nothing keeps running.
     pub async fn start(config: &Config) -> Result<Self, Error> {
-        let backend = match config.raft.backend {
-            Backend::Journal => BackendKind::Journal,
-            Backend::Sled => BackendKind::Sled,
-            Backend::Memory => BackendKind::Memory(MemoryDisk::default()),
-        };
-        Self::start_on(config, backend).await
+        Self::start_on(config, backend(config)).await
     }
 
     /// Starts with its log on `backend`, whatever the configuration says, so that a test can
@@ -133,6 +137,14 @@ impl Coordinator {
     /// # Errors
     /// As [`Self::start`].
     pub async fn start_on(config: &Config, backend: BackendKind) -> Result<Self, Error> {
+        Self::start_with(config, backend, None).await
+    }
+
+    pub(crate) async fn start_with(
+        config: &Config,
+        backend: BackendKind,
+        standalone: Option<Duties>,
+    ) -> Result<Self, Error> {
         let client = Taken::take("client_listen", config.client_listen)?;
         let http = Taken::take("http_listen", config.http_listen)?;
         let etcd =
@@ -178,10 +190,14 @@ impl Coordinator {
             files: Arc::new(files),
             gate: Arc::clone(&gate),
             quorum_fresh: Duration::from_millis(config.raft.election_max_ms),
-            doors: doors(config, bound),
+            doors: [doors(config, bound), standalone.iter().map(Duties::door).collect()].concat(),
         };
         let (stop, mut tasks) = (CancellationToken::new(), JoinSet::new());
-        listeners.serve(config, &Core::start(setup, &stop, &mut tasks), &mut tasks);
+        let core = Core::start(setup, &stop, &mut tasks);
+        listeners.serve(config, &core, standalone.is_some(), &mut tasks);
+        if let Some(duties) = standalone {
+            duties.start(config, bound, core, &mut tasks);
+        }
         let Bound { client, peer, http, .. } = bound;
         let (_, open_files) = descriptors::count();
         let (member, version) = (config.member, config.version());
@@ -252,11 +268,19 @@ struct Listeners {
 }
 
 impl Listeners {
-    fn serve(self, config: &Config, core: &Arc<Core>, tasks: &mut JoinSet<()>) {
+    fn serve(
+        self,
+        config: &Config,
+        core: &Arc<Core>,
+        is_standalone: bool,
+        tasks: &mut JoinSet<()>,
+    ) {
         let api = Arc::new(ApiContext::new(Arc::clone(core), config.version()));
         tasks.spawn(api::serve(self.client, Arc::clone(&api)).boxed());
         if let Some(taken) = self.etcd {
-            tasks.spawn(serve_etcd(taken, Arc::clone(core), etcd_port(config)).boxed());
+            tasks.spawn(
+                serve_etcd(taken, Arc::clone(core), etcd_port(config), is_standalone).boxed(),
+            );
         }
         if let Some(listener) = self.milvus {
             tasks.spawn(
@@ -286,7 +310,7 @@ const fn etcd_port(config: &Config) -> etcd::PortConfig {
 
 /// Clients of etcd spread their calls over all members that take a connection, and repeat no write.
 /// So the port is open only while this member is part of a group, and not fenced.
-async fn serve_etcd(taken: Taken, core: Arc<Core>, config: etcd::PortConfig) {
+async fn serve_etcd(taken: Taken, core: Arc<Core>, config: etcd::PortConfig, is_standalone: bool) {
     let (field, address, mut taken) = (taken.field, taken.address, Some(taken));
     let mut fence = core.raft.fence();
     loop {
@@ -305,6 +329,9 @@ async fn serve_etcd(taken: Taken, core: Arc<Core>, config: etcd::PortConfig) {
                 continue;
             }
         };
+        if is_standalone {
+            standalone::first_leader(&core).await;
+        }
         let stop = core.stop.child_token();
         let close = async {
             tokio::select! {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use coordinator::ancestry;
 use coordinator::replay::{Past, seed};
 use raft::offline::{Beginning, inspect_log, is_data_dir, open_snapshot, replay};
-use raft::{Lineage, OfflineError, Successor, Survivor};
+use raft::{Lineage, OfflineError, Seed, Successor, Survivor};
 use serde::Serialize;
 use state::State;
 use state::epoch::Revision;
@@ -178,6 +178,12 @@ impl Backup {
         [std::slice::from_ref(&self.cluster_id), &self.relatives].concat()
     }
 
+    pub(crate) fn into_seed(self, generation: u16) -> io::Result<Seed> {
+        let replaced = self.replaced();
+        let seed = seed(self.state, generation, replaced);
+        seed.ok_or_else(|| io::Error::other("the generation is not a later one"))
+    }
+
     /// Its sections with their kinds, as a member takes them.
     ///
     /// # Errors
@@ -257,10 +263,7 @@ impl Recovery {
     /// # Errors
     /// When the directory cannot be written, or the generation is not a later one.
     pub fn finish(self, generation: u16) -> io::Result<(String, PathBuf)> {
-        let replaced = self.backup.replaced();
-        let seed = seed(self.backup.state, generation, replaced);
-        let seed = seed.ok_or_else(|| io::Error::other("the generation is not a later one"))?;
-        let (cluster, kept) = self.survivor.found(seed)?;
+        let (cluster, kept) = self.survivor.found(self.backup.into_seed(generation)?)?;
         Ok((cluster.to_string(), kept))
     }
 }

@@ -4,6 +4,7 @@
 mod answers;
 mod snapshots;
 mod space;
+mod standalone;
 mod watches;
 
 use proto::etcdserverpb as pb;

@@ -51,7 +51,9 @@ pub struct Member {
     pub binary: Option<PathBuf>,
     /// A command that starts the binary, if any.
     pub launcher: Vec<PathBuf>,
-    /// Further flags of `serve`.
+    /// `serve` or `standalone`.
+    pub command: &'static str,
+    /// Its further flags.
     pub flags: Vec<String>,
     /// Asks this one only.
     pub operator: Operator,
@@ -81,7 +83,7 @@ impl Member {
         let Addresses { client, peer, http, .. } = &self.addresses;
         let mut words = self.launcher.iter().map(PathBuf::as_path).chain([self.binary()]);
         let mut serve = Command::new(words.next().unwrap());
-        serve.args(words).args(["serve", "--log-filter", "info,openraft=off"]);
+        serve.args(words).args([self.command, "--log-filter", "info,openraft=off"]);
         serve.args(["--member", &self.number.to_string()]).arg("--data-dir").arg(&self.data);
         serve.args(["--client-listen", client, "--peer-listen", peer, "--http-listen", http]);
         let log = File::options().create(true).append(true).open(&self.log).unwrap();
@@ -296,6 +298,7 @@ fn member(number: u8, network: Option<&Network>, folder: &Path) -> Member {
         data: folder.join(number.to_string()),
         binary: None,
         launcher,
+        command: "serve",
         flags: vec![String::from("--insecure"), format!("--etcd-listen={etcd}")],
         operator: operator.pinned(&client).unwrap(),
         addresses: Addresses { client, peer, http, etcd },

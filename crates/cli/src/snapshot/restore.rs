@@ -20,7 +20,7 @@ use crate::member::{found, member_address};
 
 /// Beside the backups: the last generation that one of them was restored as. A backup itself cannot
 /// know, and the group that did may be gone.
-const LAST_GENERATION: &str = "quorate-generation";
+pub(crate) const LAST_GENERATION: &str = "quorate-generation";
 
 /// The addresses may include machines that are gone.
 const ORIGIN_WAIT: Duration = Duration::from_secs(3);
@@ -107,15 +107,12 @@ pub(super) async fn run(
     let sections = backup.sections();
     let sections = sections.map_err(|error| Failure::new(Code::Integrity, error.to_string()))?;
     // Noted first: the group may come to be although this command never hears of it.
-    if let Err(why) = note_generation(record.as_deref(), generation) {
-        let next = generation + 1;
-        output.note(&format!("warning: {why}: give the next restore `--generation {next}`"));
-    }
+    note_generation(record.as_deref(), generation, output);
     let progress = Progress::spinner(output, "forming the group");
     let answer = operator.restore(members, generation, sections).await;
     if answer.as_ref().is_err_and(had_no_effect) {
         // A generation that is left out does no harm.
-        let _skipped = note_generation(record.as_deref(), used);
+        let _skipped = try_note_generation(record.as_deref(), used);
     }
     let answer = answer.map_err(not_restored)?;
     drop(progress);
@@ -151,7 +148,14 @@ async fn done_before(arguments: &Restore, backup: &Backup, global: &Global) -> O
     is_same.then(|| Restored { backup: contents, generation, reach: backup.reach.clone(), group })
 }
 
-fn note_generation(record: Option<&Path>, generation: u16) -> Result<(), String> {
+pub(crate) fn note_generation(record: Option<&Path>, generation: u16, output: &Output) {
+    if let Err(why) = try_note_generation(record, generation) {
+        let next = generation + 1;
+        output.note(&format!("warning: {why}: give the next restore `--generation {next}`"));
+    }
+}
+
+fn try_note_generation(record: Option<&Path>, generation: u16) -> Result<(), String> {
     let record = record.ok_or("no generation can be noted beside a pipe")?;
     write_generation(record, generation)
         .map_err(|error| format!("{} cannot be written ({error})", record.display()))
@@ -166,7 +170,7 @@ fn write_generation(record: &Path, generation: u16) -> io::Result<()> {
     file.persist(record).map(drop).map_err(|failed| failed.error)
 }
 
-fn last_generation(record: &Path) -> Result<u16, Failure> {
+pub(crate) fn last_generation(record: &Path) -> Result<u16, Failure> {
     let unreadable = |why: &dyn std::fmt::Display| {
         let remedy = "correct it, or give --generation";
         Failure::new(Code::Conflict, format!("{}: {why}; {remedy}", record.display()))

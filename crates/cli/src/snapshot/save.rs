@@ -10,13 +10,10 @@ use clap::Args;
 use client::proto::BackupRequest;
 use console::{Code, Consistency, Failure, Global, Output, Progress, connect, render, stop};
 use serde::Serialize;
+use server::backup_dir::{new_name, prune};
 use tempfile::PersistError;
 
 use crate::offline;
-
-/// Names in `--dir`: the time, with 0 for each digit, then the beginning of the group's id.
-const NAME_SHAPE: &str = "quorate-00000000T000000.000Z";
-const GROUP_DIGITS: usize = 8;
 
 #[derive(Debug, Args)]
 pub(crate) struct Save {
@@ -76,12 +73,11 @@ pub(super) async fn run(arguments: Save, global: &Global, output: &Output) -> Re
     partial.as_file().sync_all().map_err(broken)?;
     let (cluster_id, index) =
         server::offline::snapshot_origin(partial.path()).map_err(offline::refused)?;
-    let ending = format!("-{}.snap", cluster_id.get(..GROUP_DIGITS).unwrap_or_default());
-    let time = render::time(server::clock::wall_ms()).replace(['-', ':'], "");
-    let file = file.unwrap_or_else(|| dir.join(format!("quorate-{time}{ending}")));
+    let file = file.unwrap_or_else(|| dir.join(new_name(&cluster_id)));
     partial.persist_noclobber(&file).or_else(|failed| rename(failed, &file)).map_err(broken)?;
     File::open(&dir).and_then(|dir| dir.sync_all()).map_err(broken)?;
-    let deleted = keep.map(|keep| prune(&file, &ending, keep)).transpose().map_err(|error| {
+    let deleted = keep.map(|keep| prune(&dir, &file, &cluster_id, keep));
+    let deleted = deleted.transpose().map_err(|error| {
         Failure::failed(format!("saved {}, but older ones stay: {error}", file.display()))
     })?;
     let (file, deleted) = (file.display().to_string(), deleted.unwrap_or_default());
@@ -177,24 +173,6 @@ async fn warn_if_shut_out(global: &Global, output: &Output) -> Option<()> {
          only with a `--generation` above all that were used"
     ));
     Some(())
-}
-
-/// Deletes the oldest backups of one group. Those of other groups stay: an empty group that was
-/// founded by mistake must not push out the backups of the lost one.
-fn prune(newest: &Path, ending: &str, keep: u16) -> io::Result<Vec<String>> {
-    let mut older = Vec::new();
-    for entry in fs::read_dir(super::folder_of(newest))? {
-        let entry = entry?;
-        let name = entry.file_name();
-        let time = name.to_str().and_then(|name| name.strip_suffix(ending)).unwrap_or_default();
-        let shape = time.replace(|char: char| char.is_ascii_digit(), "0");
-        if shape == NAME_SHAPE && Some(&*name) != newest.file_name() {
-            older.push(entry.path());
-        }
-    }
-    older.sort();
-    older.truncate((older.len() + 1).saturating_sub(keep.into()));
-    older.iter().map(|old| fs::remove_file(old).map(|()| old.display().to_string())).collect()
 }
 
 #[cfg(test)]

@@ -1,23 +1,16 @@
 //! A backup that is to be read: a file, a directory, standard input or a pipe.
 
 use std::fs::File;
-use std::io::{self, IsTerminal, Read, Seek};
+use std::io::{self, IsTerminal, Seek};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use console::Failure;
+use etcd_file::{is_database, unpacker};
 
 use crate::offline::refused;
 
-/// How compressed files begin, and what unpacks them to standard output.
-const COMPRESSED: [(&[u8], &str); 5] = [
-    (b"\x1f\x8b", "gzip -dc"),
-    (b"\x28\xb5\x2f\xfd", "zstd -dc"),
-    (b"\xfd7zXZ", "xz -dc"),
-    (b"BZh", "bzip2 -dc"),
-    (b"PK\x03\x04", "unzip -p"),
-];
 const DESCRIPTORS: &str = if cfg!(target_os = "linux") { "/proc/self/fd" } else { "/dev/fd" };
 
 /// Whether it is `-` or a pipe.
@@ -43,6 +36,10 @@ pub(crate) fn read<T>(
         (Some(unpack), ..) => Failure::usage(format!(
             "{name} is compressed: pipe it through `{unpack}`, and give `-` as the file"
         )),
+        _ if is_database(&path) => Failure::usage(format!(
+            "{name} is a snapshot of etcd: start an empty group, and run `quorate etcd import \
+             --file`"
+        )),
         (None, Failure::Because(code, why), Some(copied)) => {
             Failure::Because(code, why.replace(&copied, &name))
         }
@@ -65,10 +62,4 @@ fn spool(stream: &Path) -> io::Result<File> {
         io::copy(&mut File::open(stream)?, &mut copy)?;
     }
     copy.rewind().map(|()| copy)
-}
-
-fn unpacker(path: &Path) -> Option<&'static str> {
-    let mut head = [0; 8];
-    path.is_file().then(|| File::open(path))?.ok()?.read_exact(&mut head).ok()?;
-    COMPRESSED.iter().find(|(magic, _)| head.starts_with(magic)).map(|(_, unpack)| *unpack)
 }

@@ -78,6 +78,7 @@ reasons! {
     WorkerSilent "worker_silent" Unwell,
     MemberAway "member_away" Warning,
     MemberLags "member_lags" Warning,
+    BackupFailing "backup_failing" Warning,
     QuotaLow "quota_low" Warning,
     MemoryLow "memory_low" Warning,
     Importing "importing" Warning,

@@ -269,7 +269,7 @@ fn sync_name(dir: &Path) -> io::Result<()> {
     }
 }
 
-fn holds_data(dir: &Path) -> bool {
+pub(crate) fn holds_data(dir: &Path) -> bool {
     mark_file(dir).exists() || Store::find(dir).is_some()
 }
 

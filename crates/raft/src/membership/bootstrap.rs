@@ -33,8 +33,8 @@ pub struct Seed {
     pub job: Box<dyn SnapshotJob>,
     /// The terms of its leaders are above this one.
     pub term: u64,
-    /// Which groups it replaces.
-    pub lineage: Lineage,
+    /// Which groups it replaces; none: the state comes from an etcd.
+    pub lineage: Option<Lineage>,
 }
 
 impl Seed {
@@ -100,7 +100,7 @@ pub(crate) async fn restore(
         return Err(BootstrapError::Members(format!("member {member} runs an older version")));
     }
     check_abandoned(replica, &members).await?;
-    let cluster = enrol(replica, &members, Some(seed.lineage.clone())).await?;
+    let cluster = enrol(replica, &members, seed.lineage.clone()).await?;
     let (snapshots, name) = (Arc::clone(&replica.snapshots), cluster.to_string());
     let (meta, term) = (seed.meta(&members), seed.term);
     let file = host::spawn_blocking(move || snapshots.draft(&name, meta, seed.job));

@@ -190,17 +190,27 @@ impl Survivor {
     /// # Errors
     /// When the directory cannot be written; it then holds the old group or the new one.
     pub fn found(self, seed: Seed) -> io::Result<(ClusterId, PathBuf)> {
-        let (path, cluster) = (self.dir.path(), ClusterId::random().map_err(io::Error::other)?);
+        let path = self.dir.path();
         let draft = path.join(DRAFT);
         if draft.exists() {
             fs::remove_dir_all(&draft)?;
         }
-        write(&draft.join(NEW), &self.me, &cluster, seed)
-            .inspect_err(|_| _ = fs::remove_dir_all(&draft))
-            .map_err(io::Error::other)?;
+        let cluster = seed.found_alone(&draft.join(NEW), &self.me);
+        let cluster = cluster.inspect_err(|_| _ = fs::remove_dir_all(&draft))?;
         fs::rename(draft, path.join(SWAP))?;
         File::open(path)?.sync_all()?;
         Ok((cluster, swap(path)?))
+    }
+}
+
+impl Seed {
+    /// Makes a new directory that of a new group's only member.
+    ///
+    /// # Errors
+    /// When it cannot be written; what is there then must not be started on.
+    pub fn found_alone(self, dir: &Path, me: &Member) -> io::Result<ClusterId> {
+        let cluster = ClusterId::random().map_err(io::Error::other)?;
+        write(dir, me, &cluster, self).map_err(io::Error::other).map(|()| cluster)
     }
 }
 
@@ -238,7 +248,7 @@ fn write(
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let dir = DataDir::open(path, me.member)?;
     let (position, meta) = (seed.position(), seed.meta(std::slice::from_ref(me)));
-    Lineage::write(Some(&seed.lineage), path)?;
+    Lineage::write(seed.lineage.as_ref(), path)?;
     let ballot = Ballot { term: seed.term, member: me.member, committed: false };
     SnapshotStore::open(data_dir::snapshot_dir(path))?.write(cluster.as_str(), meta, seed.job)?;
     let mark = Mark { sequence: 1, position: Some(position), ballot: Some(ballot) };

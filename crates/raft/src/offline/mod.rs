@@ -54,6 +54,20 @@ impl SectionReader for OpenSnapshot {
     }
 }
 
+/// Whether this is the directory of a member that has a group, or is too damaged to tell.
+pub fn has_group(dir: &Path) -> bool {
+    match data_dir::read_format(dir) {
+        Ok(Some(format)) => format.cluster.is_some(),
+        Ok(None) => data_dir::holds_data(dir) || list_snapshots(dir).is_ok_and(|it| !it.is_empty()),
+        Err(_) => true,
+    }
+}
+
+/// Whether a member runs on this directory.
+pub fn is_in_use(dir: &Path) -> bool {
+    data_dir::is_locked(dir)
+}
+
 /// Reads all that is left of the log of a stopped member. Damage is in the report.
 ///
 /// # Errors

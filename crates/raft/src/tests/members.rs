@@ -136,7 +136,7 @@ fn a_restore_that_died_between_its_vote_and_its_snapshot_can_be_repeated() {
         (1..=2).for_each(|number| group.add(number));
         let job = Box::new(super::counter::Counter::default());
         let lineage = crate::Lineage::new(Vec::new(), 1, 0, [0; 16]);
-        let seed = crate::Seed { job, term: 1_000, lineage };
+        let seed = crate::Seed { job, term: 1_000, lineage: Some(lineage) };
         group.block(founder, async |handle| handle.restore(group.members(), seed).await).unwrap();
         group.converge(group.propose(1).index);
     }

@@ -64,6 +64,16 @@ impl Default for Layers {
 }
 
 impl Layers {
+    /// With other defaults for these keys.
+    #[must_use]
+    pub fn with_defaults(defaults: &[(&'static str, &str)]) -> Self {
+        let mut layers = Self::default();
+        for (key, value) in defaults {
+            layers.values.insert(key, ((*value).to_owned(), Origin::Default));
+        }
+        layers
+    }
+
     /// Adds the values of a TOML file; `-` is standard input.
     ///
     /// # Errors

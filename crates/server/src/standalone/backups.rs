@@ -1,0 +1,182 @@
+//! Saves backups on a schedule, and tells `health` when that fails. Restarts, an idle group and an
+//! empty one save none, so they cannot push good backups out.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
+
+use coordinator::clock::wall_ms;
+use coordinator::door::{Door, Loads};
+use coordinator::forward::{Forwarded, Reply};
+use coordinator::verdict::findings::{Reason, Verdict};
+use coordinator::{Core, ancestry, limits};
+use net::background;
+use proto::members::asked::Call;
+use raft::Member;
+use raft::offline::open_snapshot;
+use state::State;
+use state::epoch::Revision;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{error, info};
+
+use super::Options;
+use crate::backup_dir;
+
+const LOOK: Duration = Duration::from_millis(250);
+const TRY_AGAIN: Duration = Duration::from_secs(60);
+/// A network mount can hang without an error.
+const OVERDUE: Duration = Duration::from_secs(300);
+const REMEDY: &str = "check the mount, the free space and the owner of --backup-dir; the backup is \
+    tried again within a minute";
+
+#[derive(Debug)]
+pub(super) struct Backups {
+    options: Options,
+    /// Of the last attempt.
+    failure: watch::Sender<Option<String>>,
+}
+
+impl Backups {
+    pub(super) fn new(options: Options) -> Self {
+        Self { options, failure: watch::Sender::default() }
+    }
+
+    /// Never returns.
+    pub(super) async fn run(&self, core: &Core) {
+        let (mut since, mut pause, mut saved) = (Instant::now(), Duration::ZERO, None);
+        let mut known_voters = None;
+        loop {
+            sleep(LOOK).await;
+            let readiness = core.readiness();
+            if !(readiness.ready && readiness.writable && has_data(&core.views.now().state)) {
+                continue;
+            }
+            // After a loss of the volume, only a backup says that there are other members.
+            let voters = voters(core);
+            let is_regrouped = known_voters.replace(voters.clone()).is_some_and(|it| it != voters);
+            if !is_regrouped && since.elapsed() < pause {
+                continue;
+            }
+            let is_urgent = is_regrouped || self.failure.borrow().is_some();
+            let mut attempt = std::pin::pin!(self.attempt(core, is_urgent, &mut saved));
+            let ended = loop {
+                match timeout(OVERDUE, &mut attempt).await {
+                    Ok(ended) => break ended,
+                    Err(_) => self.failed(&io::ErrorKind::TimedOut.into()),
+                }
+            };
+            match &ended {
+                Ok(_) => drop(self.failure.send_replace(None)),
+                Err(error) => self.failed(error),
+            }
+            pause = ended.unwrap_or(self.options.backup_every.min(TRY_AGAIN));
+            since = Instant::now();
+        }
+    }
+
+    fn failed(&self, error: &io::Error) {
+        let text = format!("the backup to {} failed: {error}", self.options.backup_dir.display());
+        error!("{text}; {REMEDY}");
+        self.failure.send_replace(Some(text));
+    }
+
+    /// Saves one if it is due, and returns the time until the next.
+    async fn attempt(
+        &self,
+        core: &Core,
+        is_urgent: bool,
+        saved: &mut Option<Revision>,
+    ) -> io::Result<Duration> {
+        let every = self.options.backup_every;
+        let group = core.raft.place().cluster_id.map(|id| id.to_string()).unwrap_or_default();
+        let shelf = Shelf { options: self.options.clone(), group };
+        let (age, shelf) = background::run("backup", move || (shelf.age(), shelf)).await?;
+        match age?.filter(|_| !is_urgent) {
+            Some(age) if age < every => return Ok(every - age),
+            Some(_) if *saved == Some(core.views.now().state.revision()) => return Ok(every),
+            Some(_) | None => {}
+        }
+        let index = core.raft.read_index().await.map_err(io::Error::other)?;
+        let view = core.views.at_index(index, limits::READ_WAIT_MAX).await;
+        let view = view.map_err(io::Error::other)?;
+        if !has_data(&view.state) {
+            return Ok(Duration::ZERO);
+        }
+        let job = ancestry::backup(State::clone(&view.state), core.raft.lineage());
+        let bytes =
+            core.raft.export((view.index, view.term), job).await.map_err(io::Error::other)?;
+        let file = background::run("backup", move || shelf.store(&bytes)).await??;
+        info!(file = %file.display(), keys = view.state.keys().len(), "saved a backup");
+        *saved = Some(view.state.revision());
+        Ok(every)
+    }
+}
+
+#[tonic::async_trait]
+impl Door for Backups {
+    async fn answer(&self, _: &Forwarded<'_>, _: &Call) -> Option<Reply> {
+        None
+    }
+
+    async fn judge(&self, _: &Core, _: &State, verdict: &mut Verdict) -> Loads {
+        if let Some(text) = &*self.failure.borrow() {
+            verdict.add(Reason::BackupFailing, || (text, REMEDY));
+        }
+        Loads::Ours
+    }
+}
+
+fn has_data(state: &State) -> bool {
+    let has_keys = state.keys().with_prefix(&[]).any(|(_, entry)| !entry.held);
+    let has_more = state.channel_count() > 0 || state.collection_count() > 0;
+    (has_keys || has_more) && !state.keys().is_importing()
+}
+
+fn voters(core: &Core) -> Vec<Member> {
+    core.raft.status().members.into_iter().filter(|it| it.voter).map(|it| it.member).collect()
+}
+
+/// The backups of one group. Its methods block.
+struct Shelf {
+    options: Options,
+    group: String,
+}
+
+impl Shelf {
+    /// Of the newest one that is not from the future.
+    fn age(&self) -> io::Result<Option<Duration>> {
+        fs::create_dir_all(&self.options.backup_dir)?;
+        let files = backup_dir::list(&self.options.backup_dir, Some(&self.group))?;
+        let now = UNIX_EPOCH + Duration::from_millis(wall_ms());
+        let age = |file: &PathBuf| now.duration_since(file.metadata().ok()?.modified().ok()?).ok();
+        Ok(files.iter().filter_map(age).min())
+    }
+
+    /// It gets its name once it is durable and was read back; only then are older ones deleted.
+    fn store(&self, bytes: &[u8]) -> io::Result<PathBuf> {
+        let dir = &self.options.backup_dir;
+        // Always the same name, so that crashes leave one such file at most.
+        let partial = dir.join(format!("quorate-{}.partial", self.group));
+        let whole = dir.join(backup_dir::new_name(&self.group));
+        let write = || {
+            let mut file = File::options()
+                .write(true)
+                .create(true)
+                .truncate(true)
+                .mode(0o600)
+                .open(&partial)?;
+            file.write_all(bytes)?;
+            file.sync_all()?;
+            open_snapshot(&partial).map_err(io::Error::other)?;
+            fs::rename(&partial, &whole)?;
+            File::open(dir)?.sync_all()
+        };
+        write().inspect_err(|_| _ = fs::remove_file(&partial))?;
+        backup_dir::prune(dir, &whole, &self.group, self.options.backup_keep)
+            .map_err(|error| io::Error::other(format!("older ones cannot be deleted: {error}")))?;
+        Ok(whole)
+    }
+}

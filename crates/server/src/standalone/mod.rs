@@ -1,0 +1,114 @@
+//! A group of one that needs no operator: it bootstraps itself or takes over an etcd's data, and
+//! saves backups. Otherwise it is an ordinary member, so its group can grow.
+
+mod backups;
+mod refusal;
+mod seat;
+mod take_over;
+mod volume;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use coordinator::Core;
+use coordinator::door::Door;
+use futures::{FutureExt, Stream};
+use tokio::task::JoinSet;
+
+use self::backups::Backups;
+pub use self::refusal::Refusal;
+pub(crate) use self::seat::first_leader;
+use self::volume::Volume;
+use crate::config::{AccessConfig, Config};
+use crate::restore::Backup;
+use crate::{Bound, Error};
+
+/// Keys of the configuration with other defaults than under `serve`.
+pub const DEFAULTS: &[(&str, &str)] =
+    &[("member", "1"), ("etcd_listen", "127.0.0.1:2379"), ("milvus.require_consent", "true")];
+
+/// What it has beside the configuration of a member.
+#[derive(Debug, Clone)]
+pub struct Options {
+    pub backup_dir: PathBuf,
+    pub backup_every: Duration,
+    /// How many backups of this group stay.
+    pub backup_keep: u16,
+    /// The setting `etcd_quota_bytes` at a take-over; none: its default.
+    pub quota_bytes: Option<u64>,
+}
+
+/// As [`crate::run`], with `data_dir` as the volume.
+///
+/// # Errors
+/// Also with a [`Refusal`].
+pub async fn run(
+    config: &Config,
+    options: &Options,
+    reloads: impl Stream<Item = AccessConfig>,
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), Error> {
+    let volume = Arc::new(Volume::lock(config, options)?);
+    let (shared, (done, prepared)) = (Arc::clone(&volume), tokio::sync::oneshot::channel());
+    // The runtime would wait for a thread of its own; a take-over may be cut short at any moment.
+    let started = std::thread::Builder::new().spawn(move || done.send(shared.prepare()));
+    started.map_err(Refusal::io(&config.data_dir))?;
+    let mut shutdown = std::pin::pin!(shutdown);
+    let prepared = tokio::select! {
+        prepared = prepared => prepared.map_err(std::io::Error::other),
+        () = &mut shutdown => return Ok(()),
+    };
+    let may_bootstrap = prepared.map_err(Refusal::io(&config.data_dir))??;
+    let duties = Duties { backups: Arc::new(Backups::new(options.clone())), may_bootstrap };
+    let config = Config { data_dir: volume.own.clone(), ..config.clone() };
+    crate::run_with(&config, Some(duties), reloads, shutdown).await
+}
+
+/// A locked volume into which a backup may be restored.
+pub struct Restore(Volume);
+
+impl Restore {
+    /// # Errors
+    /// When the volume has a group or is in use, or the group of `backup` still runs elsewhere.
+    pub fn prepare(config: &Config, options: &Options, backup: &Path) -> Result<Self, Refusal> {
+        let volume = Volume::lock(config, options)?;
+        volume.check_restore(backup).map(|()| Self(volume))
+    }
+
+    /// Returns the id of the new group.
+    ///
+    /// # Errors
+    /// When the volume cannot be written; it then has no group.
+    pub fn finish(self, backup: Backup, generation: u16) -> Result<String, Refusal> {
+        let seed = backup.into_seed(generation).map_err(Refusal::io(&self.0.own))?;
+        self.0.found(seed, self.0.etcd_index()?)
+    }
+}
+
+/// What it does while it runs.
+#[derive(Debug)]
+pub(crate) struct Duties {
+    backups: Arc<Backups>,
+    may_bootstrap: bool,
+}
+
+impl Duties {
+    pub(crate) fn door(&self) -> Arc<dyn Door> {
+        self.backups.clone()
+    }
+
+    pub(crate) fn start(
+        self,
+        config: &Config,
+        at: Bound,
+        core: Arc<Core>,
+        tasks: &mut JoinSet<()>,
+    ) {
+        let (me, stop) = (seat::advertised(config, at.peer, at.client), core.stop.clone());
+        let both = async move {
+            tokio::join!(seat::take(&core, me, self.may_bootstrap), self.backups.run(&core));
+        };
+        tasks.spawn(stop.run_until_cancelled_owned(both).map(drop).boxed());
+    }
+}

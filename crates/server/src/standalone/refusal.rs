@@ -1,0 +1,71 @@
+//! Why `standalone` does not start or restore, each with the next step.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// Nothing was served, and no data was changed.
+#[derive(Debug, thiserror::Error)]
+pub enum Refusal {
+    #[error("{path}: {source}; check the mount, its free space and its owner, then try again")]
+    Io { path: PathBuf, source: io::Error },
+    #[error("{0} is in use by another Quorate: stop that one first")]
+    InUse(PathBuf),
+    #[error("--backup-dir {0} would be lost with the data directory: choose a place outside it")]
+    BackupsInside(PathBuf),
+    #[error("raft.backend = memory would lose all data at a stop: leave it unset")]
+    Memory,
+    #[error("both {0} and {1} hold a member's data: move one of them away")]
+    TwoMembers(PathBuf, PathBuf),
+    #[error("there is an etcd's data in {0}: give that as --data-dir, or move it away")]
+    EtcdElsewhere(PathBuf),
+    #[error(
+        "{own} has no data, but there are backups. If the right volume is mounted, stop Milvus and \
+         run this command once with `--restore {newest}`. To do without them, move them away"
+    )]
+    Lost { own: PathBuf, newest: PathBuf },
+    #[error(
+        "{own} has no data, and etcd's files beside it are stale: stop Milvus and run this command \
+         once with `--restore BACKUP`. To take them over again, delete {note}; Milvus then deletes \
+         every file that is newer"
+    )]
+    Stale { own: PathBuf, note: PathBuf },
+    #[error(
+        "etcd has run on {etcd} since Quorate's data in {own} was made, or was never taken over, \
+         so the two differ. Keep the one that Milvus used last, since it deletes files that its \
+         keys do not reference: move {etcd} away, or else everything beside it and the backups"
+    )]
+    Diverged { own: PathBuf, etcd: PathBuf },
+    #[error("cannot take over etcd's data: {0}")]
+    Etcd(etcd_file::Error),
+    #[error(
+        "cannot take over etcd's data: {source}. Failing that, move {etcd} away, start again, and \
+         run `quorate etcd import --file` with a snapshot, or with its snap/db and \
+         --skip-hash-check"
+    )]
+    EtcdDamaged { etcd: PathBuf, source: etcd_file::Error },
+    #[error(
+        "etcd's keys take {needed_mib} MiB, more than the quota of {quota_mib} MiB: add \
+         `--take-over-quota {}MiB` if this machine has twice that in memory, or start etcd again \
+         and delete keys",
+        .needed_mib + .needed_mib.div_ceil(2)
+    )]
+    Quota { needed_mib: u64, quota_mib: u64 },
+    #[error("cannot take over etcd's data: {0}. Its files are unchanged: start etcd to correct it")]
+    Rejected(String),
+    #[error(
+        "{0} has data, and a restore overwrites nothing: start without --restore, or move it away \
+         first"
+    )]
+    HasData(PathBuf),
+    #[error(
+        "the group has grown, and member {other} still runs: start without --restore and run \
+         `quorate member replace {member}`, or stop the other members first"
+    )]
+    GroupRuns { member: u64, other: raft::Member },
+}
+
+impl Refusal {
+    pub(super) fn io(path: &Path) -> impl Fn(io::Error) -> Self {
+        |source| Self::Io { path: path.to_owned(), source }
+    }
+}

@@ -1,0 +1,173 @@
+//! `quorate standalone` on forged files of etcd; `tests/etcd` has real ones.
+
+use std::fs;
+use std::path::PathBuf;
+
+use etcd_file::forge;
+
+use super::*;
+
+const MILVUS: &str = "by-dev/meta/session/id";
+
+/// Member 1 runs as `standalone`, on the volume `1`.
+struct Machine(Group);
+
+impl Machine {
+    fn new(mut group: Group) -> Self {
+        if group.members.is_empty() {
+            group.add(None);
+        }
+        let backups = format!("--backup-dir={}/backups", group.folder.path().display());
+        let member = group.member(1);
+        member.command = "standalone";
+        member.flags.extend([&backups, "--backup-every=1s", "--backup-keep=2"].map(String::from));
+        Self(group)
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.folder.path().join(name)
+    }
+
+    fn put_etcd(&self, dir: &str, keys: i64, requests: &[Vec<u8>]) {
+        let (database, log) = (forge::database(keys).unwrap(), forge::log_of(requests));
+        forge::directory(&self.path(dir).join("member"), &database, &log).unwrap();
+    }
+
+    /// What the very first call gets, even if it asks for no leader.
+    fn start(&mut self) -> pb::RangeResponse {
+        self.0.member(1).start();
+        self.read()
+    }
+
+    fn read(&mut self) -> pb::RangeResponse {
+        let (key, range_end) = ("\0".into(), "\0".into());
+        let asked = pb::RangeRequest { key, range_end, serializable: true, ..all() };
+        let mut kv = kv(&connect(&mut self.0, 1));
+        self.0.runtime.block_on(kv.range(asked)).unwrap().into_inner()
+    }
+
+    fn put(&mut self, key: &str) -> bool {
+        let mut kv = kv(&connect(&mut self.0, 1));
+        self.0.runtime.block_on(kv.put(put(key, 1))).is_ok()
+    }
+
+    #[track_caller]
+    fn refuses(&mut self, text: &str) {
+        let member = self.0.member(1);
+        let before = member.log().len();
+        member.start();
+        wait_for("the refusal", || member.ended().is_some());
+        assert!(!member.ended().unwrap().success() && member.log()[before..].contains(text));
+    }
+
+    #[track_caller]
+    fn restore(&self, backup: &str, code: i32, text: &str) {
+        let line = format!("standalone --data-dir 1 --backup-dir backups --restore {backup}");
+        self.0.says(&line, code, text);
+    }
+
+    fn backups(&self) -> Vec<String> {
+        let files = fs::read_dir(self.path("backups")).unwrap();
+        let files = files.map(|file| file.unwrap().path().display().to_string());
+        files.filter(|name| name.ends_with(".snap")).collect()
+    }
+
+    /// Waits for the backup with so many keys.
+    fn backup_of(&mut self, keys: usize) -> String {
+        wait_for("a backup", || self.0.member(1).log().contains(&format!(".snap keys={keys}\n")));
+        self.backups().into_iter().max().unwrap()
+    }
+
+    fn reports(&self, reason: &str) -> bool {
+        String::from_utf8_lossy(&self.0.run("health").stdout).contains(reason)
+    }
+}
+
+#[test]
+fn an_etcd_is_taken_over_once_and_a_lost_volume_is_restored() {
+    let mut machine = Machine::new(Group::default());
+    let mut requests = [forge::requests(), vec![forge::put(MILVUS, "1", 0)]].concat();
+    machine.put_etcd("1", 3, &requests);
+    let found = machine.start();
+    let numbers = Vec::from_iter(found.kvs.iter().map(|it| (it.mod_revision, it.lease)));
+    assert_eq!((found.header.unwrap().revision, numbers), (9, vec![(9, 0), (4, 0), (6, 8)]));
+    assert!(machine.put("later"));
+    let backup = machine.backup_of(4);
+    machine.restore(&backup, 4, "in use");
+    machine.0.member(1).kill();
+    assert_eq!(machine.start().count, 4);
+    machine.0.member(1).kill();
+    machine.restore(&backup, 4, "overwrites nothing");
+
+    requests.push(Vec::new());
+    machine.put_etcd("1", 3, &requests);
+    machine.refuses("etcd has run");
+    fs::remove_dir_all(machine.path("1/quorate")).unwrap();
+    machine.refuses("there are backups");
+    fs::rename(&backup, machine.path("kept")).unwrap();
+    fs::remove_dir_all(machine.path("backups")).unwrap();
+    machine.refuses("are stale");
+    machine.restore("kept", 0, "Milvus");
+    let found = machine.start();
+    assert!(found.kvs.iter().any(|it| it.key == "later"));
+    assert!(found.header.unwrap().revision > 1_000_000_000);
+    wait_for("the guard to show", || machine.reports("milvus_cleanup_off"));
+}
+
+#[test]
+fn a_take_over_that_is_refused_or_cut_short_leaves_nothing_in_the_way() {
+    let mut machine = Machine::new(Group::default());
+    machine.put_etcd("1/etcd", 1, &[]);
+    machine.refuses("give that as --data-dir");
+    machine.put_etcd("1", 8_000, &[]);
+    machine.0.member(1).flags.push("--take-over-quota=1MiB".into());
+    machine.refuses("`--take-over-quota 3MiB`");
+    machine.0.member(1).flags.pop();
+    fs::create_dir(machine.path("1/quorate.unfinished")).unwrap();
+    fs::write(machine.path("1/quorate.unfinished/FORMAT"), "half").unwrap();
+    assert_eq!(machine.start().count, 8_000);
+    machine.0.says("standalone --data-dir 1 --backup-dir 1/backups", 2, "outside");
+}
+
+#[test]
+fn backups_begin_with_the_data_are_rotated_and_show_when_they_fail() {
+    let mut machine = Machine::new(Group::default());
+    assert_eq!(machine.start().count, 0);
+    assert!(!machine.put(MILVUS));
+    for keys in 1..=3 {
+        assert!(machine.put(&keys.to_string()));
+        machine.backup_of(keys);
+    }
+    assert_eq!(machine.backups().len(), 2);
+    fs::rename(machine.path("backups"), machine.path("old")).unwrap();
+    fs::write(machine.path("backups"), "no directory").unwrap();
+    wait_for("the warning", || machine.reports("backup_failing"));
+    fs::remove_file(machine.path("backups")).unwrap();
+    wait_for("its end", || !machine.reports("backup_failing"));
+    assert!(!machine.backups().is_empty() && !machine.0.member(1).log().contains(".snap keys=0"));
+}
+
+#[test]
+fn a_directory_of_serve_moves_grows_and_is_replaced_after_a_loss() {
+    let mut group = Group::alone();
+    group.relocate(1);
+    let mut machine = Machine::new(group);
+    machine.start();
+    assert!(machine.put("alone") && !machine.path("1/quorate").exists());
+    let peer = machine.0.member(1).addresses.peer.clone();
+    wait_for("its new address", || machine.0.must("member list").to_string().contains(&peer));
+    machine.0.start(&[2, 3]);
+    for member in [2, 3] {
+        machine.0.must(&format!("member add {}", machine.0.listed(&[member])));
+    }
+    machine.0.member(1).stop();
+    machine.0.start(&[1]);
+    machine.0.agreed();
+    assert!(machine.put("grown"));
+    let backup = machine.backup_of(2);
+    machine.0.member(1).wipe();
+    machine.restore(&backup, 4, "`quorate member replace 1`");
+    machine.0.start(&[1]);
+    machine.0.must("member replace 1");
+    assert_eq!(machine.read().count, 2);
+}
