@@ -52,7 +52,12 @@ pub fn config(member: u64, dir: &Path) -> Config {
         tls: None,
         access: server::config::Layers::default().access().expect("the defaults"),
         port_file: None,
-        milvus: MilvusConfig { listen: None, advertise: None, root: String::from("by-dev/meta") },
+        milvus: MilvusConfig {
+            require_consent: false,
+            listen: None,
+            advertise: None,
+            root: String::from("by-dev/meta"),
+        },
         log: LogConfig { format: LogFormat::Text, filter: String::from("warn") },
         raft: RaftConfig {
             heartbeat_ms: 100,

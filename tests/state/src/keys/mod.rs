@@ -2,7 +2,9 @@
 
 pub(super) mod generate;
 mod golden;
+mod import;
 mod limits;
+mod milvus;
 mod model;
 pub(super) mod parse;
 pub(super) mod show;

@@ -7,7 +7,8 @@ use state::keys::command::{
     Compare, KeyRange, KeysCommand, Operand, Operation, Part, Put, PutLease, RangeQuery, Relation,
     Transaction,
 };
-use state::keys::record::{KeyRevision, LeaseId, LeaseRef};
+use state::keys::import::{Copied, ImportCommand, Step};
+use state::keys::record::{ChangeId, Entry, KeyRevision, LeaseId, LeaseRef};
 use state::keys::{Alarm, AlarmKind};
 use state::octets::Octets;
 
@@ -23,6 +24,8 @@ use state::octets::Octets;
 ///   LEASE; ...`: what a leader reports
 /// - `Hold KEY VALUE [unless PREFIX]`, `GiveUp KEY`: keys of the coordinators themselves
 /// - `SetAlarm [corrupt] MEMBER [cleared]`
+/// - `Import NUMBER begin`, `copy KEY REVISION`, `listed`, `seal`, `open` or `abort`;
+///   `AllowNewMilvus [another]`
 pub(crate) fn command(
     kind: &str,
     words: &mut Words<'_>,
@@ -60,9 +63,40 @@ pub(crate) fn command(
             let alarm = Alarm { kind, member: words.number("") };
             KeysCommand::SetAlarm { alarm, is_raised: !words.skip("cleared") }
         }
+        "Import" => KeysCommand::Import(ImportCommand {
+            run: 1,
+            number: words.number(""),
+            step: import_step(words),
+        }),
+        "AllowNewMilvus" => KeysCommand::AllowNewMilvus { another: words.skip("another") },
         "GiveUp" => KeysCommand::GiveUp { key: octets(words) },
         _ => return None,
     })
+}
+
+fn import_step(words: &mut Words<'_>) -> Step {
+    match words.next() {
+        "begin" => Step::Begin { source: 9, resumes: false },
+        "copy" => {
+            let (key, through) = (octets(words), KeyRevision(signed(words)));
+            let (value, lease) = (key.clone(), Some(LeaseId(7)));
+            let entry = Entry {
+                value,
+                created: through,
+                modified: through,
+                version: 1,
+                lease,
+                held: false,
+            };
+            let at = ChangeId { revision: through, order: 0 };
+            Step::Copy { changes: vec![Copied { at, key, entry: Some(entry.into()) }], through }
+        }
+        "listed" => Step::Listed,
+        "seal" => Step::Seal { leases: Vec::new() },
+        "open" => Step::Open { is_stale: false },
+        "abort" => Step::Abort,
+        other => panic!("{other} is no step of an import"),
+    }
 }
 
 fn signed(words: &mut Words<'_>) -> i64 {
