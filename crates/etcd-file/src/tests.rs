@@ -129,6 +129,7 @@ fn other_members_a_login_and_a_freeze_are_refused() {
 fn a_running_etcd_and_a_missing_log_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     let member = folder.path();
+    assert!(Directory::open(member).unwrap_err().is_damage());
     forge::directory(member, &forge::database(1).unwrap(), &[]).unwrap();
     assert!(Directory::open(member).unwrap_err().is_damage());
     fs::remove_dir_all(member.join("wal")).unwrap();

@@ -71,6 +71,9 @@ impl Directory {
 }
 
 fn read_database(path: &Path) -> Result<Store, Cause> {
+    if !path.try_exists()? {
+        return Err(damaged("it is missing"));
+    }
     let bolt = Bolt::open(recognise::lock(path)?)?;
     Store::read(path, bolt.ok_or_else(|| damaged("it has no header"))?).map_err(|it| match it {
         Cause::Foreign(_) => damaged("a bucket is missing"),
