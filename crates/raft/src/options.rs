@@ -65,6 +65,8 @@ pub struct Options {
     pub service_addresses: BTreeMap<String, String>,
     /// The newest behaviour level that this program knows, for the other members to ask.
     pub known_level: u32,
+    /// Whether, as a leader on loopback, it refuses members on other machines, or only warns.
+    pub refuses_unreachable_growth: bool,
     /// The behaviour level of the group, as far as the machine has applied.
     pub level: Arc<AtomicU32>,
     /// Reads the wall clock in milliseconds since 1970, only to compare it with the others'.
@@ -119,6 +121,7 @@ impl Options {
             client_address: String::new(),
             service_addresses: BTreeMap::new(),
             known_level: 0,
+            refuses_unreachable_growth: false,
             level: Arc::new(u32::MAX.into()),
             wall_ms: || 0,
             tls: None,

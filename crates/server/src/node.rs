@@ -156,6 +156,7 @@ impl Coordinator {
         let machine = StateMachine::new(State::new(0), publisher, Arc::clone(&history));
         let mut options = options(config, client.address, backend);
         options.level = machine.level();
+        options.refuses_unreachable_growth = standalone.is_some();
         if let Some(etcd) = &etcd {
             let told = config.told_etcd(etcd.address);
             options.service_addresses.insert(etcd::SERVICE.to_owned(), told);
@@ -198,15 +199,7 @@ impl Coordinator {
         if let Some(duties) = standalone {
             duties.start(config, bound, core, &mut tasks);
         }
-        let Bound { client, peer, http, .. } = bound;
-        let (_, open_files) = descriptors::count();
-        let (member, version) = (config.member, config.version());
-        info!(member, %client, %peer, %http, open_files, version, "coordinator started");
-        for (service, address) in [("etcd", bound.etcd), ("milvus", bound.milvus)] {
-            if let Some(address) = address {
-                info!(service, %address, "also serves");
-            }
-        }
+        log_start(config, bound);
         Ok(Self { bound, raft, log, gate, stop, tasks })
     }
 
@@ -257,6 +250,18 @@ impl Coordinator {
             self.tasks.abort_all();
         }
         self.raft.shutdown().await;
+    }
+}
+
+fn log_start(config: &Config, bound: Bound) {
+    let Bound { client, peer, http, .. } = bound;
+    let (_, open_files) = descriptors::count();
+    let (member, version) = (config.member, config.version());
+    info!(member, %client, %peer, %http, open_files, version, "coordinator started");
+    for (service, address) in [("etcd", bound.etcd), ("milvus", bound.milvus)] {
+        if let Some(address) = address {
+            info!(service, %address, "also serves");
+        }
     }
 }
 

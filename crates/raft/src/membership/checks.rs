@@ -109,10 +109,14 @@ impl Leader<'_> {
         let own = self.seat(self.replica.me.member)?.member;
         let is_hidden = own.peer_address.parse().is_ok_and(|at: SocketAddr| at.ip().is_loopback());
         if is_hidden && is_elsewhere(&new.peer_address).await {
-            return refused(format!(
+            let why = format!(
                 "member {new} is on another machine, and could not reach member {own}: restart \
                  that one with a --peer-listen and a --client-listen that others can reach"
-            ));
+            );
+            if self.replica.options.refuses_unreachable_growth {
+                return refused(why);
+            }
+            tracing::warn!("{why}, and run `quorate member update`");
         }
         self.check_successor(new, new.member, requirements).await
     }
