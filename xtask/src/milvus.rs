@@ -14,10 +14,13 @@ use crate::workspace::Workspace;
 const FOLDER: &str = "tests/milvus";
 pub(crate) const PROGRAM: &str = "LAB_QUORATE";
 /// Those of one line run at the same time: they mostly wait, and each has a network of its own.
-const GATE: [&[&str]; 2] = [
+const GATE: [&[&str]; 3] = [
     &["etcdctl", "users", "story --coordinator milvus", "story --separate --tls"],
     &["stories --seeds 1-2 --steps 50 --jobs 4 --no-shrink"],
+    &["migrate --rounds 1"],
 ];
+/// These also need the etcd 3.5 that tests/etcd installs.
+const FROM_ETCD: [&str; 2] = ["migrate", "standalone"];
 /// How the tests say that this machine can't run them.
 pub(crate) const LEFT_OUT: i32 = 77;
 
@@ -47,6 +50,7 @@ pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
         command.args(["-m", "lab"]).args(line.split(' ')).env(PROGRAM, &program).output()
     };
     for lines in GATE {
+        lines.iter().try_for_each(|line| prepare_etcd(workspace, line))?;
         let ended = thread::scope(|scope| {
             let running: Vec<_> = lines.iter().map(|line| scope.spawn(|| run(line))).collect();
             running.into_iter().map(ScopedJoinHandle::join).collect::<Vec<_>>()
@@ -66,6 +70,7 @@ pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
 /// else that of this workspace.
 pub(crate) fn run(workspace: &Workspace, arguments: &[&str]) -> anyhow::Result<()> {
     let program = own_program(workspace, arguments.contains(&"--help"))?;
+    prepare_etcd(workspace, &arguments.join(" "))?;
     let mut command = interpreter(workspace, "milvus")?;
     command.args(["-m", "lab"]).args(arguments).envs(program.map(|it| (PROGRAM, it)));
     judge("milvus", &arguments.join(" "), command.status().context("cannot start the interpreter")?)
@@ -102,6 +107,13 @@ pub(crate) fn installer(workspace: &Workspace, tests: &str) -> Command {
     let mut install = with_lab(workspace, Path::new("python3"));
     install.arg(format!("tests/{tests}/install.py")).arg(workspace.target.join(tests));
     install
+}
+
+fn prepare_etcd(workspace: &Workspace, line: &str) -> anyhow::Result<()> {
+    if FROM_ETCD.iter().any(|command| line.starts_with(command)) {
+        prepare(workspace, "etcd")?;
+    }
+    Ok(())
 }
 
 fn prepare(workspace: &Workspace, tests: &str) -> anyhow::Result<PathBuf> {

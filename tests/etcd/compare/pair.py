@@ -71,10 +71,10 @@ def is_local(method: str, asked: Message) -> bool:
 
 
 class Pair:
-    def __init__(self, report: Report) -> None:
+    def __init__(self, report: Report, group: Quorate) -> None:
         self.report, self.dice = report, random.Random(report.place)
         self.etcd = Connection(CLIENTS)
-        self.members = [Connection(Quorate.endpoint(member)) for member in MEMBERS]
+        self.members = [Connection(group.endpoint(member)) for member in MEMBERS]
         self.revision, self.compactions = 1, [-1]
         self.slowest = 0.0  # of all calls: how far apart the two may have begun a lease's time
         self.tamper: Tamper = lambda message: message  # sees all to and from Quorate
@@ -152,7 +152,7 @@ def fresh(processes: Processes, data: Path, report: Report) -> Iterator[Pair]:
     for member in MEMBERS:
         group.start_member(member)
     group.found()
-    pair = Pair(report)
+    pair = Pair(report, group)
     for connection in (pair.etcd, *pair.members):
         wait_for("the stores to answer", 60, partial(answers, connection))
     try:

@@ -1,6 +1,7 @@
 """The command line: `cargo xtask milvus COMMAND`. Prints a summary in JSON."""
 
 import argparse
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
@@ -10,6 +11,7 @@ from lab.living import CASES
 from lab.processes import Failed, Processes
 
 COORDINATORS = ["quorate", "milvus"]
+MOVING = ["migrate", "standalone", "cleanup"]
 FAULTS = ["renewal", "node", "stop", "leader", "coordinators", "database", "all"]
 
 
@@ -35,6 +37,16 @@ def compare_flags(made: argparse.ArgumentParser) -> None:
     flag("--partitions", type=positive, default=20, help="of the large collection")
     flag("--collections", type=positive, default=300, help="how many small ones")
     flag("--idle-for", type=positive, default=30, metavar="SECONDS", help="calls are counted")
+
+
+def moving_commands(plain: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    flag = plain("migrate", "moves a running Milvus from etcd to Quorate and back").add_argument
+    flag("--rounds", type=positive, default=5, help="how often in and back")
+    flag("--signal", choices=["KILL", "TERM"], default="KILL", help="stops the frozen etcd")
+    flag("--separate", action="store_true", help="a process for each role")
+    flag = plain("standalone", "takes over etcd's directory, restores it, and grows").add_argument
+    flag("--embedded", action="store_true", help="the directory of Milvus' embedded etcd")
+    plain("cleanup", "starts Milvus on empty and on old metadata, and counts its files")
 
 
 def arguments() -> argparse.Namespace:
@@ -90,6 +102,7 @@ def arguments() -> argparse.Namespace:
     living.add_argument("--coordinator", choices=COORDINATORS, default="quorate", help=about)
     plain("fences", "brings old members back after a recover or restore, under etcdctl")
     compare_flags(plain("compare", "measures our query coordinator and Milvus' own in turns"))
+    moving_commands(plain)
     return parser.parse_args()
 
 
@@ -100,10 +113,19 @@ def run_many(
     from lab import fences
     from lab.compare.rounds import Rounds
     from lab.living import cases
+    from lab.moving.cleanup import Cleanup
+    from lab.moving.migrate import Migration
+    from lab.moving.standalone import OneMachine
     from lab.stories.series import Series
 
     if options.command == "stories":
         Series(options, data).run(found)
+    elif options.command == "migrate":
+        Migration(processes, data, options.separate, found).run(options.rounds, options.signal)
+    elif options.command == "standalone":
+        OneMachine(processes, data, found).run(options.embedded)
+    elif options.command == "cleanup":
+        Cleanup(processes, data, found).run()
     elif options.command == "fences":
         fences.run(processes, data, found)
     elif options.command == "living":
@@ -173,7 +195,7 @@ def run(
 
 def main() -> None:
     options = arguments()
-    many = options.command in ("stories", "living", "compare", "fences")
+    many = options.command in ("stories", "living", "compare", "fences", *MOVING)
     conclude(partial(run_many if many else run, options), options.keep)
 
 

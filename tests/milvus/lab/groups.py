@@ -35,6 +35,9 @@ class Identity(NamedTuple):
 class Group(ABC):
     """A group of three; `members` has the processes that run, by number."""
 
+    numbers: tuple[int, ...] = MEMBERS
+    port = 2379  # of the first member
+
     def __init__(self, processes: Processes, data: Path, coordinator: bool) -> None:
         self.processes, self.data = processes, data
         self.coordinator = coordinator  # whether it is Milvus' query coordinator too
@@ -53,14 +56,13 @@ class Group(ABC):
     def leader(self) -> int | None:
         """The member that leads, if the group agrees on one."""
 
-    @staticmethod
-    def endpoint(member: int) -> str:
+    def endpoint(self, member: int) -> str:
         """Where a member serves etcd's API."""
-        return f"127.0.0.1:{2379 + 10 * (member - 1)}"
+        return f"127.0.0.1:{self.port + 10 * (member - 1)}"
 
     @property
     def endpoints(self) -> str:
-        return ",".join(map(self.endpoint, MEMBERS))
+        return ",".join(map(self.endpoint, self.numbers))
 
     def environment(self, member: int) -> dict[str, str]:
         """The environment of a member's process."""
@@ -70,7 +72,7 @@ class Group(ABC):
     def start(self) -> None:
         """Starts every member that does not run, and waits until the group takes writes."""
         new = not self.data.exists()
-        for member in MEMBERS:
+        for member in self.numbers:
             if member not in self.members:
                 self.start_member(member)
         if new:
@@ -117,17 +119,26 @@ class Group(ABC):
 class Etcd(Group):
     """The original."""
 
-    def command(self, member: int) -> Command:
-        def peer(number: int) -> str:
-            return f"http://127.0.0.1:{2380 + 10 * (number - 1)}"
+    programs = ETCDCTL.parent
 
+    def peer(self, member: int) -> str:
+        return f"http://127.0.0.1:{self.port + 1 + 10 * (member - 1)}"
+
+    def place(self, member: int) -> Command:
+        """The flags that a start and a restore share."""
+        return [
+            *("--name", f"m{member}", "--data-dir", self.data / str(member)),
+            *("--initial-advertise-peer-urls", self.peer(member)),
+            *("--initial-cluster", ",".join(f"m{it}={self.peer(it)}" for it in self.numbers)),
+        ]
+
+    def command(self, member: int) -> Command:
         client = f"http://{self.endpoint(member)}"
         return [
-            TOOLS / "etcd/usr/bin/etcd",
-            *("--name", f"m{member}", "--data-dir", self.data / str(member)),
+            self.programs / "etcd",
+            *self.place(member),
             *("--listen-client-urls", client, "--advertise-client-urls", client),
-            *("--listen-peer-urls", peer(member), "--initial-advertise-peer-urls", peer(member)),
-            *("--initial-cluster", ",".join(f"m{each}={peer(each)}" for each in MEMBERS)),
+            *("--listen-peer-urls", self.peer(member)),
             *("--log-level", "warn", "--logger", "zap"),
         ]
 
@@ -181,10 +192,14 @@ class Quorate(Group):
             listeners["QUORATE_MILVUS__LISTEN"] = f"127.0.0.1:{first + 3}"
         return {**os.environ, **listeners}
 
+    def shell(self) -> dict[str, str]:
+        """The environment of commands."""
+        clients = ",".join(f"127.0.0.1:{7420 + 10 * (member - 1)}" for member in self.numbers)
+        return {**os.environ, **self.variables, "QUORATE_COORDINATORS": clients}
+
     def ask(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Runs the command line against all members."""
-        clients = ",".join(f"127.0.0.1:{7420 + 10 * (member - 1)}" for member in MEMBERS)
-        env = {**os.environ, **self.variables, "QUORATE_COORDINATORS": clients}
+        env = self.shell()
         command: Command = [self.binary, *arguments]
         return subprocess.run(command, capture_output=True, text=True, check=False, env=env)
 
@@ -195,6 +210,13 @@ class Quorate(Group):
             line = " ".join(arguments)
             raise Failed(f"`quorate {line}` ended with {done.returncode}: {done.stderr.strip()}")
         return done.stdout
+
+    def reports(self, reason: str) -> bool:
+        """Whether `health` lists it."""
+        done = self.ask("health", "-o", "json")
+        if done.returncode not in (0, 6):
+            raise Failed(f"`quorate health` exited with {done.returncode}: {done.stderr.strip()}")
+        return f'"{reason}"' in done.stdout
 
     def addresses(self, member: int) -> str:
         """A member as commands take it."""
@@ -233,7 +255,7 @@ class Quorate(Group):
         return {row["member"] for row in listed if row["voter"]}
 
     def found(self) -> None:
-        members = [self.addresses(member) for member in MEMBERS]
+        members = [self.addresses(member) for member in self.numbers]
 
         def made() -> bool:
             self.check()

@@ -15,6 +15,11 @@ class Failed(Exception):
     """What was to be shown does not hold."""
 
 
+def require(holds: object, otherwise: str) -> None:
+    if not holds:
+        raise Failed(otherwise)
+
+
 def wait_for(what: str, seconds: float, look: Callable[[], T | None]) -> T:
     """The first answer that is true; fails when there was none in time."""
     until = time.monotonic() + seconds
@@ -48,6 +53,13 @@ class Process:
         """Ends it at once."""
         self.popen.kill()
         self.popen.wait()
+
+    def exited(self, seconds: float = 60) -> int:
+        """Waits for its exit code."""
+        try:
+            return self.popen.wait(seconds)
+        except subprocess.TimeoutExpired:
+            raise Failed(f"{self.name} still runs after {seconds} s:\n{self.tail()}") from None
 
     def tail(self) -> str:
         """The end of its log, for a message."""

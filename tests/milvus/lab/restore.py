@@ -96,8 +96,8 @@ class Restore:
         begin = time.monotonic()
         self.group.order("snapshot", "restore", self.file, *map(self.group.addresses, MEMBERS))
         self.found["seconds to restore"] = round(time.monotonic() - begin, 2)
-        # It would delete the files that are newer than the backup.
-        self.milvus.settings["DATACOORD_ENABLEGARBAGECOLLECTION"] = "false"
+        if not self.group.reports("milvus_cleanup_off"):
+            raise Failed("the restore left Milvus' garbage collection on")
         self.milvus.start()
         self.expect("after the restore", set(range(owed)))
         self.found["seconds until the rows were there"] = round(time.monotonic() - begin, 2)

@@ -1,0 +1,1 @@
+"""A Milvus that has data moves from etcd to Quorate, and back."""

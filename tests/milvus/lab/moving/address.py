@@ -1,0 +1,50 @@
+"""One address in front of several servers, like a Kubernetes Service."""
+
+import itertools
+import math
+import socket
+import threading
+from contextlib import suppress
+
+
+class Address:
+    """New connections go to the present `targets` in turn; open ones never move.
+
+    Once the servers have sent `allowance` bytes it sets `stalled`, and passes none of theirs on
+    until `released` is set. That keeps a client at a known point of its work.
+    """
+
+    def __init__(self, targets: str, allowance: float = math.inf) -> None:
+        self.targets, self.allowance = targets, allowance
+        self.stalled, self.released = threading.Event(), threading.Event()
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.endpoint = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self) -> None:
+        for turn in itertools.count():
+            client, _ = self.listener.accept()
+            targets = self.targets.split(",")
+            arguments = (client, targets[turn % len(targets)])
+            threading.Thread(target=self.serve, args=arguments, daemon=True).start()
+
+    def serve(self, client: socket.socket, target: str) -> None:
+        host, _, port = target.partition(":")
+        with client, suppress(OSError), socket.create_connection((host, int(port))) as server:
+            requests = threading.Thread(target=self.copy, args=(client, server, False), daemon=True)
+            requests.start()
+            self.copy(server, client, True)
+            requests.join()
+
+    def copy(self, sender: socket.socket, receiver: socket.socket, counted: bool) -> None:
+        with suppress(OSError):
+            receiver.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while chunk := sender.recv(1 << 16):
+                if counted:
+                    self.allowance -= len(chunk)
+                    if self.allowance < 0:
+                        self.stalled.set()
+                        self.released.wait()
+                receiver.sendall(chunk)
+        with suppress(OSError):
+            receiver.shutdown(socket.SHUT_RDWR)

@@ -1,0 +1,103 @@
+"""One running Milvus moves from three members of etcd to three of Quorate, and back."""
+
+import shutil
+import time
+from pathlib import Path
+
+from lab import story
+from lab.groups import Group, Quorate
+from lab.internal import SESSIONS
+from lab.keys import Client, after, rpc
+from lab.milvus import BRISK, Separate, Standalone
+from lab.moving.address import Address
+from lab.moving.servers import Source, Typed, save
+from lab.moving.traffic import Traffic
+from lab.processes import Processes, require, wait_for
+
+PAUSE = 5.0  # seconds without a write, on the way in
+ROWS = 200
+
+
+def sessions(client: Client) -> set[tuple[bytes, int, int]]:
+    """A role that registered again would have another revision and lease."""
+    request = rpc.RangeRequest(key=SESSIONS.encode(), range_end=after(SESSIONS.encode()))
+    listed = client.keys.Range(request, timeout=10).kvs
+    return {(it.key, it.create_revision, it.lease) for it in listed if it.lease}
+
+
+class Migration:
+    def __init__(
+        self, processes: Processes, data: Path, separate: bool, found: dict[str, object]
+    ) -> None:
+        self.found, self.file = found, data / "snapshot.db"
+        self.etcd = Source(processes, data / "etcd", 3)
+        self.group = Quorate(processes, data / "group", False)
+        self.etcd.start()
+        self.address = Address(self.etcd.endpoints)
+        self.milvus = (Separate if separate else Standalone)(processes, data / "milvus", self.etcd)
+        self.milvus.settings |= BRISK | {"ETCD_ENDPOINTS": self.address.endpoint}
+        self.milvus.start()
+        story.connect()
+        self.traffic = Traffic(story.filled(ROWS))
+        self.resting = story.filled(ROWS, "resting")
+        self.sessions = sessions(Client(self.etcd.endpoints))
+        require(self.sessions, "Milvus has no sessions")
+
+    def move_in(self, signal: str) -> None:
+        source = ("--from", self.etcd.endpoints)
+        Typed(self.group, "etcd", "import", *source, "--dry-run").succeeds()
+        Typed(self.group, "etcd", "import", *source).succeeds()
+        Typed(self.group, "etcd", "status").succeeds()
+        self.address.targets = self.group.endpoints
+        stop = ("--stop-command", self.etcd.stop_command(signal))
+        Typed(self.group, "etcd", "switch", *source, *stop).succeeds()
+
+    def move_back(self) -> None:
+        Typed(self.group, "etcd", "freeze").succeeds()
+        self.etcd.restore(save(self.group.endpoint(1), self.file))
+        self.address.targets = self.etcd.endpoints
+        for member in self.group.numbers:
+            self.group.terminate(member)
+        shutil.rmtree(self.group.data)
+
+    def settled(self, store: Group, name: str) -> None:
+        """Milvus has all it had, can load a new collection, and renews its leases here."""
+        moved, client = time.monotonic(), Client(store.endpoints)
+        self.traffic.answered()
+        older, self.resting = self.resting, story.filled(ROWS, name)
+        for collection in (older, self.resting):
+            require(story.count(collection) == ROWS, f"{collection.name} lacks rows")
+        older.drop()
+        self.traffic.collection.flush(timeout=60)
+        self.traffic.check()
+
+        def renewed(lease: int) -> bool:
+            elapsed = time.monotonic() - moved
+            left = client.leases.LeaseTimeToLive(rpc.LeaseTimeToLiveRequest(ID=lease), timeout=10)
+            # A new leader of etcd adds its election timeout of a second.
+            return bool(max(0, left.grantedTTL - elapsed + 1) < left.TTL)
+
+        wait_for("renewals", 30, lambda: all(renewed(lease) for _, _, lease in self.sessions))
+        require(sessions(client) == self.sessions, "Milvus' sessions changed")
+        client.channel.close()
+        self.milvus.check()
+        store.check()
+
+    def run(self, rounds: int, signal: str) -> None:
+        inward, back = list[dict[str, float]](), list[dict[str, float]]()
+        self.found |= {"longest pause on the way in": inward, "on the way back": back}
+        with self.traffic.running(self.found):
+            for number in range(1, rounds + 1):
+                self.group.start()
+                begin = time.monotonic()
+                self.move_in(signal)
+                self.settled(self.group, f"in_{number}")
+                inward.append(self.traffic.pauses(begin))
+                self.etcd.end()
+                begin = time.monotonic()
+                self.move_back()
+                self.settled(self.etcd, f"back_{number}")
+                back.append(self.traffic.pauses(begin))
+        self.milvus.check()
+        longest = max(it[kind] for it in inward for kind in ("inserts", "metadata writes"))
+        require(longest <= PAUSE, f"writes paused for {longest} s on the way in")
