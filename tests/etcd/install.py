@@ -1,6 +1,6 @@
 """Installs what the tests beside a real etcd need, into one folder: `install.py FOLDER [TEST]`.
 
-The tests `patroni` and `kubernetes` need more, which is installed only when they are named.
+Some tests need more, which is installed only when they are named.
 """
 
 import shutil
@@ -41,13 +41,17 @@ def mirror() -> str:
     raise NotInstalled("none of apt's sources is a mirror of Debian")
 
 
-def etcd(folder: Path) -> None:
-    packages = [f"{name}={ETCD}-*" for name in ("etcd-client", "etcd-server")]
+def etcd(folder: Path, suite: str = SUITE, version: str = ETCD) -> None:
+    packages = [f"{name}={version}-*" for name in ("etcd-client", "etcd-server")]
     try:
-        debian(folder, *packages, source=f"deb [signed-by={KEYRING}] {mirror()} {SUITE} main")
+        debian(folder, *packages, source=f"deb [signed-by={KEYRING}] {mirror()} {suite} main")
         run(folder / "usr/bin/etcd", "--version")  # it was built for a newer C library
     except NotInstalled as error:
-        raise LeftOut(f"no etcd {ETCD} from Debian {SUITE}: {error}") from error
+        raise LeftOut(f"no etcd {version} from Debian {suite}: {error}") from error
+
+
+def old_etcd(folder: Path) -> None:
+    etcd(folder, "bookworm", "3.4.23")
 
 
 def conda_forge(folder: Path, package: str) -> None:
@@ -69,5 +73,7 @@ def kubernetes(folder: Path) -> None:
 
 
 if __name__ == "__main__":
-    named = [part for part in (patroni, kubernetes) if part.__name__ in sys.argv[2:]]
+    more = {"patroni": patroni, "kubernetes": kubernetes}
+    more |= dict.fromkeys(["import", "import-faults"], old_etcd)
+    named = [part for test, part in more.items() if test in sys.argv[2:]]
     install(Path(__file__), etcd, *named)

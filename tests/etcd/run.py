@@ -7,8 +7,10 @@ from pathlib import Path
 
 from lab.command import conclude, positive, seeds
 from lab.processes import Processes
+from moving import CASES
 
 TMPFS = Path("/dev/shm")
+MOVING = {"takeover": "moving.takeover", "import": "moving.large", "import-faults": "moving.faults"}
 
 
 def arguments() -> argparse.Namespace:
@@ -18,7 +20,7 @@ def arguments() -> argparse.Namespace:
     def test(name: str, text: str) -> argparse.ArgumentParser:
         made = tests.add_parser(name, help=text, description=text)
         made.add_argument("--keep", type=Path, metavar="FOLDER", help="keep the logs there")
-        if name != "compare":
+        if name not in ("compare", *MOVING):
             made.add_argument("--only", choices=["quorate", "etcd"], help="leave the other out")
         return made
 
@@ -36,6 +38,13 @@ def arguments() -> argparse.Namespace:
     flag("--seconds", type=positive, default=600)
     test("patroni", "Patroni and PostgreSQL go through a switchover")
     test("kubernetes", "a Kubernetes API server streams a list")
+    flag = test("takeover", "`standalone` takes over a stopped or killed etcd").add_argument
+    flag("--seeds", type=seeds, default=seeds("1-20"), help="each has one stop and one kill")
+    flag = test("import", "time and memory of a large import, and the way back").add_argument
+    flag("--keys", type=positive, default=1_000_000, help="the larger size; the other is a tenth")
+    flag = test("import-faults", "imports with bad input, and with failures half-way").add_argument
+    flag("case", nargs="*", metavar="CASE", help=f"of {', '.join(CASES)}")
+    flag("--seeds", type=seeds, default=seeds("1-20"), help="of the case `kills`")
     options = parser.parse_args()
     if options.keep and options.keep.exists():
         parser.error(f"{options.keep} exists already")
@@ -48,7 +57,8 @@ def main() -> None:
     def test(processes: Processes, data: Path, found: dict[str, object]) -> None:
         # Not at the top: gRPC is slow to load, and this process starts anew in its own network.
         found["etcd version"] = importlib.import_module("stores").etcd_version()
-        importlib.import_module(options.test).run(options, processes, data, found)
+        module = MOVING.get(options.test, options.test)
+        importlib.import_module(module).run(options, processes, data, found)
 
     # Answers do not depend on the disk, unlike what the other tests measure.
     roomy = TMPFS.is_dir() and shutil.disk_usage(TMPFS).free > 4 << 30

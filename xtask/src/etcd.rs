@@ -10,11 +10,17 @@ use anyhow::Context;
 use crate::milvus::{PROGRAM, installer, interpreter, judge, own_program};
 use crate::workspace::Workspace;
 
-const GATE: [&str; 6] = ["compare", "--seeds", "1", "--calls", "1000", "--plant"];
+const GATE: [&str; 2] =
+    ["compare --seeds 1 --calls 1000 --plant", "import-faults dry-run abort watch damaged"];
 
-/// The part that belongs to the gate: a short comparison, which must also find planted faults.
+/// The part that belongs to the gate: a short comparison, which must also find planted faults,
+/// and the quickest imports.
 pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
-    start(workspace, &GATE.map(str::to_owned), Some(workspace.quorate()?))
+    let program = workspace.quorate()?;
+    GATE.iter().try_for_each(|line| {
+        let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        start(workspace, &arguments, Some(program.clone()))
+    })
 }
 
 /// Runs one command of the tests, such as `crowd`, against the program that `LAB_QUORATE` names, or
@@ -22,7 +28,7 @@ pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
 pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> anyhow::Result<()> {
     let is_help = arguments.iter().any(|it| it == "--help");
     if !is_help {
-        // Patroni and Kubernetes are large, and installed only for the test of that name.
+        // Patroni, Kubernetes and etcd 3.4 are installed only for the tests that need them.
         let installed =
             installer(workspace, "etcd").args(arguments.first()).stdout(Stdio::null()).status();
         judge("etcd", &arguments.join(" "), installed.context("cannot start `python3`")?)?;

@@ -1,0 +1,10 @@
+"""Keys move from a real etcd to Quorate, and back."""
+
+# The cases of `import-faults` by module. The help lists them without loading gRPC.
+MODULES = {
+    "sources": "dry-run prefix tls login nospace old-etcd wrong-source has-keys quota",
+    "files": "snapshots damaged",
+    "switches": "abort foreign members not-stopped watch leases huge",
+    "halfway": "compacted restarted unreachable twice kills",
+}
+CASES = {case: module for module, cases in MODULES.items() for case in cases.split()}

@@ -1,0 +1,169 @@
+"""Cases of `import-faults`: switches that must not happen, and what clients keep across one."""
+
+import signal
+import time
+from contextlib import closing
+
+from filling import first, key
+from lab.groups import Group
+from lab.moving.servers import Source
+from lab.processes import require, wait_for
+from moving.judge import EVERYTHING
+from moving.scene import Scene, call, populate
+from wire import Connection, Message, Stream, put
+
+STOP = "stop etcd now"
+
+
+def abort(scene: Scene) -> None:
+    populate(scene.etcd)
+    with scene.untouched():
+        scene.copy().succeeds()
+        scene.closed()
+        scene.typed("import", "--abort").succeeds()
+    scene.empty()
+    scene.copy().succeeds()
+    switch = scene.switch(stops=False)
+    switch.says(STOP)
+    switch.process.kill()
+    require(scene.alarms(), "etcd is not frozen")
+    scene.copy("--abort").succeeds()
+    scene.usable()
+    scene.empty()
+    scene.copy().succeeds()
+    scene.switch().succeeds()
+    scene.revive()
+    scene.typed("import", "--abort").fails("finished", "etcd freeze")
+    scene.copy("--abort").fails("finished", "etcd freeze")
+    scene.moved()
+
+
+def foreign(scene: Scene) -> None:
+    populate(scene.etcd)
+    scene.copy().succeeds()
+    call(scene.etcd, "Put", key=b"/registry/pods/web")
+    with scene.untouched():
+        scene.switch().fails("/registry", "--yes")
+    scene.switch("--yes").succeeds()
+    scene.moved()
+
+
+def members(scene: Scene) -> None:
+    """A member that is left running would serve stale keys, even if nobody named it."""
+    scene.etcd = etcd = Source(scene.processes, scene.etcd.data, 3)
+    populate(etcd)
+    scene.copy(source=etcd.endpoint(1)).succeeds()
+    stop = ("--stop-command", f"kill -KILL {etcd.members[1].popen.pid}", "--stop-timeout", "2s")
+    scene.switch(*stop, source=etcd.endpoint(1), stops=False).fails("member")
+    scene.closed()
+    etcd.kill(1)
+    wait_for("etcd's other members", 30, etcd.writable)
+    scene.usable()
+    scene.switch().fails("--yes")
+    scene.switch("--yes").succeeds()
+    scene.moved()
+
+
+def not_stopped(scene: Scene) -> None:
+    populate(scene.etcd)
+    with scene.writes() as writes:
+        scene.copy().succeeds()
+        scene.switch("--etcd-is-stopped", stops=False).fails()
+        for flags in (("--stop-timeout", "1s"), ("--stop-command", "false")):
+            scene.switch(*flags, stops=False).fails("again|repeat")
+            scene.usable()
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            switch = scene.switch(stops=False)
+            switch.says(STOP)
+            switch.process.signal(number)
+            switch.expect(switch.process.exited() != 0, f"success after {number.name}")
+            switch.expect(not scene.alarms(), f"etcd stays frozen after {number.name}")
+            writes.more(10)
+        # etcd has taken writes since the last comparison, and opening would lose them.
+        scene.etcd.end()
+        scene.switch("--etcd-is-stopped", stops=False).fails()
+        scene.closed()
+        scene.etcd.start()
+        scene.finish()
+
+
+def watching(store: Group, start: int) -> Stream:
+    stream = Stream(Connection(store.endpoint(1)), "Watch")
+    stream.send(create_request={"start_revision": start, "prev_kv": True, **EVERYTHING})
+    return stream
+
+
+def events(stream: Stream, last: int) -> list[Message]:
+    heard = list[Message]()
+    with closing(stream.connection), closing(stream):
+        while not heard or heard[-1].kv.mod_revision < last:
+            answer = stream.receive()
+            require(not answer.canceled, f"a watch was cancelled: {answer}")
+            heard += answer.events
+    return heard
+
+
+def same_events(scene: Scene, start: int) -> None:
+    last = call(scene.etcd, "Range", key=b"any").header.revision
+    wanted, heard = (events(watching(it, start), last) for it in (scene.etcd, scene.group))
+    require(len(heard) == len(wanted), f"{len(heard)} events instead of {len(wanted)}")
+    different = next((it for it in zip(wanted, heard, strict=True) if it[0] != it[1]), None)
+    require(not different, f"an event of etcd, and Quorate's: {str(different)[:2000]}")
+    scene.found["events"] = len(heard)
+
+
+def watch(scene: Scene) -> None:
+    """It resumes with etcd's events, or hears that its revision is compacted."""
+    populate(scene.etcd)
+    with scene.writes(history=10**9) as writes:
+        writes.more(20)
+        scene.copy().succeeds()
+        start = call(scene.etcd, "Put", key=key(1)).header.revision
+        writes.more(150)
+        scene.switch().succeeds()
+    scene.revive()
+    same_events(scene, start)
+    with closing(watching(scene.group, 2)) as old:
+        require(old.receive().created and old.receive().compact_revision, "a gap goes unnoticed")
+    scene.equal()
+
+
+def leases(scene: Scene) -> None:
+    """One is renewed only in etcd and expires after the opening; another expires before it."""
+    populate(scene.etcd)
+    for lease in (30, 31):
+        call(scene.etcd, "LeaseGrant", ID=lease, TTL=4)
+        call(scene.etcd, "Put", key=key(lease), lease=lease)
+
+    def renewed() -> bool:
+        return bool(call(scene.etcd, "LeaseKeepAlive", ID=30).TTL)
+
+    copy = scene.copy()
+    wait_for("the import", 60, lambda: renewed() and not copy.process.running())
+    copy.succeeds()
+    until = time.monotonic() + 6
+    wait_for("more than the TTL", 60, lambda: renewed() and time.monotonic() > until)
+    switch = scene.switch(stops=False)
+    wait_for(STOP, 60, lambda: renewed() and time.monotonic() > until + 5)
+    switch.says(STOP)
+    stopped = time.monotonic()
+    scene.etcd.stop()
+    switch.succeeds()
+    require(not call(scene.group, "Range", key=key(31)).count, "an expired key is back")
+    wait_for("the expiry", 10, lambda: not call(scene.group, "Range", key=key(30)).count)
+    require(time.monotonic() - stopped >= 4, "the lease did not get its whole time")
+
+
+def huge(scene: Scene) -> None:
+    """Single revisions that are larger than a request to Quorate may be."""
+    scene.etcd.flags += [f"--max-request-bytes={10 << 20}", "--max-txn-ops=2000"]
+    populate(scene.etcd, 40_000)
+    scene.copy().succeeds()
+    start = call(scene.etcd, "DeleteRange", **first(39_900)).header.revision
+    call(scene.etcd, "Txn", success=[put(key(it), bytes(4500), lease=8) for it in range(2000)])
+    call(scene.etcd, "LeaseRevoke", ID=8)
+    call(scene.etcd, "Put", key=key(5), value=bytes(5 << 20))
+    scene.switch().succeeds()
+    scene.revive()
+    same_events(scene, start)
+    scene.equal()

@@ -1,0 +1,102 @@
+"""`quorate standalone` on the directory of an etcd that was stopped or killed under writes."""
+
+import argparse
+import random
+import re
+import shutil
+from collections import Counter
+from pathlib import Path
+from signal import SIGKILL, SIGTERM, Signals
+
+from lab.moving.servers import Single, Source, tool
+from lab.processes import Failed, Processes, require
+from moving.judge import same
+from moving.writes import KINDS, Writes
+from stores import note
+
+
+def stamps(folder: Path) -> dict[Path, tuple[int, int]]:
+    return {it: (it.stat().st_size, it.stat().st_mtime_ns) for it in folder.glob("member/*/*")}
+
+
+def once(processes: Processes, data: Path, seed: int, signal: Signals, done: Counter[str]) -> str:
+    drawn = random.Random(f"{seed} {signal.name}")
+    ours = Single(processes, data / "volume")
+    etcd, judge = Source(processes, ours.data), Source(processes, data / "copy")
+    etcd.flags.append(f"--snapshot-count={drawn.choice([50, 50_000])}")
+    for ending in [*drawn.choices([SIGTERM, SIGKILL], k=drawn.randint(0, 1)), signal]:
+        etcd.start()
+        history = drawn.choice([0, 5, 100])
+        with Writes(etcd.endpoints, drawn.getrandbits(32), 300, history, pause=0) as writes:
+            writes.more(drawn.randint(20, 600))
+            etcd.end(ending)
+        done += writes.done
+    tool("cp", "-a", "--sparse=always", etcd.data, judge.data)
+
+    before, outcome = stamps(ours.volume), "whole"
+    typed = ours.attempt()
+    require(stamps(ours.volume) == before, "etcd's files were changed")
+    if not ours.members:
+        typed.expect(signal == SIGKILL, "a proper stop was refused")
+        typed.fails("log", "start .* once")
+        for each in (etcd, judge):
+            each.start()
+            for line in re.findall(r"`etcdctl (.*?)`", typed.said()):
+                each.ctl(*line.split())
+            each.end()
+        ours.start()
+        outcome = "refused, and whole after the step"
+    elif re.search(r"revisions_replayed=[1-9]", typed.said()):
+        outcome = "whole, with writes that were only in the log"
+    judge.start()
+    revision = same(judge.endpoints, ours.endpoints)["revision"]
+    require(revision >= writes.revision, f"revision {writes.revision} was acknowledged and lost")
+    ours.stop()
+    ours.start()
+    same(judge.endpoints, ours.endpoints)
+    ours.stop()
+    judge.stop()
+    shutil.rmtree(data)
+    return outcome
+
+
+def refusals(processes: Processes, data: Path) -> None:
+    ours = Single(processes, data / "one")
+    etcd = Source(processes, ours.data)
+    etcd.start()
+    ours.refuses("running|lock", "stop")
+    etcd.ctl("user", "add", "root:secret")
+    etcd.ctl("auth", "enable")
+    etcd.end()
+    ours.refuses("login|authentication", "auth disable")
+    etcd.start_member(1)
+    etcd.ctl("--user=root:secret", "--dial-timeout=30s", "auth", "disable")
+    etcd.end()
+    ours.start()
+    ours.stop()
+    etcd.start()
+    etcd.ctl("put", "after", "the take-over")
+    etcd.end()
+    ours.refuses("since")
+
+    ours = Single(processes, data / "three")
+    etcd = Source(processes, ours.data, 3)
+    etcd.start()
+    etcd.end()
+    ours.refuses("members", "import --from")
+
+
+def run(
+    options: argparse.Namespace, processes: Processes, data: Path, found: dict[str, object]
+) -> None:
+    found["writes"] = done = Counter[str]()
+    for signal in (SIGTERM, SIGKILL):
+        found[signal.name] = outcomes = Counter[str]()
+        for seed in options.seeds:
+            note(f"{signal.name}, seed {seed}")
+            try:
+                outcomes[once(processes, data / "round", seed, signal, done)] += 1
+            except Failed as error:
+                raise Failed(f"{signal.name}, --seeds {seed}: {error}") from error
+    require(set(done) == set(KINDS), "some kind of write never succeeded")
+    refusals(processes, data)
