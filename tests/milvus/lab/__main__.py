@@ -89,6 +89,9 @@ def arguments() -> argparse.Namespace:
     leases.add_argument("--ttl", type=int, default=30, help="their seconds")
     for judge in (faults, leases, members):
         judge.add_argument("--measure", action="store_true", help="do not judge what is found")
+    adopt = plain("adopt", "replaces the query coordinator of a Milvus with loads, and goes back")
+    adopt.add_argument("--standalone", action="store_true", help="all roles in one process")
+    adopt.set_defaults(etcd="quorate")
     stories = plain("stories", "tells random stories, also to Milvus' own query coordinator")
     story_flags(stories)
     about = "milvus: only test the model against Milvus' own"
@@ -138,7 +141,7 @@ def run(
     options: argparse.Namespace, processes: Processes, data: Path, found: dict[str, object]
 ) -> None:
     # Only now: outside the namespace these need packages that are not installed where help is read.
-    from lab import etcdctl, namesakes
+    from lab import adopt, etcdctl, namesakes
     from lab.faults import Faults
     from lab.groups import Etcd, Quorate
     from lab.leases import Leases
@@ -165,6 +168,9 @@ def run(
     group.start()
     if isinstance(group, Secured) and options.command == "users":
         Users(group).run(options.failover)
+        return
+    if isinstance(group, Quorate) and options.command == "adopt":
+        adopt.run(group, options.standalone, data, found)
         return
     if options.command == "etcdctl":
         etcdctl.run(group, options.only, options.record, found)
