@@ -3,12 +3,11 @@
 Some tests need more, which is installed only when they are named.
 """
 
-import shutil
 import sys
 from pathlib import Path
 
 from lab.network import LeftOut
-from lab.tools import NotInstalled, debian, install, pip, run
+from lab.tools import NotInstalled, conda_forge, debian, install, pip, run
 
 # Debian 12 has etcd 3.4, and 13 a 3.5 without the later fixes to watches.
 SUITE, ETCD = "sid", "3.5.30"
@@ -52,14 +51,6 @@ def etcd(folder: Path, suite: str = SUITE, version: str = ETCD) -> None:
 
 def old_etcd(folder: Path) -> None:
     etcd(folder, "bookworm", "3.4.23")
-
-
-def conda_forge(folder: Path, package: str) -> None:
-    if shutil.which("micromamba") is None:
-        raise LeftOut(f"no `micromamba` to install {package} with")
-    places = ["--root-prefix", str(folder / "cache"), "--prefix", str(folder / "usr")]
-    run("micromamba", "create", "-y", *places, "--override-channels", "-c", "conda-forge", package)
-    shutil.rmtree(folder / "cache", ignore_errors=True)
 
 
 def patroni(folder: Path) -> None:

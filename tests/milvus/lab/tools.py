@@ -1,4 +1,4 @@
-"""Installs tools from PyPI and Debian into a folder. Nothing outside that folder changes."""
+"""Installs tools from PyPI, Debian and conda-forge into a folder. Nothing outside it changes."""
 
 import fcntl
 import os
@@ -49,6 +49,14 @@ def debian(folder: Path, *packages: str, source: str = "") -> None:
         run("dpkg-deb", "--extract", package, folder)
         package.unlink()
     shutil.rmtree(lists)
+
+
+def conda_forge(folder: Path, package: str) -> None:
+    if shutil.which("micromamba") is None:
+        raise LeftOut(f"no `micromamba` to install {package} with")
+    places = ["--root-prefix", str(folder / "cache"), "--prefix", str(folder / "usr")]
+    run("micromamba", "create", "-y", *places, "--override-channels", "-c", "conda-forge", package)
+    shutil.rmtree(folder / "cache", ignore_errors=True)
 
 
 def make(folder: Path, part: Part, wanted: str) -> None:
