@@ -105,8 +105,8 @@ class Pod:
 class Cluster:
     """The StatefulSet and its Service. Pods in `pending` have no node yet."""
 
-    def __init__(self, site: Site) -> None:
-        manifest = resources("quorate")
+    def __init__(self, site: Site, manifest: dict[str, Tree] | None = None) -> None:
+        manifest = manifest or resources("quorate")
         self.site, self.name = site, manifest["StatefulSet"]["metadata"]["name"]
         self.spec, self.service = manifest["StatefulSet"]["spec"], manifest["Service"]["spec"]
         first = self.spec.get("ordinals", {}).get("start", 0)
@@ -126,8 +126,8 @@ class Cluster:
             list(nodes.map(Pod.probe, self.pods.values()))
         everyone = self.service.get("publishNotReadyAddresses", False)
         hosts = [pod.host for pod in self.pods.values() if everyone or pod.ready]
-        domain = f"{self.spec['serviceName']}.{NAMESPACE}.svc"
-        self.site.publish({f"{host.name}.{domain}": host for host in hosts})
+        domains = [self.spec["serviceName"], f"{self.spec['serviceName']}.{NAMESPACE}.svc"]
+        self.site.publish({f"{host.name}.{it}": host for host in hosts for it in domains})
 
     def until(self, what: str, holds: Callable[[], bool]) -> None:
         def look() -> bool:

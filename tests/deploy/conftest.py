@@ -11,6 +11,15 @@ from lab import network
 from lab.processes import Processes
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--all", action="store_true", help="also the tests that are marked as slow")
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    if item.get_closest_marker("slow") and not item.config.getoption("all"):
+        pytest.skip("needs --all")
+
+
 @pytest.fixture(scope="session")
 def bridge() -> None:
     inside = os.environ.get(network.MARK) == str(os.getpid())

@@ -1,8 +1,10 @@
-"""Installs what the tests of docs/sample need, into one folder: `install.py FOLDER`."""
+"""Installs what the tests of docs/sample need, into one folder: `install.py FOLDER [--all]`."""
 
+import shutil
+import sys
 from pathlib import Path
 
-from lab.tools import debian, install
+from lab.tools import conda_forge, debian, install
 
 # From Debian 13 on, promtool is a package of its own.
 PROMETHEUS = "?or(?exact-name(prometheus),?exact-name(promtool))"
@@ -12,5 +14,23 @@ def programs(folder: Path) -> None:
     debian(folder, PROMETHEUS, "systemd", "libsystemd-shared", "iproute2", "libbpf1", "libmnl0")
 
 
+def etcd(folder: Path) -> None:
+    debian(folder, "etcd-client", "etcd-server")
+
+
+def helm(folder: Path) -> None:
+    conda_forge(folder, "kubernetes-helm==4.2.0")
+
+
+def compose(folder: Path) -> None:
+    conda_forge(folder, "docker-compose==5.5.1")
+
+
+def kubernetes(folder: Path) -> None:
+    conda_forge(folder, "kubernetes-server==1.34.3")
+
+
 if __name__ == "__main__":
-    install(Path(__file__), programs)
+    usual = [helm] if shutil.which("micromamba") else []
+    more = [helm, etcd, compose, kubernetes] if "--all" in sys.argv[2:] else usual
+    install(Path(__file__), programs, *more)

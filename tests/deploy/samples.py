@@ -15,7 +15,11 @@ Tree = dict[str, Any]
 
 def resources(name: str) -> dict[str, Tree]:
     """What a Kubernetes manifest holds, by kind."""
-    found = list(yaml.safe_load_all((SAMPLES / f"kubernetes/{name}.yaml").read_text()))
+    return by_kind((SAMPLES / f"kubernetes/{name}.yaml").read_text())
+
+
+def by_kind(manifest: str) -> dict[str, Tree]:
+    found = list(yaml.safe_load_all(manifest))
     kinds = {resource["kind"]: resource for resource in found}
     assert len(kinds) == len(found), "a second resource of a kind would go unchecked"
     return kinds

@@ -98,7 +98,7 @@ enum Command {
     },
     /// Tests the manifests, units, alert rules and dashboard in docs/sample
     Deploy {
-        /// For pytest, such as `-k outage`
+        /// For pytest, such as `-k outage`; `--all` adds the slow tests
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },

@@ -1,0 +1,148 @@
+"""The Helm chart, and the values that point Milvus at it."""
+
+import json
+from pathlib import Path
+from signal import SIGTERM
+
+import pytest
+import yaml
+
+from cluster import NAMESPACE, Cluster
+from etcd_client import EtcdClient
+from hosts import Site
+from lab.apiserver import ApiServer
+from lab.groups import TOOLS, Quorate
+from programs import run
+from samples import SAMPLES, Tree, by_kind, documented, resources
+
+HELM, CHART = TOOLS / "helm/usr/bin/helm", SAMPLES / "chart"
+PLAIN = "--set=tls.enabled=false"
+EVERY_OPTION = (
+    "--set=imagePullSecrets[0].name=registry,tls.secret=other,storage.className=fast,spreadBy=,"
+    "nodeSelector.disk=ssd,tolerations[0].operator=Exists,extraArgs={--insecure},"
+    "networkPolicy.namespaces={milvus-operator},backup.storage.className=far,backup.keep=7"
+)
+
+pytestmark = pytest.mark.skipif(not HELM.exists(), reason="no `micromamba` to install Helm with")
+
+
+def rendered(*flags: str, release: str = "quorate") -> dict[str, Tree]:
+    return by_kind(run(HELM, "template", release, CHART, "--namespace", NAMESPACE, *flags))
+
+
+def repair(*flags: str) -> Tree:
+    return rendered("--show-only=templates/repair.yaml", *flags)["Job"]
+
+
+def test_the_chart_gives_the_plain_manifests_and_demands_consent() -> None:
+    """So what test_kubernetes.py shows of those holds for the chart."""
+    chart = rendered()
+    (container,) = chart["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+    container["args"].remove("--milvus-require-consent")
+    kept = chart["PersistentVolumeClaim"]["metadata"].pop("annotations")
+    assert kept == {"helm.sh/resource-policy": "keep"}
+    assert chart == resources("quorate") | resources("bootstrap") | resources("backup")
+    assert repair("--set=repair.restore=BACKUP_FILE") == resources("restore")["Job"]
+    recover = json.dumps(resources("recover")["Job"]).replace("SURVIVOR", "2")
+    assert repair("--set=repair.survivor=2") == json.loads(recover)
+    assert "--yes" in json.dumps(repair("--set=repair.survivor=2,repair.confirmed=true"))
+
+
+def test_only_an_installation_bootstraps() -> None:
+    assert "Job" not in rendered("--is-upgrade") | rendered("--set=bootstrap=false")
+
+
+def test_no_name_is_shared_by_two_releases() -> None:
+    text = json.dumps(rendered(release="other"))
+    assert "quorate-" not in text and "quorate." not in text and '/name": "quorate' not in text
+
+
+def test_lint_passes_and_a_misspelt_value_does_not() -> None:
+    for flags in ([], [PLAIN], [EVERY_OPTION]):
+        run(HELM, "lint", "--strict", CHART, *flags)
+    with pytest.raises(AssertionError, match="'enable' not allowed"):
+        rendered("--set=tls.enable=false")
+
+
+@pytest.mark.slow
+def test_a_real_api_server_takes_install_upgrade_and_uninstall(site: Site) -> None:
+    group = Quorate(site.processes, site.folder / "store", False)
+    group.start()
+    server = ApiServer(group)
+    access = ["--kube-apiserver=https://127.0.0.1:6443", f"--kube-token={server.token}"]
+    access += [f"--kube-ca-file={server.certificate}", "--kubeconfig=/dev/null"]
+    for name, flags in (("usual", []), ("plain", [PLAIN]), ("options", [EVERY_OPTION])):
+        labels = {"pod-security.kubernetes.io/warn": "restricted"}
+        metadata = {"name": name, "labels": labels}
+        server.ask("POST", "/api/v1/namespaces", {"metadata": metadata}, 201)
+        helm = ["env", f"HOME={site.folder}", str(HELM), *access, f"--namespace={name}"]
+        said = run(*helm, "install", "meta", CHART, *flags)
+        assert "quorate milvus new" in said and "warning" not in said.lower()
+        jobs = f"/apis/batch/v1/namespaces/{name}/jobs"
+        server.ask("GET", f"{jobs}/meta-bootstrap")
+        run(*helm, "upgrade", "meta", CHART, "--reuse-values", "--set=image=quorate:next")
+        assert server.ask("GET", jobs)["items"] == []
+        members = server.ask("GET", f"/apis/apps/v1/namespaces/{name}/statefulsets/meta")["spec"]
+        assert members["template"]["spec"]["containers"][0]["image"] == "quorate:next"
+        assert members["updateStrategy"] == {"type": "OnDelete"}
+        for job in ("--set=repair.restore=file", "--set=repair.survivor=1"):
+            server.ask("POST", f"{jobs}?fieldValidation=Strict", repair(job, *flags), 201)
+        run(*helm, "uninstall", "meta")
+        server.ask("GET", f"/api/v1/namespaces/{name}/persistentvolumeclaims/meta-backups")
+
+
+def installed(site: Site, chart: dict[str, Tree]) -> Cluster:
+    cluster = Cluster(site, chart)
+    cluster.complete(chart["Job"])
+    cluster.until_ready()
+    return cluster
+
+
+def milvus_settings(name: str) -> Tree:
+    text = (SAMPLES / f"milvus/{name}.yaml").read_text().replace("NAMESPACE", NAMESPACE)
+    return dict(yaml.safe_load(text))
+
+
+def tls_flags(site: Site, pod: Tree, config: Tree) -> list[str]:
+    """The files that Milvus' settings name, if the documented Secret puts them there."""
+    (volume,), (mount,), ssl = pod["volumes"], pod["volumeMounts"], config["etcd"]["ssl"]
+    assert ssl["enabled"] and volume["name"] == mount["name"]
+    words = documented(f"kubectl create secret generic {volume['secret']['secretName']}")
+    names = [Path(word).name for word in words[1::2]]
+    files = {f"{mount['mountPath']}/{name}": site.certs / name for name in names}
+    keys = {"cacert": "tlsCACert", "cert": "tlsCert", "key": "tlsKey"}
+    return [f"--{flag}={files[ssl[key]]}" for flag, key in keys.items()]
+
+
+@pytest.mark.slow
+def test_the_settings_for_milvus_reach_every_member_over_tls(site: Site) -> None:
+    cluster = installed(site, rendered())
+    run(site.binary, "cert", "client", *documented("quorate cert client")[:-1], site.certs)
+    adding = ["user", "add", "milvus"]
+    cluster.ask(*adding, *documented(f"kubectl exec quorate-1 -- quorate {' '.join(adding)}"))
+    values, operator = milvus_settings("helm-values"), milvus_settings("operator")["spec"]
+    config = yaml.safe_load(values["extraConfigFiles"]["user.yaml"])
+    by_helm = values["externalEtcd"]["endpoints"], tls_flags(site, values, config)
+    flags = tls_flags(site, operator["components"], operator["config"])
+    by_operator = operator["dependencies"]["etcd"]["endpoints"], flags
+    EtcdClient(site, *by_helm).begins_only_after(lambda: cluster.ask("milvus", "new"))
+    for endpoints, flags in (by_helm, by_operator):
+        assert [EtcdClient(site, [it], flags).has_begun() for it in set(endpoints)] == [True] * 3
+
+
+@pytest.mark.slow
+def test_without_tls_a_group_is_updated_backed_up_and_restored(site: Site) -> None:
+    chart = rendered(PLAIN)
+    cluster = installed(site, chart)
+    milvus = EtcdClient(site, milvus_settings("helm-values")["externalEtcd"]["endpoints"])
+    milvus.begins_only_after(lambda: cluster.ask("milvus", "new"))
+    for ordinal in cluster.ordinals:
+        assert cluster.delete(ordinal, SIGTERM) == 0
+        cluster.until_ready()
+    cluster.complete(chart["CronJob"]["spec"]["jobTemplate"])
+    (file,) = (it.name for it in site.volume("quorate-backups").iterdir() if it.is_file())
+    for ordinal in cluster.ordinals:
+        cluster.wipe(ordinal)
+    cluster.complete(repair(PLAIN, f"--set=repair.restore={file}"))
+    cluster.until_ready()
+    assert milvus.has_begun()

@@ -1,0 +1,85 @@
+"""The service `etcd` of the compose file, as Docker Compose reads it, played in a namespace."""
+
+import json
+import shutil
+import subprocess
+from pathlib import Path
+from signal import SIGTERM
+
+import pytest
+
+from etcd_client import EtcdClient
+from hosts import Host, Site, get, succeeded
+from lab.groups import TOOLS
+from lab.processes import Process, wait_for
+from programs import run
+from samples import SAMPLES, documented, instructions
+
+pytestmark = pytest.mark.slow
+
+
+class Service:
+    def __init__(self, site: Site) -> None:
+        file = shutil.copy(SAMPLES / "milvus/compose.yaml", site.folder)
+        compose = TOOLS / "compose/usr/bin/docker-compose"
+        services = json.loads(run(compose, "-f", file, "config", "--format=json"))["services"]
+        self.spec, self.host = services["etcd"], Host(site, "etcd")
+        self.mounts = {it["target"]: Path(it["source"]) for it in self.spec["volumes"]}
+        site.publish({"etcd": self.host})
+        self.milvus = EtcdClient(site, [services["standalone"]["environment"]["ETCD_ENDPOINTS"]])
+
+    def start(self, arguments: list[str]) -> Process:
+        for folder in self.mounts.values():
+            folder.mkdir(parents=True, exist_ok=True)
+        program = json.loads(instructions("ENTRYPOINT")[-1])
+        return self.host.start([*program, *arguments], {}, self.mounts)
+
+    def is_healthy(self) -> bool:
+        kind, *probe = self.spec["healthcheck"]["test"]
+        assert kind == "CMD"
+        return subprocess.call(self.host.confined(probe, {}, self.mounts), timeout=60) == 0
+
+    def up(self) -> Process:
+        process = self.start(self.spec["command"])
+        wait_for("the health check", 60, lambda: not process.running() or self.is_healthy())
+        process.check()
+        return process
+
+
+def stop(process: Process) -> None:
+    process.signal(SIGTERM)
+    succeeded(process)
+
+
+def test_a_new_milvus_needs_consent_and_outlasts_a_restart(site: Site) -> None:
+    service = Service(site)
+    assert service.spec["user"] == "0:0" and "ports" not in service.spec
+    process, consent = service.up(), documented("docker compose exec etcd quorate")
+    service.milvus.begins_only_after(lambda: service.host.ask(consent, {}, service.mounts))
+    stop(process)
+    assert not service.is_healthy()
+    service.up()
+    assert service.milvus.has_begun()
+
+
+def test_the_volume_of_etcd_is_taken_over_and_restored_after_its_loss(site: Site) -> None:
+    service = Service(site)
+    flags = [f"--data-dir={site.folder}/volumes/etcd", "--listen-client-urls=http://0.0.0.0:2379"]
+    flags += ["--advertise-client-urls=http://etcd:2379"]
+    etcd = site.processes.start("etcd", [*service.host.enter, TOOLS / "etcd/usr/bin/etcd", *flags])
+    wait_for("etcd", 60, lambda: get("HTTP", service.host.address, 2379, "/health"))
+    service.milvus.begin()
+    etcd.signal(SIGTERM)
+    etcd.popen.wait(60)
+
+    process, backups = service.up(), service.mounts["/backups"]
+    assert service.milvus.has_begun()
+    file = wait_for("a backup", 60, lambda: max(backups.glob("quorate-*.snap"), default=None))
+    stop(process)
+    shutil.rmtree(site.folder / "volumes")
+    refused = service.start(service.spec["command"])
+    assert refused.popen.wait(60) != 0 and "--restore" in refused.tail()
+    restore = documented("docker compose run --rm etcd")
+    succeeded(service.start([word.replace("FILE", file.name) for word in restore]))
+    service.up()
+    assert service.milvus.has_begun()
