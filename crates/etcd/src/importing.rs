@@ -6,6 +6,7 @@ use std::time::Duration;
 use coordinator::verdict::findings::{Reason, Verdict};
 use coordinator::view::View;
 use state::keys::Keys;
+use state::keys::import::Phase;
 use state::keys::reject::KeysRejection;
 use tonic::Status;
 
@@ -42,5 +43,9 @@ pub(crate) fn judge(keys: &Keys, verdict: &mut Verdict) {
     let text = format!("an import has copied {} keys, and no etcd client is served", keys.len());
     let remedy = "finish it with `quorate etcd switch` or by repeating the import, or run \
         `quorate etcd import --abort`";
+    if keys.import().is_some_and(|import| import.phase == Phase::Sealed) {
+        let text = "a switch has frozen etcd and is not finished, so its clients cannot write";
+        return verdict.add(Reason::Switching, || (text, remedy));
+    }
     verdict.add(Reason::Importing, || (text, remedy));
 }

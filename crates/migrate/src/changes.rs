@@ -13,7 +13,7 @@ use tonic::{Status, Streaming};
 
 use crate::copier::Setback;
 use crate::pages::EDGE;
-use crate::source::{AGAIN, MESSAGE_BYTES_MAX, Source};
+use crate::source::{AGAIN, MESSAGE_BYTES_MAX, Source, is_too_large};
 
 /// A revision, and the place of a change in it.
 type Place = (i64, u32);
@@ -26,12 +26,21 @@ pub(crate) struct Changes {
     /// The last change of this watch, and of any.
     heard: Place,
     newest: Place,
+    /// Only after an answer was too large: etcd takes quadratic time to cut one up.
+    in_fragments: bool,
 }
 
 impl Changes {
     pub(crate) async fn after(revision: i64, source: &Source) -> Result<Self, Failure> {
-        let (waiting, heard, newest) = Default::default();
-        Ok(Self { watch: open(revision, source).await?, waiting, whole: revision, heard, newest })
+        let (waiting, heard, newest, in_fragments) = Default::default();
+        Ok(Self {
+            watch: open(revision, in_fragments, source).await?,
+            waiting,
+            whole: revision,
+            heard,
+            newest,
+            in_fragments,
+        })
     }
 
     /// The next change up to a revision that the source has reached, with its order.
@@ -43,7 +52,8 @@ impl Changes {
         let mut begun = Instant::now();
         // Each revision changes some key, so something is sure to come.
         while self.waiting.is_empty() && self.whole < until {
-            match timeout(source.patience, self.watch.message()).await {
+            let patience = source.patience.saturating_mul(if self.in_fragments { 6 } else { 1 });
+            match timeout(patience, self.watch.message()).await {
                 Ok(Ok(Some(answer))) if answer.compact_revision > 0 => {
                     return Err(Setback::Compacted);
                 }
@@ -51,7 +61,7 @@ impl Changes {
                     self.hear(answer);
                     begun = Instant::now();
                 }
-                _ if begun.elapsed() / 3 >= source.patience => {
+                _ if begun.elapsed() / 3 >= patience => {
                     let reason = format!(
                         "etcd sends no changes after revision {}: repeat the command, with a \
                          longer --timeout if it is overloaded",
@@ -59,10 +69,12 @@ impl Changes {
                     );
                     return Err(Failure::new(Code::Unavailable, reason).into());
                 }
-                _ => {
+                broken => {
+                    self.in_fragments |= matches!(broken, Ok(Err(status)) if is_too_large(&status));
                     sleep(AGAIN).await;
                     source.turn_away();
-                    (self.watch, self.heard) = (open(self.whole, source).await?, (0, 0));
+                    (self.watch, self.heard) =
+                        (open(self.whole, self.in_fragments, source).await?, (0, 0));
                 }
             }
         }
@@ -84,14 +96,18 @@ impl Changes {
     }
 }
 
-async fn open(after: i64, source: &Source) -> Result<Streaming<pb::WatchResponse>, Failure> {
+async fn open(
+    after: i64,
+    fragment: bool,
+    source: &Source,
+) -> Result<Streaming<pb::WatchResponse>, Failure> {
     let ask = async |channel| {
         let create = pb::WatchCreateRequest {
             key: EDGE,
             range_end: EDGE,
             start_revision: after.saturating_add(1),
             prev_kv: true,
-            fragment: true,
+            fragment,
             ..Default::default()
         };
         let asked = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };

@@ -88,18 +88,20 @@ impl Import {
             self.check_prefixes(source, &survey, output).await?;
         }
         let mut report = Report::of(source, &survey, is_whole, &group).await?;
-        if self.dry_run {
-            return report.show(DRY_RUN, output);
+        if survey.keys.count == 0 && self.is_stopped() {
+            return Err(conflict("this etcd has no keys: check --from"));
         }
-        if let Some(running) = report.milvus.iter().find(|it| it.sessions > 0) {
+        let running = report.milvus.iter().find(|it| it.sessions > 0 && self.is_stopped());
+        if self.dry_run {
+            let later = "The group can import this once Milvus is stopped. Nothing was changed.";
+            return report.show(running.map_or(DRY_RUN, |_| later), output);
+        }
+        if let Some(running) = running {
             return Err(conflict(format!(
                 "the Milvus under {} has {} sessions: stop it, wait until their leases expire, and \
                  repeat the command",
                 running.root, running.sessions
             )));
-        }
-        if survey.keys.count == 0 {
-            return Err(conflict("this etcd has no keys: check --from"));
         }
         target.begin(source.cluster_id, false).await?;
         let copied = Survey::take(source, &spans, Some(target), output).await?;
@@ -118,7 +120,8 @@ impl Import {
         report.open = true;
         let end = "Copied and compared. Start Milvus with the group as its etcd, and never again \
             with the old one.";
-        report.show(end, output)
+        let no_milvus = "Copied and compared. There is no Milvus among these keys.";
+        report.show(if report.milvus.is_empty() { no_milvus } else { end }, output)
     }
 
     /// With a part of its keys, a Milvus would hand out ids twice or delete files.
@@ -134,7 +137,15 @@ impl Import {
                 "no key has this prefix: --dry-run without it shows Milvus' root",
             ));
         }
-        if let Some(own) = survey.milvus.iter().map(|it| own_prefix(it)).find(|it| !covers(it)) {
+        let mut roots = survey.milvus.clone();
+        for prefix in &self.prefix {
+            for (at, _) in prefix.match_indices('/') {
+                let root = format!("{}/meta", &prefix[..at]);
+                let id = Span::of_prefix(format!("{root}/session/id").as_bytes());
+                roots.extend(matches!(id.count(source).await, Ok((1.., _))).then(|| root.into()));
+            }
+        }
+        if let Some(own) = roots.iter().map(|it| own_prefix(it)).find(|it| !covers(it)) {
             let own = shown(own);
             return Err(conflict(format!("this is only a part of a Milvus: use --prefix {own}")));
         }
@@ -209,8 +220,12 @@ async fn check(source: &Source, target: &Target, output: &Output) -> Result<KeyS
              snapshot of a sound member and import that with --file"
         )));
     }
-    if !corrupt.is_empty() {
-        output.note("warning: a switch has frozen this etcd; if it was finished, its keys are old");
+    if !corrupt.is_empty() && !is_importing(&group) {
+        return Err(conflict(
+            "a switch has frozen this etcd. If that was finished, its keys are old: restore a \
+             backup of that group, or as a last resort import a snapshot with --file. If it was \
+             not, run `etcdctl alarm disarm` and repeat the command",
+        ));
     }
     if source.has_login() {
         output.note(NO_USERS);

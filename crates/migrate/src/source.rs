@@ -294,7 +294,7 @@ async fn limited<T>(
         .unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")))
 }
 
-fn is_too_large(status: &Status) -> bool {
+pub(crate) fn is_too_large(status: &Status) -> bool {
     matches!(status.code(), Code::OutOfRange | Code::ResourceExhausted)
 }
 

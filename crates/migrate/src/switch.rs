@@ -61,6 +61,11 @@ impl Switch {
             }
             (_, ImportPhase::Open, _) => output.note("the group is open already: nothing changed"),
             (_, ImportPhase::Sealed, true) => {
+                output.note(&format!(
+                    "opening at revision {}; this cannot be checked against a stopped etcd, and \
+                     lacks any write that it took after an `etcdctl alarm disarm`",
+                    group.revision
+                ));
                 target.begin(group.source, true).await?;
                 target.open(false).await?;
             }

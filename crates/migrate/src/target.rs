@@ -82,6 +82,15 @@ impl Target {
                 "--from leads to this group itself: name the members of the etcd",
             ));
         }
+        let is_in_use = found.phase() == ImportPhase::Open || !found.milvus_roots.is_empty();
+        if is_in_use && found.keys > 0 && !is_importing(&found) {
+            return Err(conflict(format!(
+                "the group already serves {} keys, and an import overwrites nothing. If they came \
+                 from this source, the move is finished: keep the old etcd stopped. Otherwise use \
+                 a new group",
+                found.keys
+            )));
+        }
         let write = Some(WriteOptions { validate_only: true, ..Default::default() });
         let step = Some(Step::Begin(Begin { source, resumes: true }));
         let asked = ImportKeysRequest { write, run: self.run, number: self.steps + 1, step };

@@ -83,7 +83,8 @@ class Scene:
 
     def closed(self) -> None:
         """No client may take a part of the keys for all of them."""
-        require(self.group.reports("importing"), "`health` does not say `importing`")
+        is_told = self.group.reports("importing") or self.group.reports("switching")
+        require(is_told, "`health` does not mention the import")
         for member in self.group.members:
             with closing(Connection(self.group.endpoint(member), 0.15)) as connection:
                 try:

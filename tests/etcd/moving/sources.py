@@ -35,6 +35,9 @@ def prefix(scene: Scene) -> None:
         call(scene.etcd, "Put", key=root + b"/meta/session/proxy-1", value=session, lease=lease)
     flags = ("--prefix", "woodpecker/", "--prefix", "by-dev/", "--prefix", "by-dev/meta/")
     scene.copy(*flags).fails("session|running", "stop")
+    call(scene.etcd, "Put", key=b"by-dev/kv/tso")
+    for part in ("by-dev/kv", "by-dev/meta"):
+        scene.copy("--prefix", part).fails("part of a Milvus", "--prefix by-dev/")
     scene.empty()
     call(scene.etcd, "LeaseRevoke", ID=20)
     with scene.untouched():
@@ -44,6 +47,17 @@ def prefix(scene: Scene) -> None:
         wanted = sum(same_keys(etcd, ours, under(it)) for it in (b"by-dev/", b"woodpecker/"))
         require(ours.call("Range", **EVERYTHING).count == wanted, "other keys were copied too")
         require(ours.call("LeaseTimeToLive", ID=7).grantedTTL == 7000, "a key lost its lease")
+
+
+def left_behind(scene: Scene) -> None:
+    """The etcd of a finished switch runs again."""
+    populate(scene.etcd)
+    scene.finish()
+    scene.switch().fails("already serves", "keep the old etcd stopped")
+    scene.new_group()
+    for flags in ([], ["--milvus-stopped"]):
+        scene.copy(*flags).fails("keys are old", "backup")
+    scene.empty()
 
 
 def tls(scene: Scene) -> None:

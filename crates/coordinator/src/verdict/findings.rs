@@ -69,6 +69,7 @@ reasons! {
     DiskLow "disk_low" Unwell,
     QuotaFull "quota_full" Unwell,
     AlarmRaised "alarm_raised" Unwell,
+    Switching "switching" Unwell,
     MilvusUnsupported "milvus_unsupported" Unwell,
     CollectionUnreadable "collection_unreadable" Unwell,
     MilvusLoadWaiting "milvus_load_waiting" Unwell,

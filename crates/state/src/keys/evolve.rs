@@ -3,6 +3,7 @@
 
 use alloc::vec::Vec;
 
+use super::alarm::Alarm;
 use super::events::KeysEvent;
 use super::import::{Copied, Import, STALE_GAP};
 use super::record::{ChangeId, Entry, KeyRevision, Lease, LeaseId};
@@ -138,6 +139,8 @@ impl Writer<'_> {
     /// For a restored group. Half an import cannot go on at other revisions, and stays closed until
     /// it is repeated or aborted.
     pub(crate) fn restore(&mut self, revisions: i64) {
+        // Whoever restores is no longer on the way to an etcd.
+        self.keys.take_counter(self.sum, Counter::Alarm(Alarm::FREEZE));
         match self.keys.import().filter(|_| self.keys.is_importing()) {
             Some(Import { source, .. }) => {
                 self.empty();

@@ -73,3 +73,10 @@ fn old_keys_pause_the_cleanup_of_each_milvus_and_its_own_values_return() {
         }
     }
 }
+
+#[test]
+fn a_backup_of_a_frozen_group_is_restored_unfrozen() {
+    let (mut state, alarm) = (group(), state::keys::Alarm::FREEZE);
+    accept(&mut state, 0, Command::Keys(KeysCommand::SetAlarm { alarm, is_raised: true }));
+    assert_eq!(restored(&state).keys().alarms().count(), 0);
+}
