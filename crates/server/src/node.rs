@@ -122,6 +122,18 @@ impl Taken {
     }
 }
 
+/// Fails if one of its addresses cannot be had now.
+pub(crate) fn check_ports(config: &Config) -> Result<(), Error> {
+    let wanted = [
+        ("client_listen", Some(config.client_listen)),
+        ("peer_listen", Some(config.peer_listen)),
+        ("http_listen", Some(config.http_listen)),
+        ("etcd_listen", config.etcd_listen),
+        ("milvus.listen", config.milvus.listen),
+    ];
+    wanted.into_iter().filter_map(|(field, at)| Taken::take(field, at?).err()).try_for_each(Err)
+}
+
 impl Coordinator {
     /// Opens the data, starts every task, and returns once all listeners are up.
     ///

@@ -171,3 +171,39 @@ fn a_directory_of_serve_moves_grows_and_is_replaced_after_a_loss() {
     machine.0.must("member replace 1");
     assert_eq!(machine.read().count, 2);
 }
+
+#[test]
+fn of_two_sets_of_keys_the_older_is_never_chosen() {
+    let mut machine = Machine::new(Group::default());
+    machine.put_etcd("1", 3, &[]);
+    machine.start();
+    machine.0.member(1).kill();
+    let [volume, copy] = ["1", "copy"].map(|name| machine.path(name));
+    assert!(
+        std::process::Command::new("cp")
+            .arg("-a")
+            .args([&volume, &copy])
+            .status()
+            .unwrap()
+            .success()
+    );
+    machine.start();
+    assert!(machine.put("later"));
+    let backup = machine.backup_of(4);
+    machine.0.member(1).wipe();
+    fs::rename(copy, volume).unwrap();
+    machine.refuses("older than its last backup");
+    fs::remove_dir_all(machine.path("1")).unwrap();
+    machine.put_etcd("1", 9, &[]);
+    machine.refuses("never taken over");
+    machine.restore(&backup, 4, "never taken over");
+}
+
+#[test]
+fn a_port_in_use_leaves_the_volume_to_etcd() {
+    let mut machine = Machine::new(Group::default());
+    machine.put_etcd("1", 3, &[]);
+    let _taken = std::net::TcpListener::bind(&machine.0.member(1).addresses.peer).unwrap();
+    machine.refuses("in use");
+    assert_eq!(fs::read_dir(machine.path("1")).unwrap().count(), 1);
+}

@@ -50,6 +50,12 @@ pub async fn run(
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), Error> {
     let volume = Arc::new(Volume::lock(config, options)?);
+    // Whoever sees this fail starts etcd again, so its files must not have been taken over yet.
+    crate::node::check_ports(config).or_else(|taken| {
+        // A running etcd is the likely cause, and the better message.
+        volume.etcd_index()?;
+        Err(taken)
+    })?;
     let (shared, (done, prepared)) = (Arc::clone(&volume), tokio::sync::oneshot::channel());
     // The runtime would wait for a thread of its own; a take-over may be cut short at any moment.
     let started = std::thread::Builder::new().spawn(move || done.send(shared.prepare()));

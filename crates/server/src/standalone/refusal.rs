@@ -24,6 +24,18 @@ pub enum Refusal {
     )]
     Lost { own: PathBuf, newest: PathBuf },
     #[error(
+        "{own} is older than its last backup, so Milvus would delete newer files. Mount the right \
+         volume, or move it away and run this command once with `--restore {newest}`. If Milvus' \
+         files were rolled back too, move the backups away"
+    )]
+    RolledBack { own: PathBuf, newest: PathBuf },
+    #[error(
+        "{etcd} was never taken over, but there are backups already, such as {newest}. If Milvus \
+         has been using this etcd, give an empty --backup-dir. If its files are an old copy, move \
+         them away and run this command once with `--restore {newest}`"
+    )]
+    EtcdAndBackups { etcd: PathBuf, newest: PathBuf },
+    #[error(
         "{own} has no data, and etcd's files beside it are stale: stop Milvus and run this command \
          once with `--restore BACKUP`. To take them over again, delete {note}; Milvus then deletes \
          every file that is newer"
@@ -31,8 +43,10 @@ pub enum Refusal {
     Stale { own: PathBuf, note: PathBuf },
     #[error(
         "etcd has run on {etcd} since Quorate's data in {own} was made, or was never taken over, \
-         so the two differ. Keep the one that Milvus used last, since it deletes files that its \
-         keys do not reference: move {etcd} away, or else everything beside it and the backups"
+         so the two differ. If etcd was started on its stale files, even with Milvus, move {etcd} \
+         away. Only if it has all that Milvus wrote, as after a restore of our snapshot, move \
+         away everything beside it and the backups instead. Milvus deletes files that its keys \
+         do not reference: set dataCoord.enableGarbageCollection to false until you are sure"
     )]
     Diverged { own: PathBuf, etcd: PathBuf },
     #[error("cannot take over etcd's data: {0}")]

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use etcd_file::{Cause, Directory};
-use raft::offline::{has_group, is_in_use, open_snapshot};
+use raft::offline::{has_group, inspect_log, is_in_use, list_snapshots, open_snapshot};
 use raft::{Member, Seed};
 use tracing::{info, warn};
 
@@ -78,10 +78,12 @@ impl Volume {
         let (own, note) = (self.own.clone(), self.root.join(NOTE));
         if has_group(&own) {
             self.check_etcd_unchanged()?;
+            self.rolled_back().map_or(Ok(()), Err)?;
             self.leave_note()?;
             return Ok(!note.exists() && matches!(self.newest_backup(), Ok(None)));
         }
         if let Some(newest) = self.newest_backup()? {
+            self.check_no_current_etcd(&newest)?;
             let other = self.running_member(&newest).ok_or(Refusal::Lost { own, newest })?;
             let member = self.me.member;
             warn!(%other, "no data, but the group still runs: `quorate member replace {member}`");
@@ -103,6 +105,7 @@ impl Volume {
         if has_group(&self.own) {
             return Err(Refusal::HasData(self.own.clone()));
         }
+        self.check_no_current_etcd(backup)?;
         // The restored group would fence them, and they have more.
         let newest = self.newest_backup()?;
         let mut known = newest.as_deref().into_iter().chain([backup]);
@@ -156,6 +159,31 @@ impl Volume {
             "etcd's files are stale from now on, and a Milvus that is started on them deletes its \
              newer files: the way back is `etcdctl snapshot save`, never the old image alone"
         );
+        Ok(())
+    }
+
+    /// An old copy of the volume would be served as current, with Milvus collecting garbage. What
+    /// cannot be read here is left to the start, and other members would bring it up to date.
+    fn rolled_back(&self) -> Option<Refusal> {
+        let log = inspect_log(&self.own).ok()?;
+        let newest =
+            backup_dir::list(&self.options.backup_dir, Some(&log.cluster_id?)).ok()?.pop()?;
+        let backup = open_snapshot(&newest).ok()?.header;
+        let is_behind = backup.members.len() == 1
+            && log.entries.iter().all(|entry| entry.index < backup.index)
+            && list_snapshots(&self.own)
+                .ok()?
+                .iter()
+                .flat_map(|it| &it.1)
+                .all(|it| it.index < backup.index);
+        is_behind.then(|| Refusal::RolledBack { own: self.own.clone(), newest })
+    }
+
+    /// Backups of a rehearsal are older than the etcd that has gone on since.
+    fn check_no_current_etcd(&self, backup: &Path) -> Result<(), Refusal> {
+        if self.has_etcd() && !self.root.join(NOTE).exists() {
+            return Err(Refusal::EtcdAndBackups { etcd: self.etcd.clone(), newest: backup.into() });
+        }
         Ok(())
     }
 
