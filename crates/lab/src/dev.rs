@@ -133,10 +133,23 @@ pub async fn run(arguments: Dev, global: &Global, output: &Output) -> Result<(),
         stopped = stop::requested(false) => return stopped,
     };
     drop(progress);
+    let is_kept = group.keep_if_imported();
+    let watch = async {
+        while arguments.drill.is_none() && !is_kept().await {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        std::future::pending().await
+    };
     let ended = tokio::select! {
+        never = watch => never,
         ended = work(&arguments, &catalog, &loads, &mut group, output) => ended,
         stopped = stop::requested(false) => stopped,
     };
+    if arguments.drill.is_none() && is_kept().await {
+        let directory = arguments.data_dir.display();
+        output
+            .note(&format!("{directory} has imported keys and is kept: `dev --keep` serves them"));
+    }
     group.end(ended).await
 }
 

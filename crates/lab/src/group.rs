@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use client::proto::{
-    BootstrapRequest, Consistency, GetStatusRequest, GetStatusResponse, MemberAddress, ReadOptions,
+    BootstrapRequest, Consistency, GetStatusRequest, GetStatusResponse, ImportPhase, MemberAddress,
+    ReadOptions,
 };
 use client::{Endpoints, Operator};
 use console::{Code, Failure, Global, connect_to};
@@ -130,6 +131,17 @@ impl Group {
     /// The client addresses of all members.
     pub(crate) fn addresses(&self) -> Vec<String> {
         self.coordinators.iter().map(|one| one.client_address.clone()).collect()
+    }
+
+    /// From the moment that it sees an import, the directory is no longer deleted.
+    pub(crate) fn keep_if_imported(&self) -> impl AsyncFn() -> bool + use<> {
+        let operator = self.operator.with_deadline(Duration::from_secs(1));
+        let mark = self.home.directory().join(home::IMPORTED);
+        async move || {
+            let found = operator.describe_key_space(Default::default()).await;
+            let is_imported = found.is_ok_and(|it| it.phase() != ImportPhase::Unspecified);
+            mark.exists() || (is_imported && std::fs::write(&mark, "").is_ok())
+        }
     }
 
     /// That of the first member.

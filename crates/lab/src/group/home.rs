@@ -13,6 +13,8 @@ use super::ports::{self, Port};
 use super::{MEMBERS, PORTS_EACH};
 
 const MARKER: &str = "quorate-group.json";
+/// This file says that an etcd was imported. The group may be all that is left of it.
+pub(crate) const IMPORTED: &str = "imported";
 
 /// The directory, locked while it lives.
 #[derive(Debug)]
@@ -72,6 +74,14 @@ impl Home {
             {
                 with_last_ports(claim_again(&marker.ports)?, wishes)?
             }
+            _ if directory.join(IMPORTED).exists() => {
+                let reason = format!(
+                    "directory {} holds imported keys: start it as before but with --keep, or \
+                     delete it",
+                    directory.display()
+                );
+                return Err(Failure::new(Code::Conflict, reason));
+            }
             _ => {
                 empty_out(&directory).map_err(broken)?;
                 ports::free(wishes)?
@@ -99,7 +109,10 @@ impl Home {
 
     /// Removes everything unless it is kept. Call it when nothing runs any more.
     pub(crate) fn leave(self) {
-        if !self.keep && empty_out(&self.directory).is_ok() {
+        if !self.keep
+            && !self.directory.join(IMPORTED).exists()
+            && empty_out(&self.directory).is_ok()
+        {
             // What stays behind would be taken over by the next run: it is marked as ours.
             let _left = std::fs::remove_file(self.directory.join(MARKER))
                 .and_then(|()| std::fs::remove_dir(&self.directory));
