@@ -65,6 +65,6 @@ def kubernetes(folder: Path) -> None:
 
 if __name__ == "__main__":
     more = {"patroni": patroni, "kubernetes": kubernetes}
-    more |= dict.fromkeys(["import", "import-faults"], old_etcd)
+    more |= dict.fromkeys(["import", "import-faults", "replay"], old_etcd)
     named = [part for test, part in more.items() if test in sys.argv[2:]]
     install(Path(__file__), etcd, *named)

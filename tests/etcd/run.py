@@ -20,7 +20,7 @@ def arguments() -> argparse.Namespace:
     def test(name: str, text: str) -> argparse.ArgumentParser:
         made = tests.add_parser(name, help=text, description=text)
         made.add_argument("--keep", type=Path, metavar="FOLDER", help="keep the logs there")
-        if name not in ("compare", *MOVING):
+        if name not in ("compare", "replay", *MOVING):
             made.add_argument("--only", choices=["quorate", "etcd"], help="leave the other out")
         return made
 
@@ -40,6 +40,9 @@ def arguments() -> argparse.Namespace:
     test("kubernetes", "a Kubernetes API server streams a list")
     flag = test("takeover", "`standalone` takes over a stopped or killed etcd").add_argument
     flag("--seeds", type=seeds, default=seeds("1-20"), help="each has one stop and one kill")
+    flag = test("replay", "etcd's log is replayed exactly, and etcd restores that").add_argument
+    flag("--seeds", type=seeds, default=seeds("1-10"), help="each runs on etcd 3.5 and 3.4")
+    flag("--calls", type=positive, default=1000, help="for each seed")
     flag = test("import", "time and memory of a large import, and the way back").add_argument
     flag("--keys", type=positive, default=1_000_000, help="the larger size; the other is a tenth")
     flag = test("import-faults", "imports with bad input, and with failures half-way").add_argument

@@ -1,10 +1,10 @@
 """Draws requests: few keys, so that calls meet, and now and then something malformed."""
 
 import random
-from typing import TypeVar
+from typing import Protocol, TypeVar
 
 from compare.known import steps
-from compare.pair import EVERYTHING, Pair
+from compare.pair import EVERYTHING
 from wire import Fields, get, prefix, request
 
 T = TypeVar("T")
@@ -29,9 +29,14 @@ def rewrites(txn: Fields) -> list[bool]:
     ]
 
 
+class Progress(Protocol):
+    revision: int
+    compactions: list[int]
+
+
 class Draw:
-    def __init__(self, pair: Pair, seed: int) -> None:
-        self.pair, self.dice = pair, random.Random(seed)
+    def __init__(self, store: Progress, seed: int) -> None:
+        self.store, self.dice = store, random.Random(seed)
         # etcd's sort keeps ties in order up to 12 keys, so no prefix has more.
         endings = [b"", b"\0", b"\xff", b"1", b"10", *map(self.dice.randbytes, (1, 2, 40))]
         self.keys = [start + ending for start in PREFIXES for ending in endings]
@@ -62,7 +67,7 @@ class Draw:
         return self.one_of(0, 1, 2, 3, -1, LARGEST, -LARGEST - 1)
 
     def revision(self) -> int:
-        now, compacted = self.pair.revision, self.pair.compactions[-1]
+        now, compacted = self.store.revision, self.store.compactions[-1]
         if self.chance(65):
             return self.dice.randint(max(compacted, now - 80, 1), now)
         edges = (edge + step for edge in (now, compacted, 0) for step in (-1, 0, 1))
@@ -144,7 +149,7 @@ class Draw:
     def watch(self) -> Fields:
         fields = self.span(25) | self.flags(prev_kv=50, fragment=20, progress_notify=20)
         if self.chance(55):
-            fields["start_revision"] = min(self.revision(), self.pair.revision + 5)
+            fields["start_revision"] = min(self.revision(), self.store.revision + 5)
         if self.chance(30):
             fields["filters"] = self.one_of([0], [1], [0, 1], [1, 1], [UNKNOWN])
         if self.chance(30):
