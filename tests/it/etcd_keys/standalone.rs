@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use etcd_file::forge;
 
@@ -144,7 +145,16 @@ fn backups_begin_with_the_data_are_rotated_and_show_when_they_fail() {
     wait_for("the warning", || machine.reports("backup_failing"));
     fs::remove_file(machine.path("backups")).unwrap();
     wait_for("its end", || !machine.reports("backup_failing"));
-    assert!(!machine.backups().is_empty() && !machine.0.member(1).log().contains(".snap keys=0"));
+
+    let (good, mut kv) = (machine.backups(), kv(&connect(&mut machine.0, 1)));
+    let everything = pb::DeleteRangeRequest { key: "\0".into(), ..delete_all(false) };
+    assert_eq!(
+        machine.0.runtime.block_on(kv.delete_range(everything)).unwrap().get_ref().deleted,
+        3
+    );
+    let emptied = Instant::now();
+    wait_for("two backups to be due", || emptied.elapsed() > Duration::from_secs(2));
+    assert!(!good.is_empty() && machine.backups() == good);
 }
 
 #[test]
