@@ -339,3 +339,15 @@ fn dev_takes_the_port_it_wishes_for_and_keeps_its_logs_after_a_failure() {
     assert_eq!(dev.process.wait().expect("it ends").code(), Some(1));
     assert!(dev.data(1).with_extension("log").exists());
 }
+
+#[test]
+fn dev_does_not_delete_imported_keys() {
+    let mut dev = Dev::start(&["--workers", "1"]);
+    let [file, group] =
+        ["db", "group"].map(|it| dev.directory.path().join(it).display().to_string());
+    std::fs::write(&file, etcd_file::forge::database(3).unwrap()).unwrap();
+    assert!(dev.ask(&["etcd", "import", "--skip-hash-check", "--file", &file]).status.success());
+    dev.signal(Signal::TERM);
+    assert!(dev.process.wait().unwrap().success() && dev.data(1).exists());
+    assert!(refused(&run(&["dev", "--data-dir", &group]), 4).contains("--keep"));
+}

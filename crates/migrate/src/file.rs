@@ -18,6 +18,9 @@ const STOP_MILVUS: &str = "stop Milvus before it reaches this group, or it delet
     milvus allow-cleanup`";
 
 pub(crate) fn open(path: &Path, needs_hash: bool) -> Result<Store, Failure> {
+    if input::file::is_stdin(path) {
+        return Err(Failure::usage("a snapshot cannot be read from a pipe: save it to a file"));
+    }
     Store::open_snapshot(path, needs_hash).map_err(unreadable)
 }
 

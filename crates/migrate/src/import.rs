@@ -63,8 +63,8 @@ impl Import {
             return self.without_watch(source, target, output).await;
         }
         let (_, report) = follow(source, target, output).await?;
-        let next =
-            "Copied and compared. Milvus still uses the etcd; `quorate etcd switch` moves it.";
+        let next = "Copied and compared. Milvus still uses the etcd. Point its name for etcd at \
+            the group,\nthen run `quorate etcd switch` with the same --from.";
         report.show(next, output)
     }
 
@@ -172,7 +172,7 @@ impl Import {
         // First, so that no switch can open the group once the etcd takes writes again.
         target.abort().await?;
         let mut text = String::from(if aborted {
-            "The import is aborted and the group is empty: no Milvus may connect to it."
+            "The import is aborted and the group is empty: keep Milvus away from it."
         } else {
             "There is no import."
         });
@@ -209,6 +209,7 @@ pub(crate) async fn follow<'a>(
 
 async fn check(source: &Source, target: &Target, output: &Output) -> Result<KeySpace, Failure> {
     let group = target.check(source.cluster_id).await?;
+    output.note(&format!("the target is the group at {}", target.addresses()));
     let corrupt = match source.alarm(AlarmAction::Get).await {
         // The user of a prefix may not be allowed to ask.
         Err(Failure::Because(console::Code::Denied, _)) => Vec::new(),

@@ -79,13 +79,17 @@ impl Status {
             (true, false) => "are served",
         };
         let consent = self.allows_new_milvus.then(|| String::from("a new one may start"));
+        let none = self.milvus.is_empty().then(|| String::from("none has keys here"));
         let paused = self.paused_cleanups.iter().map(|setting| setting.key.as_str());
         pairs([
             ("etcd clients", clients.to_owned()),
             ("keys", format!("{} at revision {}; {bytes} of {quota}", self.keys, self.revision)),
             ("leases", self.leases.to_string()),
             ("import", self.import.to_owned()),
-            ("Milvus", Vec::from_iter(self.milvus.iter().cloned().chain(consent)).join(", ")),
+            (
+                "Milvus",
+                Vec::from_iter(self.milvus.iter().cloned().chain(none).chain(consent)).join(", "),
+            ),
             ("cleanup off", Vec::from_iter(paused).join(", ")),
         ])
     }

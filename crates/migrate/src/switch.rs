@@ -59,6 +59,12 @@ impl Switch {
             (Ok(source), _, true) if source.cluster_id == group.source => {
                 return Err(conflict("the etcd still answers: repeat without --etcd-is-stopped"));
             }
+            // An etcd that refuses a login is not stopped.
+            (Err(failure @ Failure::Because(code, _)), ..)
+                if code != Code::Unavailable && !self.source.from.is_empty() =>
+            {
+                return Err(failure);
+            }
             (_, ImportPhase::Open, _) => output.note("the group is open already: nothing changed"),
             (_, ImportPhase::Sealed, true) => {
                 output.note(&format!(
@@ -76,7 +82,7 @@ impl Switch {
                 ));
             }
             (Err(failure), ImportPhase::Sealed, false) => {
-                let advice = format!("If you have stopped it while it was frozen, run {FINISH}");
+                let advice = format!("Only if it stayed frozen until it was stopped, run {FINISH}");
                 return Err(advised(failure, &advice));
             }
             (Err(failure), _, false) => return Err(failure),
@@ -94,8 +100,8 @@ impl Switch {
         self.confirm(source, &report, output).await?;
         copier.catch_up(target).await?;
         output.note(
-            "freezing etcd; if this command is killed, repeat it, or go back with `etcdctl alarm \
-             disarm`",
+            "freezing etcd; if this command is killed, repeat it, or go back with `quorate etcd \
+             import --abort` and `etcdctl alarm disarm`",
         );
         let frozen_at = Instant::now();
         let freeze = async {
@@ -104,7 +110,10 @@ impl Switch {
             let leases = compared.map_err(Failure::from).and(leases)?;
             report.update(&copier.survey, &leases);
             target.seal(leases, copier.survey.leases()).await?;
-            output.note("all keys and leases are equal: stop etcd now");
+            output.note(&format!(
+                "all keys and leases are equal: stop etcd now, with SIGKILL and within {} s",
+                self.stop_timeout.as_secs()
+            ));
             self.stopped(source, &copier).await
         };
         let stopped = tokio::select! {

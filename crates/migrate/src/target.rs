@@ -51,6 +51,10 @@ impl Target {
         Ok(Self { operator, global, run, steps, batch, batch_bytes, through, is_superseded })
     }
 
+    pub(crate) fn addresses(&self) -> String {
+        self.global.coordinators.join(",")
+    }
+
     pub(crate) async fn describe(&self) -> Result<KeySpace, Failure> {
         describe(&self.operator).await
     }

@@ -2,7 +2,7 @@
 
 # The cases of `import-faults` by module. The help lists them without loading gRPC.
 MODULES = {
-    "sources": "dry-run prefix tls login nospace old-etcd wrong-source has-keys quota",
+    "sources": "dry-run prefix left-behind tls login nospace old-etcd wrong-source has-keys quota",
     "files": "snapshots damaged",
     "switches": "abort foreign members not-stopped watch leases huge",
     "halfway": "compacted restarted unreachable twice kills",
