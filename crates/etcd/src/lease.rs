@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinator::view::View;
 use futures::FutureExt;
 use proto::etcdserverpb as pb;
 use proto::members::Renewals;
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
 use state::keys::Leases;
-use state::keys::record::LeaseId;
+use state::keys::record::{KeyRevision, LeaseId};
 use tonic::body::Body;
 use tonic::codegen::http::Request;
 use tonic::{Code, Status};
@@ -23,6 +24,8 @@ use crate::{Etcd, errors, response};
 const TOGETHER_MAX: usize = 1_024;
 /// etcd lists leases without a quorum, so one is waited for no longer than this.
 const LIST_WAIT: Duration = Duration::from_secs(1);
+/// A member that needs longer to catch up is behind the leader, and must still pass renewals on.
+const DOUBT_WAIT: Duration = Duration::from_millis(200);
 
 #[derive(Clone)]
 pub(crate) struct Lease;
@@ -95,6 +98,27 @@ impl Etcd {
         Ok(message)
     }
 
+    /// Their times, and a revision at which none that is renewed has ended.
+    async fn renew(&self, leases: &[i64]) -> Result<(KeyRevision, Vec<i64>), Status> {
+        let has = |view: &View, id: &i64| view.state.keys().lease(LeaseId(*id)).is_some();
+        let before = self.core.views.now();
+        let known: Vec<bool> = leases.iter().map(|id| has(&before, id)).collect();
+        let revision = before.state.keys().revision();
+        drop(before);
+        let call = Call::Renewals(Renewals { leases: leases.into() });
+        let mut ttls = match self.ask_twice(call).await? {
+            Answer::Renewals(renewed) if renewed.ttls.len() == leases.len() => renewed.ttls,
+            _ => return Err(errors::timed_out()),
+        };
+        // This member lacks the grant, or has applied the revocation before the leader did.
+        if ttls.iter().zip(known).any(|(ttl, is_known)| *ttl > 0 && !is_known)
+            && let Ok(Ok(now)) = tokio::time::timeout(DOUBT_WAIT, self.fresh()).await
+        {
+            ttls.iter_mut().zip(leases).filter(|(_, id)| !has(&now, id)).for_each(|it| *it.0 = 0);
+        }
+        Ok((revision, ttls))
+    }
+
     /// For what does no harm twice: after an answer that was lost it is asked again, once.
     async fn ask_twice(&self, call: Call) -> Result<Answer, Status> {
         match ask(&self.core, call.clone()).await {
@@ -127,13 +151,7 @@ impl Attended {
                 }
             }
             self.leases.extend(&leases);
-            // At a later revision a lease may be gone again.
-            let revision = self.etcd.core.views.now().state.keys().revision();
-            let call = Call::Renewals(Renewals { leases: leases.clone() });
-            let ttls = match self.etcd.ask_twice(call).await? {
-                Answer::Renewals(renewed) if renewed.ttls.len() == leases.len() => renewed.ttls,
-                _ => return Err(errors::timed_out()),
-            };
+            let (revision, ttls) = self.etcd.renew(&leases).await?;
             let (header, state) =
                 (self.etcd.header(response::header(revision)), self.etcd.present()?.state);
             // A client need not renew a lease again to learn that it is gone.
