@@ -28,8 +28,12 @@ use tokio_stream::StreamExt;
 const BETWEEN: usize = 300;
 const LEASE: i64 = 7;
 /// What only the new version knows.
-const STRICT: [&str; 3] =
-    ["--auth-restrict-compaction=true", "--auth-bind-sessions=true", "--auth-hide-users=true"];
+const STRICT: [&str; 4] = [
+    "--milvus-require-consent=true",
+    "--auth-restrict-compaction=true",
+    "--auth-bind-sessions=true",
+    "--auth-hide-users=true",
+];
 
 /// Announces one channel after the other until it is told to end; how long the longest took.
 async fn write(operator: Operator, written: Arc<AtomicUsize>, end: Arc<AtomicBool>) -> Duration {
@@ -59,6 +63,10 @@ async fn use_etcd(channels: Vec<AuthorizedChannel>, step: usize) {
         }
         let key = format!("{step}/{at}").into();
         kv.put(pb::PutRequest { key, lease: LEASE, ..Default::default() }).await.unwrap();
+        // Old members take a new Milvus, and new ones must apply that alike.
+        let key = format!("{step}/{at}/meta/session/id").into();
+        let begun = kv.put(pb::PutRequest { key, ..Default::default() }).await;
+        assert!(begun.err().is_none_or(|it| it.message().contains("quorate milvus new")));
         let renewal = tokio_stream::once(pb::LeaseKeepAliveRequest { id: LEASE });
         let mut renewed = leases.lease_keep_alive(renewal).await.unwrap().into_inner();
         assert_eq!(renewed.message().await.unwrap().unwrap().ttl, 600);
@@ -196,7 +204,13 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
                 if group.agreed().0 != leader {
                     group.must(&format!("member transfer-leader --to {leader}"));
                 }
-                for newest in [&long_name, "settings set etcd_txn_max_ops=128 ttl_ms=61000"] {
+                for newest in [
+                    &long_name,
+                    "settings set etcd_txn_max_ops=128 ttl_ms=61000",
+                    "milvus new",
+                    "etcd freeze",
+                    "etcd import --abort",
+                ] {
                     assert!(!group.run(newest).status.success(), "it needs the newest level");
                 }
                 if old_has_ports {
@@ -214,6 +228,7 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
     let raise = ["member", "raise-level", &state::level::KNOWN.to_string()];
     assert!(group.ask(&raise).status.success(), "the level is raised");
     group.must(&long_name);
+    group.must("milvus new");
     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
     replace(&mut group, 1, new, |member| member.flags.clone());
     assert!(group.must("settings list").to_string().contains("2147483648"), "it keeps its quota");
