@@ -17,9 +17,13 @@ class Address:
     def __init__(self, targets: str, allowance: float = math.inf) -> None:
         self.targets, self.allowance = targets, allowance
         self.stalled, self.released = threading.Event(), threading.Event()
+        self.open = list[str]()  # the target of each connection
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.endpoint = f"127.0.0.1:{self.listener.getsockname()[1]}"
         threading.Thread(target=self.accept, daemon=True).start()
+
+    def connections(self, servers: str) -> int:
+        return sum(map(self.open.count, servers.split(",")))
 
     def accept(self) -> None:
         for turn in itertools.count():
@@ -33,7 +37,9 @@ class Address:
         with client, suppress(OSError), socket.create_connection((host, int(port))) as server:
             requests = threading.Thread(target=self.copy, args=(client, server, False), daemon=True)
             requests.start()
+            self.open.append(target)
             self.copy(server, client, True)
+            self.open.remove(target)
             requests.join()
 
     def copy(self, sender: socket.socket, receiver: socket.socket, counted: bool) -> None:

@@ -67,12 +67,13 @@ class Cleanup:
         shutil.rmtree(self.milvus.data)
 
     def deleted(self, name: str, files: set[Path]) -> None:
+        require(files <= self.files(), f"{name}: files are missing before Milvus starts")
         self.milvus.start()
         begin = time.monotonic()
         wait_for(f"{name}: deletion", 60, lambda: not any(it.exists() for it in files))
         seconds = time.monotonic() - begin
         self.patience = max(self.patience, 2 * seconds)
-        self.found[name] = f"{len(files)} files deleted after {seconds:.1f} s"
+        self.found[name] = f"{len(files)} files gone {seconds:.1f} s after Milvus was healthy"
 
     def kept(self, name: str) -> None:
         time.sleep(self.patience)

@@ -2,6 +2,7 @@
 
 import shutil
 import time
+from functools import partial
 from pathlib import Path
 
 from lab import story
@@ -41,6 +42,7 @@ class Migration:
         self.traffic = Traffic(story.filled(ROWS))
         self.resting = story.filled(ROWS, "resting")
         self.sessions = sessions(Client(self.etcd.endpoints))
+        self.clients = self.address.connections(self.etcd.endpoints)
         require(self.sessions, "Milvus has no sessions")
 
     def move_in(self, signal: str) -> None:
@@ -51,6 +53,9 @@ class Migration:
         self.address.targets = self.group.endpoints
         stop = ("--stop-command", self.etcd.stop_command(signal))
         Typed(self.group, "etcd", "switch", *source, *stop).succeeds()
+        # An etcd that shuts down refuses new calls at once, but keeps its watches for 7 s.
+        left = "Milvus' watches to leave etcd, although the group is open"
+        wait_for(left, 2, lambda: not self.address.connections(self.etcd.endpoints))
 
     def move_back(self) -> None:
         Typed(self.group, "etcd", "freeze").succeeds()
@@ -63,6 +68,9 @@ class Migration:
     def settled(self, store: Group, name: str) -> None:
         """Milvus has all it had, can load a new collection, and renews its leases here."""
         moved, client = time.monotonic(), Client(store.endpoints)
+        # A data node of 2.3.5 drops a channel assigned before it renewed a compacted watch.
+        connected = partial(self.address.connections, store.endpoints)
+        wait_for("all roles to reconnect", 10, lambda: connected() >= self.clients)
         self.traffic.answered()
         older, self.resting = self.resting, story.filled(ROWS, name)
         for collection in (older, self.resting):
