@@ -9,6 +9,7 @@ use proto::etcdserverpb::watch_client::WatchClient;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use proto::mvccpb::Event;
 use tokio::time::{Instant, sleep, timeout};
+use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
 use crate::copier::Setback;
@@ -101,23 +102,29 @@ async fn open(
     fragment: bool,
     source: &Source,
 ) -> Result<Streaming<pb::WatchResponse>, Failure> {
-    let ask = async |channel| {
-        let create = pb::WatchCreateRequest {
-            key: EDGE,
-            range_end: EDGE,
-            start_revision: after.saturating_add(1),
-            prev_kv: true,
-            fragment,
-            ..Default::default()
-        };
-        let asked = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-        let asked = source.request(stream::iter([asked]).chain(stream::pending()));
-        let mut client = WatchClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let mut watch = client.watch(asked).await?.into_inner();
-        match watch.message().await?.unwrap_or_default() {
-            first if first.created && !first.canceled => Ok((first.header, watch)),
-            first => Err(Status::unavailable(format!("no watch: {}", first.cancel_reason))),
-        }
+    let create = pb::WatchCreateRequest {
+        key: EDGE,
+        range_end: EDGE,
+        start_revision: after.saturating_add(1),
+        prev_kv: true,
+        fragment,
+        ..Default::default()
     };
-    source.call(ask).await
+    source.call(async |channel| watch(channel, create.clone(), source).await).await
+}
+
+/// Returns once it is created.
+pub(crate) async fn watch(
+    channel: Channel,
+    create: pb::WatchCreateRequest,
+    source: &Source,
+) -> Result<(Option<pb::ResponseHeader>, Streaming<pb::WatchResponse>), Status> {
+    let asked = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let asked = source.request(stream::iter([asked]).chain(stream::pending()));
+    let mut client = WatchClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let mut watch = client.watch(asked).await?.into_inner();
+    match watch.message().await?.unwrap_or_default() {
+        first if first.created && !first.canceled => Ok((first.header, watch)),
+        first => Err(Status::unavailable(format!("no watch: {}", first.cancel_reason))),
+    }
 }

@@ -7,6 +7,7 @@ mod file;
 mod import;
 mod milvus;
 mod pages;
+mod probe;
 mod report;
 mod source;
 mod status;

@@ -31,6 +31,8 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 32 << 20;
 pub(crate) const AGAIN: Duration = Duration::from_millis(100);
 /// The connection has more, so that a watch that is not read holds up no other call.
 const WINDOW_BYTES: u32 = 4 << 20;
+/// Finds a machine that is gone. etcd allows one every 5 s.
+const PING: Duration = Duration::from_secs(6);
 const LEASES_AT_ONCE: usize = 64;
 
 /// How to reach the etcd.
@@ -59,7 +61,7 @@ pub(crate) struct SourceFlags {
 pub(crate) struct Member {
     pub(crate) address: String,
     pub(crate) id: u64,
-    channel: Channel,
+    pub(crate) channel: Channel,
 }
 
 pub(crate) struct Source {
@@ -90,6 +92,8 @@ impl SourceFlags {
             let endpoint = Endpoint::from_shared(format!("http://{address}"))
                 .map_err(|error| Failure::usage(format!("--from {url}: {error}")))?
                 .connect_timeout(CONNECT_WAIT)
+                .http2_keep_alive_interval(PING)
+                .keep_alive_timeout(PING)
                 .initial_stream_window_size(WINDOW_BYTES)
                 .initial_connection_window_size(4 * WINDOW_BYTES);
             Ok(Member { address, id: 0, channel: client_channel(&endpoint, tls.clone()) })

@@ -2,7 +2,6 @@
 //! a restart; NOSPACE would let deletes through. A frozen etcd still serves reads, so the group
 //! opens only when no member of it answers.
 
-use std::error::Error;
 use std::io::{IsTerminal, stderr, stdin};
 use std::process::Stdio;
 use std::time::Duration;
@@ -10,15 +9,14 @@ use std::time::Duration;
 use clap::Args;
 use client::proto::ImportPhase;
 use console::{Code, Failure, Global, Output, parse, stop};
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use proto::etcdserverpb::alarm_request::AlarmAction;
-use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::copier::Copier;
+use crate::probe::Probe;
 use crate::report::Report;
-use crate::source::{CONNECT_WAIT, Member, Source, SourceFlags};
+use crate::source::{Source, SourceFlags};
 use crate::target::Target;
 use crate::{advised, conflict, import, shown, status};
 
@@ -99,6 +97,7 @@ impl Switch {
         let (mut copier, mut report) = import::follow(source, target, output).await?;
         self.confirm(source, &report, output).await?;
         copier.catch_up(target).await?;
+        let mut probes = join_all(source.members.iter().map(|it| Probe::open(source, it))).await;
         output.note(
             "freezing etcd; if this command is killed, repeat it, or go back with `quorate etcd \
              import --abort` and `etcdctl alarm disarm`",
@@ -114,7 +113,7 @@ impl Switch {
                 "all keys and leases are equal: stop etcd now, with SIGKILL and within {} s",
                 self.stop_timeout.as_secs()
             ));
-            self.stopped(source, &copier).await
+            self.stopped(&mut probes, copier.survey.revision).await
         };
         let stopped = tokio::select! {
             biased;
@@ -182,8 +181,8 @@ impl Switch {
     /// Waits until no member answers. The command that stops them may still be running then.
     async fn stopped(
         &self,
-        source: &Source,
-        copier: &Copier<'_>,
+        probes: &mut [Probe<'_>],
+        revision: i64,
     ) -> Result<Option<Child>, Failure> {
         let start = |text| {
             let mut shell = Command::new("sh");
@@ -199,9 +198,8 @@ impl Switch {
         let (begun, mut was_silent) = (Instant::now(), false);
         loop {
             let ended = command.as_mut().and_then(|command| command.try_wait().ok()?);
-            let asked = source.members.iter().map(|it| running(source, it, copier.survey.revision));
-            let found: Result<Vec<_>, _> = join_all(asked).await.into_iter().collect();
-            let left = Vec::from_iter(found?.into_iter().flatten()).join(", ");
+            let found = try_join_all(probes.iter_mut().map(|it| it.running(revision))).await?;
+            let left = Vec::from_iter(found.into_iter().flatten()).join(", ");
             // Twice, since a broken connection is opened again only by the next call.
             if std::mem::replace(&mut was_silent, left.is_empty()) && left.is_empty() {
                 return Ok(command);
@@ -217,30 +215,6 @@ impl Switch {
             sleep(LOOK_EVERY).await;
         }
     }
-}
-
-/// Its address, unless it is gone. Fails if it has gone on after the comparison.
-async fn running<'a>(
-    source: &Source,
-    member: &'a Member,
-    revision: i64,
-) -> Result<Option<&'a str>, Failure> {
-    let runs = match timeout(CONNECT_WAIT, source.status(member)).await {
-        Ok(Ok(status)) => {
-            let header = status.header.unwrap_or_default();
-            if header.cluster_id == source.cluster_id && header.revision > revision {
-                return Err(conflict("etcd took a write after the freeze: was its alarm cleared?"));
-            }
-            header.cluster_id == source.cluster_id
-        }
-        // An error without a cause of its own is one that a server sent.
-        Ok(Err(status)) => status.source().is_none(),
-        // A process that hangs keeps its clients, and may wake up.
-        Err(_) => {
-            matches!(timeout(CONNECT_WAIT, TcpStream::connect(&member.address)).await, Ok(Ok(_)))
-        }
-    };
-    Ok(runs.then_some(&member.address))
 }
 
 /// Lets the etcd go on, and says where that leaves the operator. The seal goes first: nobody may
