@@ -41,7 +41,7 @@ def compare_flags(made: argparse.ArgumentParser) -> None:
 
 def moving_commands(plain: Callable[[str, str], argparse.ArgumentParser]) -> None:
     flag = plain("migrate", "moves a running Milvus from etcd to Quorate and back").add_argument
-    flag("--rounds", type=positive, default=5, help="how often in and back")
+    flag("--rounds", type=positive, default=5, help="each with a new Milvus")
     flag("--signal", choices=["KILL", "TERM"], default="KILL", help="stops the frozen etcd")
     flag("--separate", action="store_true", help="a process for each role")
     flag = plain("standalone", "takes over etcd's directory, restores it, and grows").add_argument
@@ -116,15 +116,15 @@ def run_many(
     from lab import fences
     from lab.compare.rounds import Rounds
     from lab.living import cases
+    from lab.moving import migrate
     from lab.moving.cleanup import Cleanup
-    from lab.moving.migrate import Migration
     from lab.moving.standalone import OneMachine
     from lab.stories.series import Series
 
     if options.command == "stories":
         Series(options, data).run(found)
     elif options.command == "migrate":
-        Migration(processes, data, options.separate, found).run(options.rounds, options.signal)
+        migrate.run(options, data, found)
     elif options.command == "standalone":
         OneMachine(processes, data, found).run(options.embedded)
     elif options.command == "cleanup":

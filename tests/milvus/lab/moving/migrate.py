@@ -1,9 +1,12 @@
-"""One running Milvus moves from three members of etcd to three of Quorate, and back."""
+"""A running Milvus moves from three members of etcd to three of Quorate, and back."""
 
+import argparse
 import shutil
 import time
 from functools import partial
 from pathlib import Path
+
+from pymilvus import connections
 
 from lab import story
 from lab.groups import Group, Quorate
@@ -91,21 +94,28 @@ class Migration:
         self.milvus.check()
         store.check()
 
-    def run(self, rounds: int, signal: str) -> None:
-        inward, back = list[dict[str, float]](), list[dict[str, float]]()
-        self.found |= {"longest pause on the way in": inward, "on the way back": back}
+    def run(self, signal: str) -> None:
+        self.group.start()
         with self.traffic.running(self.found):
-            for number in range(1, rounds + 1):
-                self.group.start()
-                begin = time.monotonic()
-                self.move_in(signal)
-                self.settled(self.group, f"in_{number}")
-                inward.append(self.traffic.pauses(begin))
-                self.etcd.end()
-                begin = time.monotonic()
-                self.move_back()
-                self.settled(self.etcd, f"back_{number}")
-                back.append(self.traffic.pauses(begin))
+            begin = time.monotonic()
+            self.move_in(signal)
+            self.settled(self.group, "moved_in")
+            self.found["longest pause on the way in"] = pauses = self.traffic.pauses(begin)
+            self.etcd.end()
+            begin = time.monotonic()
+            self.move_back()
+            self.settled(self.etcd, "moved_back")
+            self.found["on the way back"] = self.traffic.pauses(begin)
         self.milvus.check()
-        longest = max(it[kind] for it in inward for kind in ("inserts", "metadata writes"))
+        longest = max(pauses["inserts"], pauses["metadata writes"])
         require(longest <= PAUSE, f"writes paused for {longest} s on the way in")
+
+
+def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
+    """Each round has a new Milvus. Every move ends its watches as compacted, and a data node of
+    2.3.5 panics the fourth time that it hears that."""
+    for number in range(1, options.rounds + 1):
+        found[f"round {number}"] = figures = dict[str, object]()
+        with Processes(data / "logs" / str(number)) as processes:
+            Migration(processes, data / str(number), options.separate, figures).run(options.signal)
+            connections.disconnect("default")
