@@ -13,7 +13,7 @@ from bystander import Bystander
 from lab.groups import MEMBERS, Group
 from lab.processes import Failed, Processes
 from loads import Loads
-from stores import leader, memory_mib, note, on_each, reset_peaks, term
+from stores import calm_disk, leader, memory_mib, note, on_each, reset_peaks, term
 
 WAIT_MS = 250
 GROWTH_MIB = 512
@@ -71,6 +71,7 @@ def costs(options: argparse.Namespace, group: Group) -> dict[str, Cost]:
         loads.prepare()
         for member in MEMBERS:
             group.caught_up(member)
+        calm_disk(group.data)
         # From before the first load: what the allocator kept of one would hide the next.
         base = base or memory_mib(group)
         found[name] = measure(group, loads, load, base)

@@ -3,8 +3,8 @@
 import argparse
 import random
 import time
-from collections.abc import Callable, Iterator
-from contextlib import closing
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
 from statistics import median
@@ -12,10 +12,11 @@ from statistics import median
 from filling import Watchers, fill, key
 from lab.groups import MEMBERS, Group
 from lab.processes import Failed, Processes, wait_for
-from stores import answers, leader, memory_mib, note, on_each
+from stores import STORES, answers, leader, memory_mib, note
 from wire import Connection, prefix
 
-Sizes = dict[int, dict[str, float]]
+Lines = dict[str, float]
+Sizes = dict[int, Lines]
 PAGE = 2000
 # How much a line may grow for ten times the keys: deeper trees and colder caches have their price.
 LINEAR, CONSTANT = 15, 2
@@ -57,15 +58,25 @@ def old_key(connection: Connection, changed: range, revision: int) -> None:
         raise Failed(f"a key is not as it was at revision {revision}")
 
 
-def put_ms(connection: Connection, endpoint: str, count: int) -> float:
+def in_turns(calls: Mapping[str, Callable[[], object]]) -> dict[str, float]:
+    """The machine's speed changes from second to second by more than these calls differ."""
+    rounds = [{name: median_ms(101, call) for name, call in calls.items()} for _ in range(21)]
+    return {name: median(it[name] for it in rounds) for name in calls}
+
+
+def put_ms(leaders: dict[str, str], count: int) -> dict[str, float]:
     """Half of the watches are of a key, half of a prefix."""
     keys = [b"watched/%d/" % number for number in range(count)]
     watches = [*({"key": it} for it in keys[::2]), *map(prefix, keys[1::2])]
-    with closing(Watchers(endpoint, watches)) as watchers:
-        taken = median_ms(501, lambda: connection.call("Put", key=b"watched/5x", value=b"v"))
-        watchers.touch(connection)
-        watchers.each_hears_once()
-    return taken
+    with ExitStack() as stack:
+        puts = dict[str, Callable[[], object]]()
+        for name, endpoint in leaders.items():
+            connection = stack.enter_context(closing(Connection(endpoint)))
+            watchers = stack.enter_context(closing(Watchers(endpoint, watches)))
+            stack.callback(watchers.each_hears_once)
+            stack.callback(watchers.touch, connection)
+            puts[name] = partial(connection.call, "Put", key=b"watched/5x", value=b"v")
+        return in_turns(puts)
 
 
 def start_ms(group: Group, member: int) -> float:
@@ -80,31 +91,46 @@ def start_ms(group: Group, member: int) -> float:
     return median_ms(1, lambda: wait_for(f"member {member}", 300, is_back))
 
 
-def measure(group: Group, added: range, changes: int, watches: int) -> dict[str, float]:
-    keys, leading = added.stop, leader(group)
+def measure(groups: dict[str, Group], added: range, changes: int, watches: int) -> dict[str, Lines]:
+    """While one store works, the other is idle."""
+    keys, lines, reads = added.stop, dict[str, Lines](), dict[str, Callable[[], object]]()
     changed = range(0, keys, keys // changes)[:changes]
-    with closing(Connection(group.endpoint(leading), 120)) as connection:
-        fill(connection, added)
-        revision = connection.revision()
-        fill(connection, changed)
-        for member in MEMBERS:
-            group.caught_up(member)
-        lines = {
-            "memory_mib": median(memory_mib(group)),
-            "listing_ms": median_ms(3, partial(listing, connection, keys, revision)),
-            "old_key_ms": median_ms(1001, partial(old_key, connection, changed, revision)),
-            "put_beside_watches_ms": put_ms(connection, group.endpoint(leading), watches),
-        }
-    one, other = set(MEMBERS) - {leader(group)}
-    lines["start_ms"] = median(start_ms(group, member) for member in (one, other, one))
+    with ExitStack() as stack:
+        revisions = dict[str, int]()
+        for name, group in groups.items():
+            connection = stack.enter_context(closing(Connection(at_leader(group), 120)))
+            fill(connection, added)
+            revisions[name] = connection.revision()
+            fill(connection, changed)
+            for member in MEMBERS:
+                group.caught_up(member)
+            lines[name] = {
+                "memory_mib": median(memory_mib(group)),
+                "listing_ms": median_ms(3, partial(listing, connection, keys, revisions[name])),
+            }
+        leaders = {name: at_leader(group) for name, group in groups.items()}
+        for name, endpoint in leaders.items():
+            connection = stack.enter_context(closing(Connection(endpoint)))
+            reads[name] = partial(old_key, connection, changed, revisions[name])
+        old, puts = in_turns(reads), put_ms(leaders, watches)
+    for name, group in groups.items():
+        one, other = set(MEMBERS) - {leader(group)}
+        lines[name] |= {"old_key_ms": old[name], "put_beside_watches_ms": puts[name]}
+        lines[name]["start_ms"] = median(start_ms(group, member) for member in (one, other, one))
+        group.check()
     note(f"{keys} keys: {lines}")
     return lines
 
 
-def sizes(keys: int, group: Group) -> Sizes:
+def at_leader(group: Group) -> str:
+    return group.endpoint(leader(group))
+
+
+def sizes(keys: int, groups: dict[str, Group]) -> dict[str, Sizes]:
     """Only the keys grow: both sizes have as many changes since the old revision, and watches."""
     steps = (range(keys // 10), range(keys // 10, keys))
-    return {added.stop: measure(group, added, keys * 9 // 100, keys // 100) for added in steps}
+    found = {it.stop: measure(groups, it, keys * 9 // 100, keys // 100) for it in steps}
+    return {name: {size: lines[name] for size, lines in found.items()} for name in groups}
 
 
 def broken(ours: Sizes, theirs: Sizes | None) -> Iterator[str]:
@@ -121,7 +147,12 @@ def run(
 ) -> None:
     if options.keys < 100:
         raise Failed("--keys must be at least 100")
-    results = on_each(options.only, processes, data, partial(sizes, options.keys))
+    groups = dict[str, Group]()
+    for number, name in enumerate([options.only] if options.only else STORES):
+        groups[name] = STORES[name](processes, data / name, False)
+        groups[name].port += 1000 * number
+        groups[name].start()
+    results = sizes(options.keys, groups)
     found |= results
     if "quorate" in results and (lines := list(broken(results["quorate"], results.get("etcd")))):
         raise Failed("; ".join(lines))

@@ -1,8 +1,10 @@
 """Runs a test on a group of Quorate and on one of etcd, and looks at their members."""
 
+import os
 import shutil
 import subprocess
 import sys
+import time
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
@@ -15,6 +17,7 @@ from wire import Connection, Message, Refused
 T = TypeVar("T")
 ETCD = TOOLS / "etcd/usr/bin/etcd"
 STORES: dict[str, type[Quorate | Etcd]] = {"quorate": Quorate, "etcd": Etcd}
+CALM_S, SLOW_SYNC_S = 7, 0.04
 
 
 def etcd_version() -> str:
@@ -46,6 +49,23 @@ def on_each(
         group.stop()
         shutil.rmtree(group.data)
     return results
+
+
+def calm_disk(folder: Path) -> None:
+    """A virtual machine that hands freed memory back to its host stalls its disk every two
+    seconds, for up to a minute. That must not be charged to whatever is measured next."""
+    with (folder / "probe").open("wb") as file:
+        slow_at = time.monotonic()
+
+        def is_calm() -> bool:
+            nonlocal slow_at
+            begin = time.monotonic()
+            os.pwrite(file.fileno(), b"x", 0)
+            os.fdatasync(file)
+            slow_at = begin if time.monotonic() - begin > SLOW_SYNC_S else slow_at
+            return begin - slow_at >= CALM_S
+
+        wait_for("a disk without stalls", 300, is_calm)
 
 
 def answers(connection: Connection) -> bool:

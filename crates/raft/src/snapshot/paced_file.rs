@@ -13,7 +13,7 @@ use crate::log::disk::free_bytes;
 use crate::space::disk::RESERVE_BYTES;
 
 const STEP_BYTES: usize = 1 << 20;
-/// Virtual disks have a budget of bytes, and stall every sync once a burst has used it up.
+/// Without it, the longest puts beside snapshots on a virtual disk took four times as long.
 const REST: Duration = Duration::from_millis(40);
 
 /// Whether a file rests after each step.
