@@ -1,5 +1,6 @@
 //! The flags of every command, and what they mean for requests.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -32,6 +33,9 @@ pub struct Global {
     /// Set by the commands that start a group of their own.
     #[arg(skip)]
     pub spawns_with_tls: bool,
+    /// What the members of that group run; none: this binary.
+    #[arg(skip)]
+    pub spawned_program: Option<PathBuf>,
     /// Set by `--at`: the revision that all reads show.
     #[arg(skip)]
     pub at_revision: Option<u64>,

@@ -12,6 +12,7 @@ mod growth;
 mod leftovers;
 mod load;
 mod owner;
+mod programs;
 mod quiet;
 mod rates;
 mod report;
@@ -22,6 +23,7 @@ mod usage;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};
 use client::proto::{GetStatusRequest, ListNodesRequest};
 use client::{Endpoints, Operator};
@@ -59,7 +61,8 @@ pub struct Bench {
     /// Duration of each measurement.
     #[arg(long, default_value = "10s", value_parser = duration)]
     duration: Duration,
-    /// Time that the clients run before each measurement.
+    /// Time that the clients run before each measurement; with --against-etcd, half the default.
+    #[arg(default_value_if("against_etcd", ArgPredicate::IsPresent, "500ms"))]
     #[arg(long, default_value = "1s", value_parser = duration)]
     warm_up: Duration,
     /// Operations in one request. With writes, above 1: announce so many new channels instead of
@@ -85,12 +88,24 @@ pub struct Bench {
     #[arg(value_parser = console::url)]
     etcd_endpoints: Vec<String>,
     /// Start three processes of etcd as well, measure both in turns, and print ratios. Takes about
-    /// 35 minutes.
-    #[arg(long, value_name = "PROGRAM", num_args = 0..=1, default_missing_value = "etcd")]
+    /// 30 minutes. Of several programs, the newest 3.5 is used.
+    #[arg(long, value_name = "PROGRAM", num_args = 0.., default_missing_value = "etcd")]
     #[arg(requires = "spawn", conflicts_with_all = ["kind", "clients", "duration", "batch"])]
     #[arg(conflicts_with_all = ["growth", "failover_trials", "no_load"])]
     #[arg(group = "against")]
-    against_etcd: Option<PathBuf>,
+    against_etcd: Vec<PathBuf>,
+    /// Compare with etcd within 5 minutes: the main rows, in shorter measurements.
+    #[arg(long, requires = "against_etcd", conflicts_with = "against_plain")]
+    short: bool,
+    /// Compare only these with etcd. A number counts clients; they ask the leader unless the name
+    /// says otherwise.
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "ROW,...")]
+    #[arg(requires = "against_etcd", conflicts_with = "against_plain")]
+    rows: Vec<compare::Row>,
+    /// Number of keys of 350 bytes with which memory is compared.
+    #[arg(long, default_value_t = 1_000_000, value_name = "N", requires = "against_etcd")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=4_000_000))]
+    memory_keys: u32,
     /// Measure a group with TLS and tokens and one without in turns, and print ratios.
     #[arg(long, group = "against", requires = "spawn")]
     #[arg(conflicts_with_all = ["kind", "clients", "duration", "batch", "growth", "no_load"])]
@@ -103,15 +118,21 @@ pub struct Bench {
     #[arg(long, default_value_t = 5, value_name = "N", requires = "against")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
-    /// Duration of each measurement in a round.
+    /// Duration of each measurement in a round; 3s with --against-etcd, 1500ms with --short.
+    #[arg(default_value_if("short", "true", "1500ms"))]
+    #[arg(default_value_if("against_etcd", ArgPredicate::IsPresent, "3s"))]
     #[arg(long, default_value = "5s", value_parser = length, requires = "against")]
     round_duration: Duration,
-    /// Duration of the search for the longest write, for each server.
+    /// Duration of the search for the longest write, for each server; 15s with --short.
+    #[arg(default_value_if("short", "true", "15s"))]
     #[arg(long, default_value = "10m", value_parser = length, requires = "against_etcd")]
     long_duration: Duration,
     /// Start a group of three processes for the measurement, and stop it afterwards.
     #[arg(long)]
     spawn: bool,
+    /// Another build of quorate to run as the members of that group.
+    #[arg(long, value_name = "PROGRAM", requires = "spawn")]
+    program: Option<PathBuf>,
     /// Directory of that group; what an earlier run left there is deleted.
     #[arg(long, default_value = "quorate-bench", value_name = "DIR", requires = "spawn")]
     data_dir: PathBuf,
@@ -123,7 +144,8 @@ pub struct Bench {
     #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(0..=10_000))]
     quiet_sessions: u32,
-    /// Duration of the measurement of the idle group.
+    /// Duration of the measurement of the idle group; 20s with --against-etcd.
+    #[arg(default_value_if("against_etcd", ArgPredicate::IsPresent, "20s"))]
     #[arg(long, default_value = "60s", value_parser = duration)]
     quiet_duration: Duration,
     /// Measure the loss of a node and a balance round with each of these numbers of
@@ -214,13 +236,17 @@ fn length(text: &str) -> Result<Duration, String> {
 pub async fn run(mut arguments: Bench, global: &Global, output: &Output) -> Result<(), Failure> {
     arguments.check()?;
     arguments.key_prefix = format!("bench-{}", leftovers::run_name()?);
-    let global = &Global { spawns_with_tls: arguments.tls, ..global.clone() };
+    let spawned_program = arguments.program.clone();
+    if let Some(program) = &spawned_program {
+        programs::check_quorate(program).await?;
+    }
+    let global = &Global { spawns_with_tls: arguments.tls, spawned_program, ..global.clone() };
     arguments.etcd_endpoints = global.bare(&arguments.etcd_endpoints)?;
     if arguments.against_plain {
         return tls_cost::run(&arguments, global, output).await;
     }
-    if let Some(program) = &arguments.against_etcd {
-        return compare::run(program, &arguments, global, output).await;
+    if !arguments.against_etcd.is_empty() {
+        return compare::run(&arguments, global, output).await;
     }
     if !arguments.spawn {
         return on_running(&arguments, global, output).await;

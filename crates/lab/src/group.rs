@@ -113,14 +113,18 @@ impl Group {
             let flags = services.iter().map(|service| service.flag);
             let told = flags.zip(addresses.iter().skip(PORTS_EACH).map(String::as_str));
             let extra: Vec<(&str, &str)> = extra.iter().copied().chain(told).collect();
-            coordinators.push(coordinator(
+            let mut one = coordinator(
                 member,
                 &addresses,
                 home.directory(),
                 &extra,
                 secrets.as_ref(),
                 &founder,
-            )?);
+            )?;
+            if let Some(program) = &global.spawned_program {
+                one.process = one.process.of_program(program);
+            }
+            coordinators.push(one);
         }
         let mut group = Self { coordinators, workers: Vec::new(), operator, secrets, home };
         match group.begin(&founder).await {

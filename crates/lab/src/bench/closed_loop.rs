@@ -79,6 +79,21 @@ pub(super) async fn run(
     Ok(side.measured(kind, shape, shape.duration))
 }
 
+/// Calls `begin` after the warm-up, while no request is under way: what is used from then on is
+/// used for the requests that are counted.
+pub(super) async fn metered<T>(
+    kind: &'static str,
+    shape: Shape,
+    clients: Vec<impl Client>,
+    begin: impl FnOnce() -> T,
+) -> Result<(Measured, T), Failure> {
+    let mut side = Side::new(clients)?;
+    side.drive(Shape { duration: Duration::ZERO, ..shape }).await?;
+    let (meter, begun) = (begin(), Instant::now());
+    side.drive(Shape { warm_up: Duration::ZERO, ..shape }).await?;
+    Ok((side.measured(kind, shape, begun.elapsed()), meter))
+}
+
 /// Runs two sets of clients in short turns, each for the duration in all. The speed of a shared
 /// machine changes by tens of percent from second to second; this way both meet the same changes.
 pub(super) async fn in_turns<C: Client>(

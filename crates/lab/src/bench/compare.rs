@@ -1,147 +1,224 @@
 //! `bench --against-etcd`: both servers on one disk, driven in turns. The speed of a machine
 //! drifts, so only figures of the same round are divided by each other.
 
+mod floor;
+mod memory;
+mod rows;
+mod store;
 mod table;
 
 use std::path::Path;
 use std::time::Duration;
 
-use client::Endpoints;
-use client::proto::TakeSnapshotRequest;
-use console::{Failure, Global, Output, Progress, stop};
+use console::{Code, Failure, Global, Output, Progress, stop};
 
-use self::table::{Comparison, Long, Pair, Ratio};
-use super::closed_loop::Shape;
-use super::etcd::cluster::{self, Cluster};
-use super::etcd::{self, Access, leases};
-use super::report::Measured;
-use super::{Bench, acks, load, quiet, spawn};
-use crate::group::Group;
+use self::memory::Memory;
+use self::rows::Load;
+pub(super) use self::rows::Row;
+use self::store::Store;
+pub(super) use self::store::settle;
+use self::table::{Comparison, Long, Pair, Ratio, Turn};
+use super::closed_loop::{self, Shape};
+use super::etcd::cluster::Cluster;
+use super::etcd::{self, Access, events, leases};
+use super::report::{Measured, Quiet, float};
+use super::usage::Meter;
+use super::{Bench, acks, load, programs, quiet, spawn};
+use crate::group::Home;
 
-const PUT_CLIENTS: [u32; 5] = [1, 16, 64, 256, 1_024];
-/// Clients of the other short measurements.
-const CLIENTS: u32 = 64;
 const LONG_CLIENTS: u32 = 1_024;
 const QUIET_SESSIONS: u32 = 1_000;
+/// So often a turn is begun before changes of leader end the comparison.
+const ATTEMPTS: u32 = 3;
+
+#[derive(Clone, Copy)]
+enum Side {
+    Quorate,
+    Etcd,
+}
 
 struct Contest<'a> {
     arguments: &'a Bench,
     global: &'a Global,
     output: &'a Output,
-    group: &'a Group,
-    etcd: &'a mut Cluster,
+    etcd_program: &'a Path,
+    running: Vec<Store>,
 }
 
 /// Starts both, prints the table, and ends both.
 pub(super) async fn run(
-    program: &Path,
     arguments: &Bench,
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
-    let version = cluster::version(program).await?;
-    let group = spawn(&arguments.data_dir, global).await?;
-    let compared = async {
-        let mut etcd = Cluster::new(program, &arguments.data_dir.join("etcd"))?;
-        let contest = Contest { arguments, global, output, group: &group, etcd: &mut etcd };
-        let ended = tokio::select! {
-            ended = contest.run(version) => ended,
-            stopped = stop::requested(false) => stopped,
-        };
-        etcd.stop().await;
-        ended
+    let (etcd_program, version) = programs::choose_etcd(&arguments.against_etcd).await?;
+    let mut home = Home::take(&arguments.data_dir, false, &[])?;
+    let mut contest = Contest { arguments, global, output, etcd_program, running: Vec::new() };
+    let ended = tokio::select! {
+        ended = Box::pin(contest.run(version)) => ended,
+        stopped = stop::requested(false) => stopped,
     };
-    let ended = compared.await;
-    group.discard().await;
+    // A member that has exited explains whatever else failed.
+    let ended = contest.stop().await.and(ended);
+    let names_a_log = |reason: &str| reason.contains(&*home.directory().to_string_lossy());
+    if ended.as_ref().err().and_then(Failure::reason).is_some_and(names_a_log) {
+        home.keep();
+    }
+    home.leave();
     ended
 }
 
 impl Contest<'_> {
-    async fn run(self, etcd_version: String) -> Result<(), Failure> {
-        self.etcd.start().await?;
+    async fn run(&mut self, etcd_version: String) -> Result<(), Failure> {
         let arguments = self.arguments;
-        let (addresses, ours) = (self.group.endpoints()?, self.group.service_endpoints()?);
-        let operators = arguments.connect(&addresses, &self.group.operator);
-        let progress = Progress::bar(self.output, "rounds", u64::from(arguments.rounds));
-        let mut lines: Vec<Vec<Pair<Measured>>> = Vec::new();
-        for number in 1..=arguments.rounds {
-            let round = self.round().await?;
-            lines.resize_with(round.len(), Vec::new);
-            lines.iter_mut().zip(round).for_each(|(line, pair)| line.push(pair));
+        let rows = Row::chosen(&arguments.rows, arguments.short);
+        let floor = floor::measure(&arguments.data_dir).await?;
+        let mut found = Comparison { etcd_version, floor, ..Comparison::default() };
+        let loads: Vec<Load> = rows.iter().filter_map(|row| row.load()).collect();
+        if !loads.is_empty() {
+            found.ratios = self.rounds(&loads).await?;
+        }
+        for row in rows.into_iter().filter(|row| row.load().is_none()) {
+            let _shown = Progress::spinner(self.output, &format!("measuring {}", row.name()));
+            match row {
+                Row::Quiet => found.quiet = Some(self.alone(Self::quiet).await?),
+                Row::Longest => found.long = Some(self.alone(Self::long).await?),
+                Row::Idle => found.idle = Some(self.memory(0).await?),
+                _ => found.memory = Some(self.memory(arguments.memory_keys).await?),
+            }
+        }
+        self.output.show(&found, table::text)
+    }
+
+    async fn start(&mut self, side: Side) -> Result<(), Failure> {
+        let place = |name| self.arguments.data_dir.join(name);
+        self.running.push(match side {
+            Side::Quorate => Store::Quorate(spawn(&place("quorate"), self.global).await?.into()),
+            Side::Etcd => Store::Etcd(Cluster::new(self.etcd_program, &place("etcd"))?.into()),
+        });
+        if let Some(Store::Etcd(cluster)) = self.running.last_mut() {
+            cluster.start().await?;
+        }
+        Ok(())
+    }
+
+    async fn stop(&mut self) -> Result<(), Failure> {
+        let mut ended = Ok(());
+        while let Some(store) = self.running.pop() {
+            ended = ended.and(store.stop().await);
+        }
+        ended
+    }
+
+    /// Measures once on a fresh group of each, while the other does not run.
+    async fn alone<T>(
+        &mut self,
+        measure: impl AsyncFn(&Self, &Store) -> Result<T, Failure>,
+    ) -> Result<Pair<T>, Failure> {
+        let mut on = async |side| {
+            self.start(side).await?;
+            let found = measure(self, &self.running[0]).await?;
+            self.stop().await.map(|()| found)
+        };
+        Ok(Pair { quorate: on(Side::Quorate).await?, etcd: on(Side::Etcd).await? })
+    }
+
+    async fn rounds(&mut self, loads: &[Load]) -> Result<Vec<Ratio>, Failure> {
+        let progress = Progress::bar(self.output, "rounds", u64::from(self.arguments.rounds));
+        self.start(Side::Quorate).await?;
+        self.start(Side::Etcd).await?;
+        let (ours, theirs) = (&self.running[0], &self.running[1]);
+        tokio::join!(ours.rest(), theirs.rest());
+        let mut lines: Vec<_> = loads.iter().map(|load| (*load, Vec::new())).collect();
+        for number in 1..=self.arguments.rounds {
+            for (load, line) in &mut lines {
+                let (quorate, etcd) =
+                    (self.turn(*load, ours, theirs), self.turn(*load, theirs, ours));
+                // Whoever comes second meets what the first has left to the disk.
+                line.push(match number % 2 {
+                    1 => Pair { quorate: quorate.await?, etcd: etcd.await? },
+                    _ => Pair { etcd: etcd.await?, quorate: quorate.await? },
+                });
+            }
             progress.set(u64::from(number));
         }
-        drop(progress);
-        let progress = Progress::spinner(self.output, "the quiet and the long measurements");
-        let asked = Some(arguments.quiet_sessions).filter(|sessions| *sessions > 0);
-        let (sessions, length) = (asked.unwrap_or(QUIET_SESSIONS), arguments.quiet_duration);
-        let quiet = Pair {
-            etcd: leases::quiet(sessions, length, self.etcd).await?,
-            quorate: quiet::run(sessions, length, Some(self.group), &addresses, &operators).await?,
-        };
-        let etcd = self.long(&self.etcd.addresses).await?;
-        // It would go on compacting for minutes.
-        self.etcd.kill().await;
-        let long = Pair { etcd, quorate: self.long(&ours).await? };
-        drop(progress);
-        let ratios = lines.into_iter().filter_map(Ratio::of).collect();
-        self.output.show(&Comparison { etcd_version, ratios, long, quiet }, table::text)
+        self.stop().await?;
+        Ok(lines.into_iter().filter_map(|(load, rounds)| Ratio::of(load, rounds)).collect())
     }
 
-    /// Every short measurement once.
-    async fn round(&self) -> Result<Vec<Pair<Measured>>, Failure> {
-        let (mut puts, mut others) = (Vec::new(), Vec::new());
-        for clients in PUT_CLIENTS {
-            let pair = self.in_turns(Access::Put, clients).await?;
-            if clients == CLIENTS {
-                let own = [self.commits().await?, self.acks().await?];
-                others.extend(own.map(|quorate| Pair { quorate, etcd: pair.etcd.clone() }));
+    /// After an election the clients may have asked a member in another role than the row says.
+    async fn turn(&self, load: Load, store: &Store, other: &Store) -> Result<Turn, Failure> {
+        let changed = format!("{} held an election during {}", store.name(), load.row.name());
+        for repeated in 0..ATTEMPTS {
+            let (term, waiting) = (store.term().await?, Meter::start(other.pids()));
+            let (measured, used) = Box::pin(self.drive(load, store)).await?;
+            let other_store_cpu_percent = waiting.percent();
+            store.settle().await?;
+            if store.term().await? == term {
+                let cpu_us = used.map(|it| it.as_secs_f64() * 1e6 / float(measured.operations));
+                return Ok(Turn { measured, cpu_us, other_store_cpu_percent, repeated });
             }
-            puts.push(pair);
+            self.output.note(&format!("{changed}; that turn does not count"));
         }
-        others.push(self.in_turns(Access::Get, CLIENTS).await?);
-        Ok(puts.into_iter().chain(others).collect())
+        let reason = format!("{changed}, {ATTEMPTS} times in a row: measure on an idle machine");
+        Err(Failure::new(Code::Unavailable, reason))
     }
 
-    fn shape(&self, clients: u32) -> Shape {
-        Shape { duration: self.arguments.round_duration, ..self.arguments.shape(clients) }
+    /// With the members' processor time, where both stores do the same.
+    async fn drive(
+        &self,
+        load: Load,
+        store: &Store,
+    ) -> Result<(Measured, Option<Duration>), Failure> {
+        let arguments = self.arguments;
+        let shape = Shape { duration: arguments.round_duration, ..arguments.shape(load.clients) };
+        let (space, addresses) = (arguments.key_space(), store.addresses()?);
+        let begin = || Meter::start(store.pids());
+        let (measured, meter) = match (load.row, store) {
+            (Row::Commits, Store::Quorate(group)) => {
+                let (bytes, own) = (arguments.position_bytes, group.endpoints()?);
+                return Ok((load::bare_commits(bytes, shape, &own, &group.operator).await?, None));
+            }
+            (Row::Acks, Store::Quorate(_)) => {
+                let directory = arguments.data_dir.join("acks");
+                let shape = Shape { batch: acks::BATCH, ..shape };
+                return Ok((acks::on_fresh_groups(shape, &directory, self.global).await?, None));
+            }
+            (Row::Watch, _) => events::metered(space, shape, &addresses, begin).await?,
+            _ => {
+                let connections = load.at.connect(&addresses, shape.connections).await?;
+                let shape = Shape { connections: connections.len(), ..shape };
+                let clients = etcd::clients_on(&connections, load.access, space, shape).await?;
+                closed_loop::metered(load.access.kind(), shape, clients, begin).await?
+            }
+        };
+        Ok((measured, meter.used()))
     }
 
-    async fn in_turns(&self, access: Access, clients: u32) -> Result<Pair<Measured>, Failure> {
-        let (space, shape) = (self.arguments.key_space(), self.shape(clients));
-        let quorate = etcd::run(access, space, shape, &self.group.service_endpoints()?).await?;
-        settle(self.group).await?;
-        Ok(Pair { quorate, etcd: etcd::run(access, space, shape, &self.etcd.addresses).await? })
+    async fn quiet(&self, store: &Store) -> Result<Quiet, Failure> {
+        let asked = Some(self.arguments.quiet_sessions).filter(|sessions| *sessions > 0);
+        let (sessions, length) = (asked.unwrap_or(QUIET_SESSIONS), self.arguments.quiet_duration);
+        match store {
+            Store::Etcd(cluster) => leases::quiet(sessions, length, cluster).await,
+            Store::Quorate(group) => {
+                let addresses = group.endpoints()?;
+                let operators = self.arguments.connect(&addresses, &group.operator);
+                quiet::run(sessions, length, Some(group), &addresses, &operators).await
+            }
+        }
     }
 
-    async fn commits(&self) -> Result<Measured, Failure> {
-        let (bytes, addresses) = (self.arguments.position_bytes, self.group.endpoints()?);
-        let measured =
-            load::bare_commits(bytes, self.shape(CLIENTS), &addresses, &self.group.operator)
-                .await?;
-        settle(self.group).await?;
-        Ok(measured)
+    async fn long(&self, store: &Store) -> Result<Long, Failure> {
+        let duration = self.arguments.long_duration;
+        let shape =
+            Shape { duration, warm_up: Duration::ZERO, ..self.arguments.shape(LONG_CLIENTS) };
+        store.rest().await;
+        let (term, addresses) = (store.term().await?, store.addresses()?);
+        let puts = etcd::run(Access::Put, self.arguments.key_space(), shape, &addresses).await?;
+        Ok(Long { puts, elections: store.term().await?.saturating_sub(term) })
     }
 
-    async fn acks(&self) -> Result<Measured, Failure> {
-        let directory = self.arguments.data_dir.join("acks");
-        let shape = Shape { batch: acks::BATCH, ..self.shape(CLIENTS) };
-        acks::on_fresh_groups(shape, &directory, self.global).await
+    async fn memory(&mut self, keys: u32) -> Result<Pair<Memory>, Failure> {
+        self.alone(async |_, store| memory::with_keys(keys, store).await).await
     }
-
-    async fn long(&self, addresses: &Endpoints) -> Result<Long, Failure> {
-        let (duration, warm_up) = (self.arguments.long_duration, Duration::ZERO);
-        let shape = Shape { duration, warm_up, ..self.shape(LONG_CLIENTS) };
-        let term = etcd::leader(addresses).await?.1.raft_term;
-        let puts = etcd::run(Access::Put, self.arguments.key_space(), shape, addresses).await?;
-        let elections = etcd::leader(addresses).await?.1.raft_term.saturating_sub(term);
-        Ok(Long { puts, elections })
-    }
-}
-
-/// A group that falls idle writes a snapshot. That must not slow down whoever is measured next.
-pub(super) async fn settle(group: &Group) -> Result<(), Failure> {
-    let members = group.coordinators.iter();
-    let snapshots = members.map(|one| one.operator.take_snapshot(TakeSnapshotRequest {}));
-    futures::future::try_join_all(snapshots).await?;
-    Ok(())
 }

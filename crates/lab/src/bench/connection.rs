@@ -1,4 +1,4 @@
-//! Unary gRPC calls straight on HTTP/2. The generator shares its processors with the servers that
+//! gRPC calls straight on HTTP/2. The generator shares its processors with the servers that
 //! it measures, so it does without the queues and tasks that a full client spends on each call.
 
 use std::io;
@@ -6,10 +6,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use client::Credentials;
 use console::{Code, Failure};
-use h2::client::SendRequest;
+use h2::client::{ResponseFuture, SendRequest};
+use h2::{RecvStream, SendStream};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -23,7 +24,9 @@ const PREFIX_BYTES: usize = 5;
 const STREAM_WINDOW: u32 = 4 << 20;
 const CONNECTION_WINDOW: u32 = 64 << 20;
 /// Longer than either server waits before it fails a request.
-const ANSWER_WAIT: Duration = Duration::from_secs(15);
+pub(super) const ANSWER_WAIT: Duration = Duration::from_secs(15);
+/// etcd pauses after every thousand revisions that it compacts.
+const COMPACTION_WAIT: Duration = Duration::from_secs(600);
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
@@ -33,6 +36,9 @@ pub(super) enum Method {
     Put,
     Range,
     DeleteRange,
+    Txn,
+    Compact,
+    Watch,
     Status,
     CommitMeta,
 }
@@ -43,6 +49,9 @@ impl Method {
             Self::Put => "/etcdserverpb.KV/Put",
             Self::Range => "/etcdserverpb.KV/Range",
             Self::DeleteRange => "/etcdserverpb.KV/DeleteRange",
+            Self::Txn => "/etcdserverpb.KV/Txn",
+            Self::Compact => "/etcdserverpb.KV/Compact",
+            Self::Watch => "/etcdserverpb.Watch/Watch",
             Self::CommitMeta => "/quorate.v1.ChannelService/CommitMeta",
             Self::Status => "/etcdserverpb.Maintenance/Status",
         })
@@ -67,9 +76,20 @@ impl Connection {
         method: Method,
         request: &impl Message,
     ) -> Result<Answer, Failure> {
-        let answer = timeout(ANSWER_WAIT, self.exchange(method, request)).await;
+        let wait = if matches!(method, Method::Compact) { COMPACTION_WAIT } else { ANSWER_WAIT };
+        let answer = timeout(wait, self.exchange(method, request)).await;
         let answer = answer.unwrap_or_else(|_| Err("no answer in time".into()));
         answer.map_err(|error| unavailable(self.authority.as_str(), &error))
+    }
+
+    /// Opens a watch stream with this request.
+    pub(super) async fn watch(&mut self, request: &impl Message) -> Result<Answers, Failure> {
+        let opened = async {
+            let (response, outgoing) = self.send(Method::Watch, request).await?;
+            let incoming = response.await?.into_body();
+            Ok(Answers { incoming, unread: BytesMut::new(), _outgoing: outgoing })
+        };
+        opened.await.map_err(|error| unavailable(self.authority.as_str(), &error))
     }
 
     async fn connect(address: &str, credentials: &Credentials) -> Result<Self, Error> {
@@ -94,11 +114,11 @@ impl Connection {
         Ok(Self { authority, authorization, requests })
     }
 
-    async fn exchange<Answer: Message + Default>(
+    async fn send(
         &mut self,
         method: Method,
         request: &impl Message,
-    ) -> Result<Answer, Error> {
+    ) -> Result<(ResponseFuture, SendStream<Bytes>), Error> {
         let uri = Uri::builder().scheme(Scheme::HTTP).authority(self.authority.clone());
         let mut head = Request::post(uri.path_and_query(method.path()).build()?)
             .header(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"))
@@ -114,7 +134,16 @@ impl Connection {
         request.encode(&mut message)?;
         std::future::poll_fn(|context| self.requests.poll_ready(context)).await?;
         let (response, mut outgoing) = self.requests.send_request(head, false)?;
-        outgoing.send_data(message.into(), true)?;
+        outgoing.send_data(message.into(), !matches!(method, Method::Watch))?;
+        Ok((response, outgoing))
+    }
+
+    async fn exchange<Answer: Message + Default>(
+        &mut self,
+        method: Method,
+        request: &impl Message,
+    ) -> Result<Answer, Error> {
+        let (response, _outgoing) = self.send(method, request).await?;
         let (head, mut incoming) = response.await?.into_parts();
         let mut answer = Vec::new();
         while let Some(piece) = incoming.data().await.transpose()? {
@@ -129,6 +158,37 @@ impl Connection {
         }
         Ok(Answer::decode(answer.get(PREFIX_BYTES..).ok_or("the answer is empty")?)?)
     }
+}
+
+/// The messages of a stream, which ends when this is dropped.
+pub(super) struct Answers {
+    incoming: RecvStream,
+    unread: BytesMut,
+    _outgoing: SendStream<Bytes>,
+}
+
+impl Answers {
+    /// Waits without a time limit.
+    pub(super) async fn next<Answer: Message + Default>(&mut self) -> Result<Answer, Failure> {
+        let read = async {
+            loop {
+                if let Some(message) = take_message(&mut self.unread) {
+                    return Ok(Answer::decode(message)?);
+                }
+                let piece = self.incoming.data().await.ok_or("the server ended it")??;
+                self.incoming.flow_control().release_capacity(piece.len())?;
+                self.unread.extend_from_slice(&piece);
+            }
+        };
+        read.await.map_err(|error| unavailable("a watch", &error))
+    }
+}
+
+/// None until the first one is whole.
+fn take_message(unread: &mut BytesMut) -> Option<Bytes> {
+    let length = usize::try_from(unread.get(1..PREFIX_BYTES)?.get_u32()).ok()?;
+    let end = length.checked_add(PREFIX_BYTES).filter(|end| *end <= unread.len())?;
+    Some(unread.split_to(end).freeze().slice(PREFIX_BYTES..))
 }
 
 /// Lets the tasks that are ready run before each step of a connection, so that it sends what all of
@@ -180,4 +240,22 @@ impl AsyncWrite for Unvectored {
 
 fn unavailable(address: &str, error: &Error) -> Failure {
     Failure::new(Code::Unavailable, format!("{address}: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_are_found_however_the_stream_is_cut() {
+        let stream = b"\0\0\0\0\x02ab\0\0\0\0\0\0\0\0\0\x01c";
+        for size in 1..=stream.len() {
+            let (mut unread, mut found) = (BytesMut::new(), Vec::new());
+            for piece in stream.chunks(size) {
+                unread.extend_from_slice(piece);
+                found.extend(std::iter::from_fn(|| take_message(&mut unread)));
+            }
+            assert_eq!(found, ["ab", "", "c"], "pieces of {size}");
+        }
+    }
 }

@@ -1,6 +1,7 @@
-//! Loads in etcd's protocol. The same code drives etcd and Quorate, and talks to the leader.
+//! Loads in etcd's protocol. The same code drives etcd and Quorate.
 
 pub(super) mod cluster;
+pub(super) mod events;
 pub(super) mod leases;
 
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use client::Endpoints;
 use console::{Code, Failure};
 use futures::future::{join_all, try_join_all};
 use proto::etcdserverpb as pb;
+use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
 use super::closed_loop::{self, Client, Shape};
@@ -24,6 +26,8 @@ const ELECTION_WAIT: Duration = Duration::from_secs(5);
 const NOISE_BYTES: usize = 4 << 20;
 /// Steps from one value to the next within them; a prime, so that all places are used.
 const NOISE_STEP: usize = 65_537;
+/// So many clients at least write what is to be read.
+const FILLERS: usize = 64;
 
 /// What one request does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +35,46 @@ pub(super) enum Access {
     Put,
     /// A linearizable read of one key.
     Get,
+}
+
+impl Access {
+    pub(super) fn kind(self) -> &'static str {
+        match self {
+            Self::Put => "puts",
+            Self::Get => "gets",
+        }
+    }
+}
+
+/// Whom the clients ask.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum At {
+    Leader,
+    Follower,
+    All,
+}
+
+impl At {
+    /// An address for each connection: so many, or a few more so that all members get the same.
+    fn spread<'a>(self, all: &'a [String], leader: &str, connections: usize) -> Vec<&'a String> {
+        let asked: Vec<_> = match self {
+            Self::Leader => all.iter().filter(|one| *one == leader).take(1).collect(),
+            Self::Follower => all.iter().filter(|one| *one != leader).take(1).collect(),
+            Self::All => all.iter().collect(),
+        };
+        asked.repeat(connections.div_ceil(asked.len().max(1)))
+    }
+
+    pub(super) async fn connect(
+        self,
+        addresses: &Endpoints,
+        connections: usize,
+    ) -> Result<Vec<Connection>, Failure> {
+        let (leader, _) = leader(addresses).await?;
+        let asked = self.spread(addresses.addresses(), &leader, connections);
+        try_join_all(asked.iter().map(|one| Connection::open(one, addresses.credentials()))).await
+    }
 }
 
 /// The keys of a load.
@@ -71,12 +115,8 @@ pub(super) async fn run(
     shape: Shape,
     addresses: &Endpoints,
 ) -> Result<Measured, Failure> {
-    let kind = match access {
-        Access::Put => "puts",
-        Access::Get => "gets",
-    };
     let clients = prepare(access, space, shape, addresses).await?;
-    closed_loop::run(kind, Shape { batch: 1, ..shape }, clients.into_iter()).await
+    closed_loop::run(access.kind(), Shape { batch: 1, ..shape }, clients.into_iter()).await
 }
 
 /// The clients of a load, connected to the leader. What they are to read is written first.
@@ -86,22 +126,28 @@ pub(super) async fn prepare(
     shape: Shape,
     addresses: &Endpoints,
 ) -> Result<Vec<impl Client + use<>>, Failure> {
-    let (address, _) = leader(addresses).await?;
-    let connections =
-        (0..shape.connections).map(|_| Connection::open(&address, addresses.credentials()));
-    let connections = try_join_all(connections).await?;
+    clients_on(&At::Leader.connect(addresses, shape.connections).await?, access, space, shape).await
+}
+
+/// The same over these connections.
+pub(super) async fn clients_on(
+    connections: &[Connection],
+    access: Access,
+    space: KeySpace<'_>,
+    shape: Shape,
+) -> Result<Vec<impl Client + use<>>, Failure> {
     let data = Arc::new(Data::new(space));
     let step = usize::try_from(shape.clients).unwrap_or(1);
-    let clients = |access| {
+    let clients = |access, step| {
         let data = &data;
         (0..step).zip(connections.iter().cloned().cycle()).map(move |(next, connection)| {
             KeyClient { access, connection, data: Arc::clone(data), next, step }
         })
     };
     if access == Access::Get {
-        try_join_all(clients(Access::Put).map(KeyClient::fill)).await?;
+        try_join_all(clients(Access::Put, step.max(FILLERS)).map(KeyClient::fill)).await?;
     }
-    Ok(clients(access).collect())
+    Ok(clients(access, step).collect())
 }
 
 /// Deletes the keys of a run. The leader that it talked to may be gone, so another is waited for.
@@ -186,5 +232,18 @@ impl Client for KeyClient {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_go_to_those_who_are_asked_in_equal_shares() {
+        let all = ["a", "b", "c"].map(String::from);
+        assert_eq!(At::Leader.spread(&all, "b", 2), ["b", "b"]);
+        assert_eq!(At::Follower.spread(&all, "a", 2), ["b", "b"]);
+        assert_eq!(At::All.spread(&all, "a", 4), ["a", "b", "c", "a", "b", "c"]);
     }
 }

@@ -15,6 +15,11 @@ impl Rates {
     /// None without any round.
     pub(super) fn of<'a>(rounds: impl Iterator<Item = [&'a Measured; 2]>) -> Option<Self> {
         let rounds: Vec<_> = rounds.map(|sides| sides.map(|it| it.operations_per_second)).collect();
+        Self::of_figures(&rounds)
+    }
+
+    /// The same for any other figure.
+    pub(super) fn of_figures(rounds: &[[f64; 2]]) -> Option<Self> {
         let sorted = |figure: fn(&[f64; 2]) -> f64| {
             let mut figures: Vec<f64> = rounds.iter().map(figure).collect();
             figures.sort_by(f64::total_cmp);

@@ -1,6 +1,8 @@
 //! What `bench` found, as a table and as JSON. Times are microseconds unless their name says
 //! otherwise.
 
+use std::time::Duration;
+
 use console::{Failure, table};
 use hdrhistogram::Histogram;
 use serde::Serialize;
@@ -209,6 +211,11 @@ fn growth(sizes: &[Growth]) -> String {
         ]);
     }
     table.to_string()
+}
+
+/// Exact below 2^53.
+pub(super) fn float(number: u64) -> f64 {
+    Duration::from_secs(number).as_secs_f64()
 }
 
 pub(super) fn milliseconds(us: u64) -> String {

@@ -1,18 +1,25 @@
-//! What a comparison with etcd found, as a table and as JSON.
+//! What a comparison with etcd found, as tables and as JSON.
 
 use console::table;
 use serde::Serialize;
 
+use super::floor::Floor;
+use super::memory::Memory;
+use super::rows::Load;
+use crate::bench::etcd::At;
 use crate::bench::rates::Rates;
-use crate::bench::report::{Measured, Quiet, milliseconds};
+use crate::bench::report::{Measured, Quiet, float};
 
-/// Everything one comparison found.
-#[derive(Debug, Serialize)]
+/// Everything one comparison found; none: that row was not asked for.
+#[derive(Debug, Default, Serialize)]
 pub(super) struct Comparison {
     pub(super) etcd_version: String,
+    pub(super) floor: Floor,
     pub(super) ratios: Vec<Ratio>,
-    pub(super) long: Pair<Long>,
-    pub(super) quiet: Pair<Quiet>,
+    pub(super) long: Option<Pair<Long>>,
+    pub(super) quiet: Option<Pair<Quiet>>,
+    pub(super) idle: Option<Pair<Memory>>,
+    pub(super) memory: Option<Pair<Memory>>,
 }
 
 /// The same figure of both servers.
@@ -22,18 +29,38 @@ pub(super) struct Pair<T> {
     pub(super) etcd: T,
 }
 
-/// One load over all rounds.
+/// One load on one store in one round.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Turn {
+    #[serde(flatten)]
+    pub(super) measured: Measured,
+    /// Of all members together, for one operation.
+    pub(super) cpu_us: Option<f64>,
+    /// What the store that waited took from one core meanwhile.
+    pub(super) other_store_cpu_percent: Option<f64>,
+    /// Attempts before this one, which an election spoiled.
+    pub(super) repeated: u32,
+}
+
+/// One load over all rounds. Pairs are medians.
 #[derive(Debug, Serialize)]
 pub(super) struct Ratio {
+    row: String,
     kind: &'static str,
     clients: u32,
-    /// Medians.
+    at: At,
     operations_per_second: Pair<f64>,
     /// Quorate's rate divided by etcd's of the same round: median, least, most.
     ratio: f64,
     ratio_min: f64,
     ratio_max: f64,
-    rounds: Vec<Pair<Measured>>,
+    p99_us: Pair<f64>,
+    /// Lower is better.
+    p99_ratio: f64,
+    cpu_us: Option<Pair<f64>>,
+    /// Of operations for each processor second: higher is better.
+    per_cpu_second_ratio: Option<f64>,
+    rounds: Vec<Pair<Turn>>,
 }
 
 /// Puts for long enough to include snapshots, purges and compactions.
@@ -45,79 +72,150 @@ pub(super) struct Long {
 
 impl Ratio {
     /// None without any round.
-    pub(super) fn of(rounds: Vec<Pair<Measured>>) -> Option<Self> {
-        let Rates { first, second, ratio, ratio_min, ratio_max } =
-            Rates::of(rounds.iter().map(|round| [&round.quorate, &round.etcd]))?;
-        let Measured { kind, clients, .. } = rounds.first()?.quorate;
-        let operations_per_second = Pair { quorate: first, etcd: second };
-        Some(Self { kind, clients, operations_per_second, ratio, ratio_min, ratio_max, rounds })
+    pub(super) fn of(load: Load, rounds: Vec<Pair<Turn>>) -> Option<Self> {
+        let medians = |figure: fn(&Turn) -> Option<f64>| {
+            let both = rounds.iter().map(|it| Some([figure(&it.quorate)?, figure(&it.etcd)?]));
+            Rates::of_figures(&both.collect::<Option<Vec<_>>>()?)
+        };
+        let pair = |rates: &Rates| Pair { quorate: rates.first, etcd: rates.second };
+        let rate = medians(|turn| Some(turn.measured.operations_per_second))?;
+        let p99 = medians(|turn| Some(float(turn.measured.p99_us)))?;
+        Some(Self {
+            row: load.row.name(),
+            kind: rounds.first()?.quorate.measured.kind,
+            clients: load.clients,
+            at: load.at,
+            operations_per_second: pair(&rate),
+            ratio: rate.ratio,
+            ratio_min: rate.ratio_min,
+            ratio_max: rate.ratio_max,
+            p99_us: pair(&p99),
+            p99_ratio: p99.ratio,
+            cpu_us: medians(|turn| turn.cpu_us).as_ref().map(pair),
+            per_cpu_second_ratio: medians(|turn| turn.cpu_us.map(f64::recip)).map(|it| it.ratio),
+            rounds,
+        })
     }
 
-    fn row(&self) -> [String; 5] {
-        let what = match self.kind {
-            "writes" => "commits of positions/s (etcd: puts)",
-            "acks" => "acknowledgements/s (etcd: puts)",
-            "gets" => "linearizable reads/s",
-            _ => "puts/s",
-        };
+    fn row(&self) -> [String; 7] {
         [
-            what.to_owned(),
-            self.clients.to_string(),
-            format!("{:.0}", self.operations_per_second.quorate),
-            format!("{:.0}", self.operations_per_second.etcd),
+            self.row.clone(),
+            self.operations_per_second.cell(0),
             format!("{:.2} ({:.2} to {:.2})", self.ratio, self.ratio_min, self.ratio_max),
+            self.p99_us.map(|us| us / 1e3).cell(2),
+            format!("{:.2}", self.p99_ratio),
+            self.cpu_us.as_ref().map(|us| us.cell(1)).unwrap_or_default(),
+            self.per_cpu_second_ratio.map(|ratio| format!("{ratio:.2}")).unwrap_or_default(),
         ]
     }
 }
 
 impl<T> Pair<T> {
-    fn row(&self, what: &str, clients: u32, cell: impl Fn(&T) -> String) -> [String; 4] {
-        [what.to_owned(), clients.to_string(), cell(&self.quorate), cell(&self.etcd)]
+    fn map(&self, figure: fn(&T) -> f64) -> Pair<f64> {
+        Pair { quorate: figure(&self.quorate), etcd: figure(&self.etcd) }
+    }
+}
+
+impl Pair<f64> {
+    fn cell(&self, digits: usize) -> String {
+        format!("{:.digits$} / {:.digits$}", self.quorate, self.etcd)
+    }
+
+    fn row(&self, what: &str, digits: usize) -> [String; 3] {
+        let ratio = (self.etcd > 0.0).then(|| format!("{:.2}", self.quorate / self.etcd));
+        [what.to_owned(), self.cell(digits), ratio.unwrap_or_default()]
+    }
+
+    fn fold(pairs: impl Iterator<Item = Self>, with: fn(f64, f64) -> f64) -> Self {
+        pairs.fold(Self { quorate: 0.0, etcd: 0.0 }, |all, one| Self {
+            quorate: with(all.quorate, one.quorate),
+            etcd: with(all.etcd, one.etcd),
+        })
     }
 }
 
 /// For people.
 pub(super) fn text(comparison: &Comparison) -> String {
-    let Comparison { etcd_version, ratios, long, quiet } = comparison;
-    let mut table = table(["what", "clients", "quorate", &format!("etcd {etcd_version}"), "ratio"]);
-    table.add_rows(ratios.iter().map(Ratio::row));
-    let Measured { clients, seconds, .. } = long.quorate.puts;
-    let longest = format!("longest put in {seconds:.0} s, ms");
-    let Quiet { sessions, seconds, .. } = quiet.quorate;
-    let entries = format!("log entries in {seconds:.0} quiet s");
-    table.add_rows([
-        long.row(&longest, clients, |long| milliseconds(long.puts.max_us)),
-        long.row("  puts/s", clients, |long| format!("{:.0}", long.puts.operations_per_second)),
-        long.row("  elections", clients, |long| long.elections.to_string()),
-        quiet.row(&entries, sessions, |quiet| quiet.log_entries.to_string()),
-        quiet.row("  busiest member, % of a core", sessions, |quiet| {
-            let costs = quiet.coordinators.iter().map(|cost| cost.cpu_percent);
-            format!("{:.2}", costs.fold(0.0, f64::max))
-        }),
-    ]);
+    let Comparison { etcd_version, floor, ratios, long, .. } = comparison;
+    let mut parts = vec![format!("All pairs and ratios are Quorate / etcd {etcd_version}.")];
     let rounds = || ratios.iter().flat_map(|ratio| &ratio.rounds);
-    let ours = long.quorate.puts.errors + rounds().map(|pair| pair.quorate.errors).sum::<u64>();
-    // etcd's puts stand in several lines, and count once.
-    let own = rounds().filter(|pair| pair.etcd.kind == pair.quorate.kind);
-    let theirs = long.etcd.puts.errors + own.map(|pair| pair.etcd.errors).sum::<u64>();
-    format!("{table}\n\nfailed requests: Quorate {ours}, etcd {theirs}")
+    if !ratios.is_empty() {
+        let head = ["row", "ops/s", "ratio", "p99 ms", "ratio", "cpu us/op", "ops/cpu ratio"];
+        parts.push(table(head).add_rows(ratios.iter().map(Ratio::row)).to_string());
+        let taken = rounds().map(|it| it.map(|turn| turn.other_store_cpu_percent.unwrap_or(0.0)));
+        let most = Pair::fold(taken, f64::max).cell(1);
+        parts.push(format!("lost to the waiting store in a turn: at most {most} % of a core"));
+    }
+    let once = measured_once(comparison);
+    if !once.is_empty() {
+        parts.push(table(["on fresh groups", "measured", "ratio"]).add_rows(once).to_string());
+    }
+    let Floor { sync_us, round_trip_us, write_at_leader_us, write_at_follower_us } = floor;
+    parts.push(format!(
+        "this machine: one sync {sync_us:.0} us, one loopback round trip {round_trip_us:.0} us\n\
+         a write needs {write_at_leader_us:.0} us at the leader (a sync, 2 round trips) and \
+         {write_at_follower_us:.0} us at a follower (a sync, 3)"
+    ));
+    let errors = rounds().map(|pair| pair.map(|turn| float(turn.measured.errors)));
+    let errors = errors.chain(long.iter().map(|pair| pair.map(|long| float(long.puts.errors))));
+    let Pair { quorate, etcd } = Pair::fold(errors, |all, one| all + one);
+    parts.push(format!("failed requests: Quorate {quorate}, etcd {etcd}"));
+    parts.join("\n\n")
+}
+
+fn measured_once(comparison: &Comparison) -> Vec<[String; 3]> {
+    let mut rows = Vec::new();
+    if let Some(quiet) = &comparison.quiet {
+        let Quiet { sessions, seconds, .. } = quiet.quorate;
+        let what = format!("log entries in {seconds:.0} s with {sessions} idle sessions");
+        let most = |it: &Quiet| it.coordinators.iter().map(|it| it.cpu_percent).fold(0.0, f64::max);
+        rows.push(quiet.map(|quiet| float(quiet.log_entries)).row(&what, 0));
+        rows.push(quiet.map(most).row("  busiest member, % of a core", 2));
+    }
+    if let Some(long) = &comparison.long {
+        let Measured { clients, seconds, .. } = long.quorate.puts;
+        let what = format!("longest put of {clients} clients in {seconds:.0} s, ms");
+        rows.extend([
+            long.map(|long| float(long.puts.max_us) / 1e3).row(&what, 1),
+            long.map(|long| float(long.puts.p99_us) / 1e3).row("  p99, ms", 1),
+            long.map(|long| long.puts.operations_per_second).row("  puts/s", 0),
+            long.map(|long| float(long.elections)).row("  elections", 0),
+        ]);
+    }
+    for memory in comparison.idle.iter().chain(&comparison.memory) {
+        let what = match memory.quorate.keys {
+            0 => String::from("memory of an idle member, MB"),
+            keys => format!("memory of a member with {keys} keys, MB"),
+        };
+        rows.push(memory.map(|memory| float(memory.resident_bytes) / 1e6).row(&what, 1));
+        rows.push(memory.map(|memory| float(memory.peak_bytes) / 1e6).row("  peak", 1));
+    }
+    rows
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bench::compare::Row;
 
-    fn ratio(rates: &[(f64, f64)]) -> Option<Ratio> {
-        let at = |operations_per_second| Measured { operations_per_second, ..Measured::default() };
-        Ratio::of(rates.iter().map(|rate| Pair { quorate: at(rate.0), etcd: at(rate.1) }).collect())
+    /// Latency and processor time fall as the rate rises.
+    fn ratio(rates: &[(u64, u64)]) -> Option<Ratio> {
+        let at = |rate| {
+            let (operations_per_second, p99_us) = (float(rate), 180_000 / rate);
+            let measured = Measured { operations_per_second, p99_us, ..Measured::default() };
+            Turn { measured, cpu_us: Some(float(900 / rate)), ..Turn::default() }
+        };
+        let rounds = rates.iter().map(|rate| Pair { quorate: at(rate.0), etcd: at(rate.1) });
+        Ratio::of(Row::Puts1.load()?, rounds.collect())
     }
 
     #[test]
     fn only_figures_of_one_round_are_divided() {
-        let odd = ratio(&[(10.0, 10.0), (20.0, 5.0), (90.0, 30.0)]).unwrap();
-        assert_eq!(odd.row()[2..], ["20", "10", "3.00 (1.00 to 4.00)"]);
-        let even = ratio(&[(10.0, 10.0), (20.0, 10.0)]).unwrap();
-        assert_eq!(even.row()[4], "1.50 (1.00 to 2.00)");
+        let odd = ratio(&[(10, 10), (20, 5), (90, 30)]).unwrap().row();
+        assert_eq!(odd[..3], ["puts-1", "20 / 10", "3.00 (1.00 to 4.00)"]);
+        assert_eq!(odd[3..], ["9.00 / 18.00", "0.33", "45.0 / 90.0", "3.00"]);
+        let even = ratio(&[(10, 10), (20, 10)]).unwrap();
+        assert_eq!(even.row()[2], "1.50 (1.00 to 2.00)");
         assert!(ratio(&[]).is_none());
     }
 }

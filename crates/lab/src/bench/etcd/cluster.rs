@@ -5,18 +5,20 @@ use std::path::Path;
 use std::time::Duration;
 
 use console::Failure;
-use tokio::process::Command;
+use proto::etcdserverpb as pb;
 use tokio::time::Instant;
 
 use super::leader;
+use crate::bench::connection::{Connection, Method};
 use crate::group::{Home, MEMBERS, Process, wait};
 
 const PATIENCE: Duration = Duration::from_secs(30);
+const COMPACTED: &str = "required revision has been compacted";
+const KEPT_REVISIONS: i64 = 100_000;
 /// Everything else is etcd's default. It keeps as much history as Quorate does, and gets room for
 /// what piles up between two compactions.
-const FLAGS: [&str; 5] = [
+const FLAGS: [&str; 4] = [
     "--auto-compaction-mode=revision",
-    "--auto-compaction-retention=100000",
     "--quota-backend-bytes=8589934592",
     "--logger=zap",
     "--log-level=error",
@@ -28,19 +30,6 @@ pub(in crate::bench) struct Cluster {
     pub(in crate::bench) addresses: client::Endpoints,
     pub(in crate::bench) processes: Vec<Process>,
     home: Home,
-}
-
-/// The version that this program reports.
-pub(in crate::bench) async fn version(program: &Path) -> Result<String, Failure> {
-    let refuse = |why: &dyn std::fmt::Display| {
-        let remedy = "install etcd (Debian: etcd-server), or give its path to --against-etcd";
-        Failure::usage(format!("cannot run {}: {why}; {remedy}", program.display()))
-    };
-    let said = Command::new(program).arg("--version").kill_on_drop(true).output().await;
-    let said = said.map_err(|error| refuse(&error))?.stdout;
-    let said = String::from_utf8_lossy(&said);
-    let version = said.lines().find_map(|line| line.strip_prefix("etcd Version: "));
-    version.map(str::to_owned).ok_or_else(|| refuse(&"it is not etcd"))
 }
 
 impl Cluster {
@@ -62,6 +51,7 @@ impl Cluster {
                 format!("--listen-peer-urls=http://{peer}"),
                 format!("--initial-advertise-peer-urls=http://{peer}"),
                 format!("--initial-cluster={all}"),
+                format!("--auto-compaction-retention={KEPT_REVISIONS}"),
             ];
             let mut arguments = vec!["--data-dir".into(), home.directory().join(&name).into()];
             arguments.extend(own.map(OsString::from));
@@ -85,15 +75,25 @@ impl Cluster {
         Ok(())
     }
 
-    /// Ends all at once: their data is not needed again.
-    pub(in crate::bench) async fn kill(&mut self) {
-        // What cannot be killed is gone already.
-        let _ended = futures::future::join_all(self.processes.iter_mut().map(Process::kill)).await;
+    /// Does now what its timer would do within five minutes, perhaps in the other store's turn.
+    pub(in crate::bench) async fn compact(&self) -> Result<(), Failure> {
+        let (address, status) = leader(&self.addresses).await?;
+        let revision = status.header.unwrap_or_default().revision.saturating_sub(KEPT_REVISIONS);
+        if revision <= 0 {
+            return Ok(());
+        }
+        let mut connection = Connection::open(&address, self.addresses.credentials()).await?;
+        let request = pb::CompactionRequest { revision, physical: true };
+        match connection.call::<pb::CompactionResponse>(Method::Compact, &request).await {
+            Err(failure) if failure.reason().is_some_and(|it| it.ends_with(COMPACTED)) => Ok(()),
+            answer => answer.map(drop),
+        }
     }
 
-    /// Ends all, and leaves the directory.
+    /// Ends all at once, and leaves the directory: their data is not needed again.
     pub(in crate::bench) async fn stop(mut self) {
-        self.kill().await;
+        // What cannot be killed is gone already.
+        let _ended = futures::future::join_all(self.processes.iter_mut().map(Process::kill)).await;
         self.home.leave();
     }
 }

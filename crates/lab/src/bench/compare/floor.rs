@@ -1,0 +1,77 @@
+//! What a replicated write takes on this machine before any store has computed anything.
+
+use std::io::{self, Read, Seek, Write};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use console::Failure;
+use serde::Serialize;
+
+/// About a put, on the wire and in a log.
+const MESSAGE_BYTES: usize = 512;
+const SAMPLES: usize = 1_000;
+/// A slow disk gives fewer samples.
+const ENOUGH: Duration = Duration::from_millis(500);
+
+/// Medians.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Floor {
+    pub(super) sync_us: f64,
+    pub(super) round_trip_us: f64,
+    /// Client to leader, leader to follower, and one sync: the members sync at the same time.
+    pub(super) write_at_leader_us: f64,
+    /// One more round trip, to forward it.
+    pub(super) write_at_follower_us: f64,
+}
+
+pub(super) async fn measure(directory: &Path) -> Result<Floor, Failure> {
+    let place = directory.to_owned();
+    let measured = net::host::spawn_blocking(move || Ok((sync_us(&place)?, round_trip_us()?)));
+    let measured = measured.await.map_err(io::Error::other).and_then(|both| both);
+    let (sync_us, round_trip_us) = measured.map_err(|error| {
+        Failure::failed(format!("cannot time the disk of --data-dir and the loopback: {error}"))
+    })?;
+    let [write_at_leader_us, write_at_follower_us] =
+        [2.0, 3.0].map(|trips| sync_us + trips * round_trip_us);
+    Ok(Floor { sync_us, round_trip_us, write_at_leader_us, write_at_follower_us })
+}
+
+/// The cheapest kind: the blocks exist already, so no metadata has to be made durable.
+fn sync_us(directory: &Path) -> io::Result<f64> {
+    let mut file = tempfile::NamedTempFile::new_in(directory)?;
+    (0..SAMPLES).try_for_each(|_| file.write_all(&[0; MESSAGE_BYTES]))?;
+    file.as_file().sync_all()?;
+    file.rewind()?;
+    median_us(&mut || {
+        file.write_all(&[1; MESSAGE_BYTES])?;
+        file.as_file().sync_data()
+    })
+}
+
+fn round_trip_us() -> io::Result<f64> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let mut near = TcpStream::connect(listener.local_addr()?)?;
+    let (mut far, _) = listener.accept()?;
+    for end in [&near, &far] {
+        end.set_nodelay(true)?;
+        end.set_read_timeout(Some(Duration::from_secs(10)))?;
+    }
+    let mut message = [0; MESSAGE_BYTES];
+    // It exits when the near end closes.
+    std::thread::Builder::new().spawn(move || {
+        while far.read_exact(&mut message).and_then(|()| far.write_all(&message)).is_ok() {}
+    })?;
+    median_us(&mut || near.write_all(&message).and_then(|()| near.read_exact(&mut message)))
+}
+
+fn median_us(work: &mut dyn FnMut() -> io::Result<()>) -> io::Result<f64> {
+    let (mut times, until) = (Vec::new(), Instant::now() + ENOUGH);
+    while times.is_empty() || (times.len() < SAMPLES && Instant::now() < until) {
+        let begun = Instant::now();
+        work()?;
+        times.push(begun.elapsed().as_secs_f64() * 1e6);
+    }
+    times.sort_by(f64::total_cmp);
+    Ok(times[times.len() / 2])
+}
