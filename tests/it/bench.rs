@@ -46,6 +46,9 @@ fn what_cannot_be_measured_is_refused_with_the_cause() {
         ("--spawn --against-etcd ./none", "install etcd"),
         ("--spawn --against-etcd true", "it is not etcd"),
         ("--spawn --against-etcd --round-duration 0s", "at least 100ms"),
+        ("--spawn --against-etcd --rows puts", "puts-1-follower"),
+        ("--spawn --short", "--against-etcd"),
+        ("--spawn --program true", "it is not quorate"),
         ("--spawn --duration 500000000000y", "at most"),
     ] {
         let output = bench(arguments);

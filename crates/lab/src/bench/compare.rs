@@ -27,6 +27,8 @@ use super::{Bench, acks, load, programs, quiet, spawn};
 use crate::group::Home;
 
 const LONG_CLIENTS: u32 = 1_024;
+/// So long the disk must not have stalled before the search for the longest put.
+const CALM: Duration = Duration::from_secs(6);
 const QUIET_SESSIONS: u32 = 1_000;
 /// So often a turn is begun before changes of leader end the comparison.
 const ATTEMPTS: u32 = 3;
@@ -74,9 +76,14 @@ impl Contest<'_> {
         let rows = Row::chosen(&arguments.rows, arguments.short);
         let floor = floor::measure(&arguments.data_dir).await?;
         let mut found = Comparison { etcd_version, floor, ..Comparison::default() };
-        let loads: Vec<Load> = rows.iter().filter_map(|row| row.load()).collect();
+        let mut loads: Vec<Load> = rows.iter().filter_map(|row| row.load()).collect();
+        // These start and kill group after group, which would disturb the turns that follow.
+        let acks = loads.iter().position(|it| it.row == Row::Acks).map(|at| (at, loads.remove(at)));
         if !loads.is_empty() {
             found.ratios = self.rounds(&loads).await?;
+        }
+        if let Some((at, acks)) = acks {
+            found.ratios.splice(at..at, self.rounds(&[acks]).await?);
         }
         for row in rows.into_iter().filter(|row| row.load().is_none()) {
             let _shown = Progress::spinner(self.output, &format!("measuring {}", row.name()));
@@ -213,6 +220,10 @@ impl Contest<'_> {
         let shape =
             Shape { duration, warm_up: Duration::ZERO, ..self.arguments.shape(LONG_CLIENTS) };
         store.rest().await;
+        if !floor::calm_disk(&self.arguments.data_dir, CALM.min(duration / 5)).await? {
+            let name = store.name();
+            self.output.note(&format!("the idle disk stalls: {name}'s longest put may show that"));
+        }
         let (term, addresses) = (store.term().await?, store.addresses()?);
         let puts = etcd::run(Access::Put, self.arguments.key_space(), shape, &addresses).await?;
         Ok(Long { puts, elections: store.term().await?.saturating_sub(term) })

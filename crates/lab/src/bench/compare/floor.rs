@@ -13,6 +13,8 @@ const MESSAGE_BYTES: usize = 512;
 const SAMPLES: usize = 1_000;
 /// A slow disk gives fewer samples.
 const ENOUGH: Duration = Duration::from_millis(500);
+const STALL: Duration = Duration::from_millis(40);
+const CALM_ATTEMPTS: u32 = 10;
 
 /// Medians.
 #[derive(Debug, Default, Serialize)]
@@ -26,15 +28,41 @@ pub(super) struct Floor {
 }
 
 pub(super) async fn measure(directory: &Path) -> Result<Floor, Failure> {
-    let place = directory.to_owned();
-    let measured = net::host::spawn_blocking(move || Ok((sync_us(&place)?, round_trip_us()?)));
-    let measured = measured.await.map_err(io::Error::other).and_then(|both| both);
-    let (sync_us, round_trip_us) = measured.map_err(|error| {
-        Failure::failed(format!("cannot time the disk of --data-dir and the loopback: {error}"))
-    })?;
+    let (sync_us, round_trip_us) =
+        probe(directory, |place| Ok((sync_us(place)?, round_trip_us()?))).await?;
     let [write_at_leader_us, write_at_follower_us] =
         [2.0, 3.0].map(|trips| sync_us + trips * round_trip_us);
     Ok(Floor { sync_us, round_trip_us, write_at_leader_us, write_at_follower_us })
+}
+
+/// Waits until no sync has stalled for so long; false if that does not happen. A virtual machine
+/// that returns the memory of killed processes to its host stalls its disk again and again.
+pub(super) async fn calm_disk(directory: &Path, length: Duration) -> Result<bool, Failure> {
+    let (begun, mut stalled) = (Instant::now(), Instant::now());
+    while stalled.elapsed() < length && begun.elapsed() < length * CALM_ATTEMPTS {
+        let sent = Instant::now();
+        probe(directory, |place| {
+            let mut file = tempfile::tempfile_in(place)?;
+            file.write_all(&[1]).and_then(|()| file.sync_data())
+        })
+        .await?;
+        if sent.elapsed() > STALL {
+            stalled = Instant::now();
+        }
+        tokio::time::sleep(STALL / 4).await;
+    }
+    Ok(stalled.elapsed() >= length)
+}
+
+async fn probe<T: Send + 'static>(
+    directory: &Path,
+    work: fn(&Path) -> io::Result<T>,
+) -> Result<T, Failure> {
+    let place = directory.to_owned();
+    let done = net::host::spawn_blocking(move || work(&place)).await;
+    done.map_err(io::Error::other).and_then(|found| found).map_err(|error| {
+        Failure::failed(format!("cannot time the disk of --data-dir and the loopback: {error}"))
+    })
 }
 
 /// The cheapest kind: the blocks exist already, so no metadata has to be made durable.
