@@ -11,7 +11,7 @@ pub use crate::digest::Sum;
 pub use crate::index::Index;
 pub use crate::invariants::check_records;
 pub use crate::keys::stored::Records as KeysRecords;
-pub use crate::maps::{alternating, from_sorted};
+pub use crate::maps::from_sorted;
 pub use crate::serving::tables::Records;
 pub use crate::settings::similar::unknown;
 pub use crate::state::tables::{Scalars, Tables};

@@ -47,7 +47,7 @@ pub use channels::{channel, decision};
 pub use machine::{command, event, level, outcome, snapshot};
 pub use workers::node;
 
-pub(crate) use base::{digest, maps};
+pub(crate) use base::{digest, maps, tree};
 pub(crate) use channels::{ack, deadline, directive, effect, index, place, release, watch};
 pub(crate) use machine::{invariants, retry, state, tx};
 pub(crate) use workers::{cleaner, freeze, session};
@@ -58,4 +58,5 @@ pub use directive::{Directive, DirectiveKind, desired_digest, directives_for};
 pub use index::PhaseCounts;
 pub use invariants::{Violation, check};
 pub use state::{Leader, NotCandidate, Remembered, State};
+pub use tree::map::DenseMap;
 pub use tx::Context;

@@ -5,15 +5,14 @@ use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::vec::IntoIter;
 
-use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use proto::v1;
 use proto::v1::item_key::Item as Wire;
-use state::State;
 use state::epoch::{AssignmentEpoch, Revision};
 use state::ids::{NodeId, ReplicaId};
 use state::items::counts::Told;
 use state::items::{Item, ItemAck, ItemKey, ItemResult, ShardKey, ViewAck};
+use state::{DenseMap, State};
 
 use crate::convert::items;
 use crate::limits;
@@ -36,7 +35,7 @@ struct Channel {
 /// The set a stream holds.
 #[derive(Debug, Default)]
 pub struct ItemOutbox {
-    told: Option<(Revision, OrdMap<ItemKey, Told>)>,
+    told: Option<(Revision, DenseMap<ItemKey, Told>)>,
     channels: BTreeMap<ItemKey, Channel>,
     nameless: Vec<ItemAck>,
 }
@@ -57,7 +56,7 @@ pub struct Pieces {
     done: bool,
 }
 
-fn items_of(state: &State, node: NodeId) -> OrdMap<ItemKey, Told> {
+fn items_of(state: &State, node: NodeId) -> DenseMap<ItemKey, Told> {
     state.node_items(node).map(|items| items.items.clone()).unwrap_or_default()
 }
 
@@ -75,7 +74,7 @@ impl ItemOutbox {
     pub fn update(&mut self, state: &State, node: NodeId) -> Pieces {
         let present = items_of(state, node);
         let (full, from, held) = match self.told.take() {
-            None => (true, Revision::default(), OrdMap::new()),
+            None => (true, Revision::default(), DenseMap::default()),
             Some((from, held)) => (false, from, held),
         };
         let mut lines = Vec::new();

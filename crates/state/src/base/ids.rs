@@ -4,6 +4,7 @@
 
 use alloc::string::String;
 use alloc::sync::Arc;
+use core::borrow::Borrow;
 use core::fmt;
 
 use serde::{Deserialize, Serialize, Serializer};
@@ -188,6 +189,12 @@ impl GroupName {
 
 /// Name of the resource group that always exists.
 pub const DEFAULT_GROUP: &str = "__default_resource_group";
+
+impl Borrow<str> for Text {
+    fn borrow(&self) -> &str {
+        &self.0
+    }
+}
 
 impl Default for Text {
     fn default() -> Self {

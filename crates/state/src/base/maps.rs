@@ -72,6 +72,17 @@ impl Number for u64 {
     }
 }
 
+/// A map that can be built from records that ascend by key.
+pub(crate) trait FromSorted<K, V> {
+    fn from_sorted(sorted: impl IntoIterator<Item = (K, V)>) -> Self;
+}
+
+impl<K: Ord + Clone, V: Clone> FromSorted<K, V> for OrdMap<K, V> {
+    fn from_sorted(sorted: impl IntoIterator<Item = (K, V)>) -> Self {
+        from_sorted(sorted)
+    }
+}
+
 /// How far the records that fill leaves stay behind those that make them split: more than the last
 /// leaf can hold, and few enough that the leaves are still in the cache of the processor.
 const BEHIND: usize = 32;
@@ -97,9 +108,4 @@ pub fn from_sorted<K: Ord + Clone, V: Clone>(
         map.insert(key, value);
     }
     map
-}
-
-/// Ascending keys in an order that fills leaves.
-pub fn alternating<T>(sorted: &[T]) -> impl Iterator<Item = &T> {
-    sorted.iter().step_by(2).chain(sorted.iter().skip(1).step_by(2))
 }

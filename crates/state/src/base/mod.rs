@@ -7,3 +7,4 @@ pub mod ids;
 pub mod limits;
 pub(crate) mod maps;
 pub mod octets;
+pub(crate) mod tree;

@@ -46,6 +46,15 @@ const SHOWN_MAX: usize = 64;
 /// since keys under one prefix differ at their end.
 impl fmt::Display for Octets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Apply names the key of each put, and nearly all are short and plain.
+        let is_plain =
+            |byte: &u8| matches!(byte, b' '..=b'~') & !matches!(byte, b'"' | b'\'' | b'\\');
+        if self.len() <= 2 * SHOWN_MAX
+            && self.iter().fold(true, |all, byte| all & is_plain(byte))
+            && let Ok(text) = str::from_utf8(self)
+        {
+            return f.write_str(text);
+        }
         let (start, rest) = self.0.split_at(fitting(self.0.iter()));
         let (left_out, end) = rest.split_at(rest.len().saturating_sub(fitting(rest.iter().rev())));
         let (start, end) = (start.escape_ascii(), end.escape_ascii());

@@ -13,7 +13,6 @@ use crate::ids::{CollectionId, PartitionId, SegmentId, Text};
 use crate::items::counts::range_of;
 use crate::items::{CopyKey, Item, Leaving};
 use crate::level;
-use crate::maps::alternating;
 use crate::serving::Writer;
 
 /// What the event of this handler changes.
@@ -90,7 +89,7 @@ impl Writer<'_> {
     ) {
         let Some(found) = self.query.collections.get(&collection).cloned() else { return };
         let mut changed = false;
-        for spec in alternating(put) {
+        for spec in put {
             changed |= self.put_sealed(collection, &found, spec);
         }
         for spec in grow {

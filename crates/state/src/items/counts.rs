@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use imbl::{OrdMap, OrdSet};
 
+use crate::DenseMap;
 use crate::catalog::{Segment, SegmentKey};
 use crate::epoch::{AssignmentEpoch, Timestamp};
 use crate::ids::{ChannelName, CollectionId, GroupName, NodeId, ReplicaId, Shard, Text};
@@ -25,7 +26,7 @@ pub struct Told {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeItems {
     /// Everything it is told.
-    pub items: OrdMap<ItemKey, Told>,
+    pub items: DenseMap<ItemKey, Told>,
     /// Memory of all of it, in bytes: served, being loaded, not yet released.
     pub bytes: u64,
     /// Memory of what is no longer wanted there, in bytes; part of the above.

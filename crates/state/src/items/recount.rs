@@ -16,7 +16,7 @@ use crate::items::{Assignment, Item, ItemKey, Place};
 use crate::loads::Load;
 use crate::loads::replica::Replica;
 use crate::maps;
-use crate::maps::Change;
+use crate::maps::{Change, FromSorted};
 use crate::serving::tables::Serving;
 
 /// What is gathered on the way.
@@ -101,7 +101,7 @@ impl Gathered {
 
     fn into(self, counts: &mut Counts) {
         let nodes = self.nodes.into_iter().map(|(node, (mut items, told))| {
-            items.items = maps::from_sorted(told);
+            items.items = FromSorted::from_sorted(told);
             (node, items)
         });
         counts.nodes = maps::from_sorted(nodes);

@@ -7,9 +7,9 @@ use core::ops::Range;
 
 use super::command::KeyRange;
 use super::record::{Change, ChangeId, KeyRevision};
-use super::tree::{Marks, Record, Tree};
 use crate::digest::Hashed;
 use crate::octets::Octets;
+use crate::tree::{Marks, Record, Tree};
 
 pub(super) type Logged = (ChangeId, Hashed<Arc<Change>>);
 
@@ -23,30 +23,24 @@ pub(super) struct ChangeIndex(pub(super) Tree<Indexed>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Indexed {
-    pub(super) place: (Octets, ChangeId),
+    /// The fields of its [`ChangeId`], apart so that `growth` fits into the padding.
+    revision: KeyRevision,
+    order: u32,
     pub(super) change: Arc<Change>,
     /// By how much it has raised the number of keys; here so that counting follows no pointer.
     pub(super) growth: i8,
 }
 
-impl Record for Logged {
-    type Key = ChangeId;
-
-    fn key(&self) -> &ChangeId {
-        &self.0
-    }
-}
-
 impl Record for Indexed {
     type Key = (Octets, ChangeId);
 
-    fn key(&self) -> &Self::Key {
-        &self.place
+    fn key(&self) -> Self::Key {
+        (self.change.key.clone(), self.at())
     }
 
     /// Its revision, and the same again if it has created or deleted its key.
     fn marks(&self) -> Marks {
-        let revision = self.place.1.revision.0;
+        let revision = self.revision.0;
         [revision, if self.growth == 0 { 0 } else { revision }]
     }
 }
@@ -54,7 +48,11 @@ impl Record for Indexed {
 impl Indexed {
     pub(super) fn new(at: ChangeId, change: Arc<Change>) -> Self {
         let growth = i8::from(change.after.is_some()).wrapping_sub(change.before.is_some().into());
-        Self { place: (change.key.clone(), at), change, growth }
+        Self { revision: at.revision, order: at.order, change, growth }
+    }
+
+    pub(super) const fn at(&self) -> ChangeId {
+        ChangeId { revision: self.revision, order: self.order }
     }
 }
 
@@ -123,24 +121,28 @@ impl ChangeIndex {
     pub(super) fn of(log: &ChangeLog) -> Self {
         let index = |(at, change): (&ChangeId, &Arc<Change>)| Indexed::new(*at, Arc::clone(change));
         let mut all: Vec<Indexed> = log.iter().map(index).collect();
-        all.sort_by(|one, other| one.place.cmp(&other.place));
+        all.sort_by(|one, other| (&one.change.key, one.at()).cmp(&(&other.change.key, other.at())));
         Self(all.into_iter().collect())
     }
 
     pub(super) fn positions(&self, keys: &KeyRange) -> Range<usize> {
-        let start = self.0.seek(|(key, _)| *key < keys.key).0;
-        start..self.0.seek(|(key, _)| keys.reaches(key)).0.max(start)
+        let start = self.count_before(|key, _| *key < keys.key);
+        start..self.count_before(|key, _| keys.reaches(key)).max(start)
     }
 
     /// Where this change is, or belongs.
     pub(super) fn position(&self, key: &Octets, at: ChangeId) -> usize {
-        self.0.seek(|place| (&place.0, place.1) < (key, at)).0
+        self.count_before(|other, then| (other, then) < (key, at))
+    }
+
+    fn count_before(&self, is_before: impl Fn(&Octets, ChangeId) -> bool) -> usize {
+        self.0.seek_by(|(key, at)| is_before(key, *at), |it| is_before(&it.change.key, it.at())).0
     }
 
     /// The first change of a key after a revision.
     pub(super) fn first_after(&self, key: &Octets, revision: KeyRevision) -> Option<&Change> {
         let start = self.position(key, ChangeId { revision: revision.next(), order: 0 });
         let found = self.0.range(start..self.0.len()).next()?;
-        (found.place.0 == *key).then_some(&*found.change)
+        (found.change.key == *key).then_some(&*found.change)
     }
 }

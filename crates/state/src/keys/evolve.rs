@@ -25,7 +25,7 @@ impl Writer<'_> {
         match event {
             KeysEvent::KeyPut { at, key, value, lease, held, .. } => {
                 let change = self.keys.put_entry(self.sum, key, |before| Entry {
-                    value: value.clone(),
+                    value: value.clone().into(),
                     created: before.map_or(at.revision, |before| before.created),
                     modified: at.revision,
                     version: before.map_or(1, |before| before.version.saturating_add(1)),

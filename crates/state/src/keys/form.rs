@@ -33,8 +33,11 @@ impl Transaction {
         let Some(whole) = self.parts.first() else { return Err(KeysRejection::Parts) };
         // etcd sees no conflict between a put and a delete without an end.
         let ignores_open = state.level() >= level::WHOLE_ETCD;
-        writes(self, &whole.success, ignores_open)?;
-        writes(self, &whole.failure, ignores_open)?;
+        for branch in [&whole.success, &whole.failure] {
+            if branch.len() > 1 || self.parts.len() > 1 {
+                writes(self, branch, ignores_open)?;
+            }
+        }
         Ok(())
     }
 }

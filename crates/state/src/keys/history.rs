@@ -11,7 +11,7 @@ use crate::digest::{Sum, Table};
 use crate::octets::Octets;
 
 /// What a change takes in memory beyond [`size`]: it is in two trees.
-const INDEXED_BYTES: u64 = 256;
+pub(crate) const INDEXED_BYTES: u64 = 256;
 
 /// A change in the lean format: what the key held before, and whether it exists afterwards. What it
 /// holds then is in its next change, or in the key space.
@@ -102,7 +102,7 @@ impl History {
             }
         }
         if is_bulk {
-            let kept = self.index.0.iter().filter(|it| it.place.1.revision >= revision);
+            let kept = self.index.0.iter().filter(|it| it.at().revision >= revision);
             self.index.0 = kept.cloned().collect();
         }
         self.log.0.remove(0..count);
@@ -141,7 +141,7 @@ impl History {
 
     /// None until it is lean.
     pub(super) fn lean_records(&self) -> impl Iterator<Item = LeanRef<'_>> {
-        self.index.0.iter().take_while(|_| self.is_lean).map(|it| lean(it.place.1, &it.change))
+        self.index.0.iter().take_while(|_| self.is_lean).map(|it| lean(it.at(), &it.change))
     }
 }
 

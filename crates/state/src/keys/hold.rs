@@ -23,7 +23,7 @@ pub(super) fn hold(
     if !unless_prefix.is_empty() && keys.with_prefix(unless_prefix).any(|found| other(&found)) {
         return Err(KeysRejection::PlaceTaken.into());
     }
-    let same = |entry: &Entry| entry.held && entry.value == *value;
+    let same = |entry: &Entry| entry.held && *entry.value == **value;
     if keys.get(key).is_some_and(|entry| same(entry)) {
         return ALREADY;
     }

@@ -128,7 +128,7 @@ impl Keys {
     /// See [`Import`].
     #[must_use]
     pub fn import(&self) -> Option<Import> {
-        let (counter, _) = self.counters.get_next(&Counter::Import(Import::NEW))?;
+        let (counter, _) = self.counters.range(Counter::Import(Import::NEW)..).next()?;
         if let Counter::Import(import) = counter { Some(*import) } else { None }
     }
 
@@ -154,7 +154,7 @@ impl Keys {
     /// The greatest key.
     #[must_use]
     pub fn last_key(&self) -> Option<&Octets> {
-        self.entries.seek(|_| true).1.map(|(key, _)| key)
+        self.entries.last_before(|_| true).map(|(key, _)| key)
     }
 }
 
@@ -315,7 +315,7 @@ fn follow(tx: &mut Tx<'_>, Copied { at, key, entry }: &Copied) {
         return;
     }
     match entry {
-        Some(entry) => write(tx, &mut at, key, entry.value.clone(), (entry.lease, false)),
+        Some(entry) => write(tx, &mut at, key, entry.value.to_octets(), (entry.lease, false)),
         None if keys.get(key).is_some() => delete(tx, &mut at, alloc::vec![key.clone()]),
         None => {}
     }

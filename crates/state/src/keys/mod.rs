@@ -28,7 +28,7 @@ mod retention;
 pub(crate) mod stored;
 pub(crate) mod tables;
 mod transact;
-mod tree;
+mod value;
 
 pub use alarm::{Alarm, AlarmKind};
 pub use answer::{Answer, KeysAnswer, Pair, RangeAnswer, TransactionAnswer};
@@ -36,12 +36,14 @@ pub use changes::ChangeLog;
 pub use events::{KeysEvent, LeaseEnd};
 pub(crate) use evolve::Writer;
 pub use fingerprint::Fingerprint;
+pub(crate) use history::INDEXED_BYTES;
 pub(crate) use invariants::OF_KEYS;
 pub use noting::Observation;
 pub use range::{Found, Scan};
 pub(crate) use retention::Retention;
 pub(crate) use stored::Records;
 pub use tables::{Keys, Leases, size};
+pub use value::Value;
 
 use crate::level;
 use crate::tx::{Handled, Tx};

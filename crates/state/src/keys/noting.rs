@@ -128,7 +128,7 @@ fn ended(keys: &Keys, key: &Octets, entry: &Entry, cause: Option<LeaseEnd>) -> O
     Some(Happening::Ended {
         key: key.clone(),
         lease,
-        session: if is_short { entry.value.clone() } else { Octets::default() },
+        session: if is_short { entry.value.to_octets() } else { Octets::default() },
         cause,
         disconnected_at: keys.disconnected_at(lease),
         silent_ms: keys.lease(lease)?.silent_ms,

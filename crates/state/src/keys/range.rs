@@ -12,8 +12,8 @@ use super::command::{Field, KeyRange, Order, RangeQuery};
 use super::record::{Entry, KeyRevision};
 use super::reject::KeysRejection;
 use super::tables::{Entries, Keys};
-use super::tree::Iter;
 use crate::octets::Octets;
+use crate::tree::Iter;
 
 /// A key that a scan has found.
 pub type Found<'a> = (&'a Octets, &'a Arc<Entry>);
@@ -54,8 +54,8 @@ impl Keys {
         let found = index.0.marked(index.positions(keys), [since.0.saturating_sub(1), i64::MIN]);
         let mut found: Vec<&Indexed> = found.take(max.saturating_add(1)).collect();
         (found.len() <= max).then(|| {
-            found.sort_by_key(|it| it.place.1);
-            found.into_iter().map(|it| (it.place.1, Arc::clone(&it.change))).collect()
+            found.sort_by_key(|it| it.at());
+            found.into_iter().map(|it| (it.at(), Arc::clone(&it.change))).collect()
         })
     }
 
@@ -104,6 +104,10 @@ impl Keys {
     }
 
     pub(super) fn positions(&self, keys: &KeyRange) -> Range<usize> {
+        if keys.is_one() {
+            let (end, last) = self.entries.seek(|key| *key <= keys.key);
+            return end.saturating_sub(last.is_some_and(|(key, _)| *key == keys.key).into())..end;
+        }
         let start = self.entries.seek(|key| *key < keys.key).0;
         start..self.entries.seek(|key| keys.reaches(key)).0.max(start)
     }
@@ -155,7 +159,7 @@ impl Scan {
     /// How many keys the range has, whatever the limit and the filters.
     #[must_use]
     pub fn count(&self) -> usize {
-        if self.query.keys.is_one() {
+        if self.query.keys.is_one() && self.later_changes > 0 {
             return self.keys().flatten().count();
         }
         let growth: isize = self.created_or_deleted().map(|it| isize::from(it.growth)).sum();
@@ -212,11 +216,11 @@ impl Scan {
         let mut changed = directed(self.created_or_deleted(), descends).peekable();
         let mut last = None;
         let all = iter::from_fn(move || {
-            let other = changed.peek().map(|it| &it.place.0);
+            let other = changed.peek().map(|it| &it.change.key);
             let is_first = |key: &Octets| other.is_none_or(|other| (key < other) != descends);
             let (key, entry) = match present.next_if(|(key, _)| is_first(key)) {
                 Some((key, entry)) => (key, Some(&entry.value)),
-                None => (&changed.next()?.place.0, None),
+                None => (&changed.next()?.change.key, None),
             };
             let entry = match entry {
                 Some(entry) if wanted.0 <= 0 || entry.modified <= wanted => Some(entry),

@@ -6,6 +6,7 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::value::Value;
 use crate::epoch::Revision;
 use crate::octets::Octets;
 
@@ -59,7 +60,7 @@ impl fmt::Display for LeaseRef {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
     /// Opaque.
-    pub value: Octets,
+    pub value: Value,
     /// Write that made the key; anew after each delete.
     pub created: KeyRevision,
     /// Last write to it.

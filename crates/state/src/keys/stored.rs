@@ -14,6 +14,7 @@ use super::tables::{Counter, Derived, Keys};
 use crate::codec::CodecError;
 use crate::digest::{Sum, Table};
 use crate::level;
+use crate::maps::FromSorted;
 use crate::octets::Octets;
 use crate::snapshot::{self, LEAN_CHANGES, NOTES, Out};
 
@@ -49,7 +50,9 @@ impl Keys {
             entries: records.entries.into_iter().map(|(key, entry)| (key, entry.into())).collect(),
             history,
             leases: crate::maps::from_sorted(records.leases),
-            counters: records.counters.into_iter().collect(),
+            counters: FromSorted::from_sorted(
+                records.counters.into_iter().map(|(name, it)| (name, it.into())),
+            ),
             notes: records.notes.into_iter().collect(),
             derived: Derived::default(),
         };

@@ -14,9 +14,10 @@ use super::diary::{Note, NoteId};
 use super::history::History;
 use super::import::Import;
 use super::record::{Change, ChangeId, Entry, KeyRevision, Lease, LeaseId};
-use super::tree::{Record, Tree};
+use crate::DenseMap;
 use crate::digest::{Hashed, Sum, Table};
 use crate::octets::Octets;
+use crate::tree::Tree;
 
 /// What one record takes beside its bytes, about.
 const RECORD_BYTES: usize = 128;
@@ -50,21 +51,13 @@ pub enum Counter {
 
 pub(super) type Entries = Tree<(Octets, Hashed<Arc<Entry>>)>;
 
-impl Record for (Octets, Hashed<Arc<Entry>>) {
-    type Key = Octets;
-
-    fn key(&self) -> &Octets {
-        &self.0
-    }
-}
-
 /// All records of the key space and what is derived from them.
 #[derive(Debug, Clone, Default)]
 pub struct Keys {
     pub(super) entries: Entries,
     pub(super) history: History,
     pub(super) leases: OrdMap<LeaseId, Lease>,
-    pub(super) counters: OrdMap<Counter, Hashed<u64>>,
+    pub(super) counters: DenseMap<Counter, Hashed<u64>>,
     pub(super) notes: OrdMap<NoteId, Arc<Note>>,
     pub(super) derived: Derived,
 }
@@ -126,7 +119,7 @@ impl Keys {
     /// What a key holds.
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<&Arc<Entry>> {
-        let (found, entry) = self.entries.seek(|other| **other <= *key).1?;
+        let (found, entry) = self.entries.last_before(|other| **other <= *key)?;
         (**found == *key).then_some(&entry.value)
     }
 
@@ -183,7 +176,7 @@ impl Keys {
     pub fn history_of(&self, key: &[u8]) -> impl DoubleEndedIterator<Item = (ChangeId, &Change)> {
         let index = &self.history.index;
         let positions = index.positions(&super::command::KeyRange::one(key));
-        index.0.range(positions).map(|it| (it.place.1, &*it.change))
+        index.0.range(positions).map(|it| (it.at(), &*it.change))
     }
 
     /// All changes that are kept.

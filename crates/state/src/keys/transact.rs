@@ -158,16 +158,17 @@ impl Run<'_, '_> {
     }
 
     fn put(&mut self, put: &Put) -> Option<Pair> {
-        let before = self.tx.state().keys().get(&put.key).cloned();
         let past = self.past.filter(|_| self.tx.state().level() >= level::WHOLE_ETCD);
-        let kept = before.as_ref().or_else(|| past?.get(&put.key));
-        let value = put.value.clone().or_else(|| Some(kept?.value.clone())).unwrap_or_default();
+        let kept = || self.tx.state().keys().get(&put.key).or_else(|| past?.get(&put.key));
+        let value =
+            put.value.clone().or_else(|| Some(kept()?.value.to_octets())).unwrap_or_default();
         let lease = match put.lease {
             PutLease::None => None,
             PutLease::With(lease) => Some(lease),
-            PutLease::Keep => kept.and_then(|entry| entry.lease),
+            PutLease::Keep => kept().and_then(|entry| entry.lease),
         };
         write(self.tx, &mut self.at, &put.key, value, (lease, false));
+        let before = self.tx.key_changes.last().and_then(|(_, change)| change.before.clone());
         if before.is_none() {
             super::milvus::note_created(self.tx, &put.key);
         }

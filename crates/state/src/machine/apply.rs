@@ -2,9 +2,10 @@
 //! hands the command to the handler of its concern, and makes the outcome of what the handler
 //! emitted. What an event changes is in `evolve`.
 
-use alloc::format;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::fmt::Write;
 
 use crate::command::{Command, Request};
 use crate::event::{Event, EventRecord};
@@ -13,8 +14,8 @@ use crate::outcome::{Facts, Outcome, Receipt, Rejection};
 use crate::state::State;
 use crate::tx::{ALREADY, Context, Handled, Tx, Verdict};
 use crate::{
-    access, ack, cleaner, deadline, effect, freeze, keys, level, overrides, place, release, retry,
-    serving, session, settings, watch,
+    access, ack, cleaner, deadline, effect, freeze, keys, level, limits, overrides, place, release,
+    retry, serving, session, settings, watch,
 };
 
 impl State {
@@ -63,11 +64,13 @@ impl State {
     fn accept(&mut self, context: &Context, request: &Request, events: Vec<Event>) -> Receipt {
         assert!(!events.is_empty(), "{} was accepted without an event", request.command);
         self.witnessed(self.witness().next(self.revision(), self.now(), &events));
+        let mut cause = String::with_capacity(limits::TEXT_BYTES_MAX);
+        let _never_fails = write!(cause, "{}", request.command);
         let record = EventRecord {
             revision: self.revision(),
             at: self.now(),
             term: context.term,
-            caused_by: Text::cut(&format!("{}", request.command)),
+            caused_by: Text::cut(&cause),
             actor: request.actor.clone(),
             request_id: request.retry.map(|retry| retry.request_id),
             events,

@@ -86,7 +86,8 @@ pub struct State {
     choices: OrdMap<Text, Text>,
     cleaners: OrdMap<NodeName, Revision>,
     marks: OrdMap<Mark, Timestamp>,
-    query: Serving,
+    /// Shared whole: the state is cloned after each put, and these are dozens of maps.
+    query: Arc<Serving>,
     keys: Keys,
     users: OrdMap<UserName, User>,
     index: Index,
@@ -405,7 +406,13 @@ impl State {
         self.leader().started_at.plus_ms(self.policy().leader_grace_ms)
     }
 
-    pub(crate) const fn query(&self) -> &Serving {
+    /// A copy that keeps no keys alive. Only for comparing: its digest still counts them.
+    #[must_use]
+    pub fn without_keys(&self) -> Self {
+        Self { keys: Keys::default(), ..self.clone() }
+    }
+
+    pub(crate) fn query(&self) -> &Serving {
         &self.query
     }
 
@@ -428,7 +435,7 @@ impl State {
 
     /// The name set for a choice; none: its default holds.
     pub(crate) fn stored_setting(&self, setting: &str) -> Option<&Text> {
-        self.choices.get(&Text::cut(setting))
+        self.choices.get(setting)
     }
 
     /// The settings that are stored by name, with their values.

@@ -59,7 +59,7 @@ impl Writer<'_> {
             QueryEvent::LoadFailed { collection, reason } => self.load_failed(*collection, reason),
             QueryEvent::CollectionReleased { collection } => self.released(*collection),
             QueryEvent::ItemsPlaced { items, .. } => {
-                crate::maps::alternating(items).for_each(|item| self.placed(item));
+                items.iter().for_each(|item| self.placed(item));
             }
             QueryEvent::ItemsServed { node, keys } => {
                 keys.iter().for_each(|key| self.served(*node, *key));

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use imbl::OrdMap;
 
+use crate::DenseMap;
 use crate::catalog::{Collection, Database, Growing, Segment, SegmentKey};
 use crate::digest::{Sum, Table};
 use crate::epoch::Timestamp;
@@ -18,7 +19,7 @@ use crate::items::counts::Counts;
 use crate::items::{Assignment, CopyKey, ItemKey, Leaving, ShardKey, ShardView, SharedTrouble};
 use crate::loads::replica::Replica;
 use crate::loads::{FailedLoad, Load};
-use crate::maps::Change;
+use crate::maps::{Change, FromSorted};
 use crate::overrides::pause::Pause;
 use crate::overrides::pin::Pin;
 use crate::overrides::plan::{KeptPlan, PlanId};
@@ -30,14 +31,14 @@ use crate::overrides::usage::Usage;
 pub(crate) struct Serving {
     pub(crate) databases: OrdMap<Text, Arc<Database>>,
     pub(crate) collections: OrdMap<CollectionId, Arc<Collection>>,
-    pub(crate) segments: OrdMap<SegmentKey, Segment>,
+    pub(crate) segments: DenseMap<SegmentKey, Segment>,
     pub(crate) growing: OrdMap<SegmentKey, Growing>,
     pub(crate) groups: OrdMap<GroupName, Arc<GroupConfig>>,
     pub(crate) memberships: OrdMap<NodeId, GroupName>,
     pub(crate) loads: OrdMap<CollectionId, Arc<Load>>,
     pub(crate) failed: OrdMap<CollectionId, Arc<FailedLoad>>,
     pub(crate) replicas: OrdMap<ReplicaId, Arc<Replica>>,
-    pub(crate) items: OrdMap<ItemKey, Assignment>,
+    pub(crate) items: DenseMap<ItemKey, Assignment>,
     pub(crate) troubles: OrdMap<ItemKey, SharedTrouble>,
     pub(crate) leaving: OrdMap<CopyKey, Leaving>,
     pub(crate) views: OrdMap<ShardKey, ShardView>,
@@ -71,7 +72,7 @@ macro_rules! tables {
             /// A query side of these records.
             pub(crate) fn from_records(records: Records) -> Self {
                 let mut query = Self::default();
-                $(query.$field = crate::maps::from_sorted(
+                $(query.$field = FromSorted::from_sorted(
                     records.$field.into_iter().map(|(key, record)| (key, <$stored>::from(record))),
                 );)*
                 query.counts = query.counts_of_records();

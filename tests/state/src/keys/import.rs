@@ -138,7 +138,7 @@ fn no_steps_break_an_invariant() {
     };
     let change = |dice: &mut Dice| {
         let (modified, lease) = (KeyRevision(number(dice)), Some(LeaseId(number(dice))));
-        let (value, created, version) = (vec![1].into(), KeyRevision(1), number(dice));
+        let (value, created, version) = ([1][..].into(), KeyRevision(1), number(dice));
         let entry = Entry { value, created, modified, version, lease, held: false };
         let at = ChangeId { revision: modified, order: dice.pick(&[0, 1, u32::MAX]).unwrap() };
         let entry = (!dice.once_in(3)).then(|| entry.into());

@@ -80,7 +80,7 @@ impl Model {
                     let before = now.get(&put.key).cloned();
                     let kept = || before.as_ref().unwrap_or_else(|| &self.now()[&put.key]);
                     let entry = Entry {
-                        value: put.value.clone().unwrap_or_else(|| kept().value.clone()),
+                        value: put.value.clone().map_or_else(|| kept().value.clone(), Into::into),
                         created: before.as_ref().map_or(next, |before| before.created),
                         modified: next,
                         version: before.as_ref().map_or(0, |before| before.version) + 1,
@@ -139,7 +139,7 @@ fn read(all: &All, query: &RangeQuery, revision: KeyRevision) -> RangeAnswer {
     };
     let text = |pair: &Pair| match query.sort_by {
         Field::Key => pair.key.clone(),
-        Field::Value => pair.entry.value.clone(),
+        Field::Value => pair.entry.value.to_octets(),
         Field::Version | Field::Created | Field::Modified => Octets::default(),
     };
     let field = |pair: &Pair| (number(pair), text(pair));

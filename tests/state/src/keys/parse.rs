@@ -87,7 +87,7 @@ fn import_step(words: &mut Words<'_>) -> Step {
         "begin" => Step::Begin { source: 9, resumes: false },
         "copy" => {
             let (key, through) = (octets(words), KeyRevision(signed(words)));
-            let (value, lease) = (key.clone(), Some(LeaseId(7)));
+            let (value, lease) = (key.clone().into(), Some(LeaseId(7)));
             let entry = Entry {
                 value,
                 created: through,

@@ -8,7 +8,10 @@ pub(crate) fn lines(state: &State) -> Vec<String> {
         let lease = entry.lease.map(|lease| format!(" with {lease}")).unwrap_or_default();
         let held = if entry.held { " held" } else { "" };
         let (created, modified, version) = (entry.created, entry.modified, entry.version);
-        format!("{key} = {} of {created}, {modified}, version {version}{lease}{held}", entry.value)
+        format!(
+            "{key} = {} of {created}, {modified}, version {version}{lease}{held}",
+            entry.value.to_octets()
+        )
     });
     let leases = keys.leases().map(|(lease, found)| {
         format!("{lease} of {} s, silent for {} ms", found.ttl_s, found.silent_ms)

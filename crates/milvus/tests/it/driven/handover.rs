@@ -168,7 +168,7 @@ async fn the_way_back_can_be_reversed_at_any_step() {
         it.host.entries_left.store(entries, Relaxed);
         let was_done = hand_back(&*it.host, ROOT).await.is_ok();
         assert!(!was_done || !it.has(PLACE) && it.host.state().load_count() == 0);
-        sessions().for_each(|(key, entry)| it.hold(key.clone(), entry.value.clone()));
+        sessions().for_each(|(key, entry)| it.hold(key.clone(), entry.value.to_octets()));
         it.take_place();
         it.finish().await;
         it.assert_adopted(&[7, 8]);

@@ -86,7 +86,8 @@ impl State {
 
     fn evolve_query(&mut self, change: impl FnOnce(&mut Writer<'_>)) {
         let (now, revision, level) = (self.now(), self.revision(), self.level());
-        change(&mut Writer { query: &mut self.query, sum: &mut self.sum, now, revision, level });
+        let query = Arc::make_mut(&mut self.query);
+        change(&mut Writer { query, sum: &mut self.sum, now, revision, level });
     }
 
     fn leader_started(&mut self, term: Term, member: MemberId) {

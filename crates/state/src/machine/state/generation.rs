@@ -2,6 +2,8 @@
 //! after this state, so every number that fences begins above all that it can have handed out.
 //! This happens once, before the new group has a log: its members all get the result.
 
+use alloc::sync::Arc;
+
 use super::{State, keep_former};
 use crate::channel::{Channel, Phase};
 use crate::epoch::{ChannelTerm, Op, Revision, Term, Timestamp};
@@ -35,7 +37,8 @@ impl State {
         // Items keep their epochs, so nothing is loaded again; but shard leaders may know routes
         // that this state does not have.
         for (shard, view) in &self.query.views.clone() {
-            self.query.put_view(&mut self.sum, shard, ShardView { changed: revision, ..*view });
+            let view = ShardView { changed: revision, ..*view };
+            Arc::make_mut(&mut self.query).put_view(&mut self.sum, shard, view);
         }
         // At every level: the lost group may have been raised since. Versions without keys cannot
         // read such a state, so none of them ever applies the log of a restored group.

@@ -101,7 +101,7 @@ impl State {
             choices: tables.choices.into_iter().collect::<OrdMap<_, _>>(),
             cleaners: tables.cleaners.into_iter().collect::<OrdMap<_, _>>(),
             marks: tables.marks.into_iter().collect::<OrdMap<_, _>>(),
-            query: Serving::from_records(tables.query),
+            query: Arc::new(Serving::from_records(tables.query)),
             users: tables.users.into_iter().collect::<OrdMap<_, _>>(),
             index: Index::default(),
             sum,

@@ -1,37 +1,49 @@
-//! A persistent B-tree that is addressed by position. Unlike the other maps of the state it counts
+//! A persistent B-tree that is addressed by position. Unlike the library's maps it counts
 //! a range without walking it, cuts one out whole, and skips subtrees in which nothing is recent.
+
+pub(crate) mod map;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::fmt::Debug;
 use core::ops::Range;
 use core::{mem, slice};
 
 /// Records in a leaf, and children of a branch. A write after a clone copies a node of each level.
 const WIDTH: usize = 24;
 /// What is appended to splits here, and neighbours that have no more together are merged.
-const FILL: usize = WIDTH - 4;
+const FILL: usize = WIDTH - SPARE;
+/// A node's memory grows by room for so many, so that a half-empty node wastes little.
+const SPARE: usize = 4;
 
 /// Two revisions of a record; a subtree knows an upper bound of each.
-pub(super) type Marks = [i64; 2];
+pub(crate) type Marks = [i64; 2];
 
-pub(super) trait Record: Clone {
-    type Key: Clone + core::fmt::Debug;
+pub(crate) trait Record: Clone {
+    type Key: Clone + Debug;
 
-    fn key(&self) -> &Self::Key;
+    fn key(&self) -> Self::Key;
 
     fn marks(&self) -> Marks {
         [0; 2]
     }
 }
 
+impl<K: Clone + Debug, V: Clone> Record for (K, V) {
+    type Key = K;
+
+    fn key(&self) -> K {
+        self.0.clone()
+    }
+}
+
 /// Whoever inserts keeps the records in the order of their keys. A clone shares all nodes.
 #[derive(Debug, Clone)]
-pub(super) struct Tree<T: Record>(Option<Subtree<T>>);
+pub(crate) struct Tree<T: Record>(Option<Subtree<T>>);
 
 /// Never empty.
 #[derive(Debug, Clone)]
 struct Subtree<T: Record> {
-    first: T::Key,
     len: usize,
     marks: Marks,
     node: Arc<Node<T>>,
@@ -40,11 +52,12 @@ struct Subtree<T: Record> {
 #[derive(Debug, Clone)]
 enum Node<T: Record> {
     Leaf(Vec<T>),
-    Branch(Vec<Subtree<T>>),
+    /// With the first key of each child but the first. Most copies of a branch share these.
+    Branch(Vec<Subtree<T>>, Arc<[T::Key]>),
 }
 
 /// Records of a range of positions.
-pub(super) struct Iter<'a, T: Record> {
+pub(crate) struct Iter<'a, T: Record> {
     root: Option<&'a Subtree<T>>,
     /// What lies between `front` and `back`.
     rest: Range<usize>,
@@ -63,69 +76,94 @@ impl<T: Record> FromIterator<T> for Tree<T> {
     fn from_iter<I: IntoIterator<Item = T>>(sorted: I) -> Self {
         let mut level = packed(sorted.into_iter(), Node::Leaf);
         while level.len() > 1 {
-            level = packed(level.into_iter(), Node::Branch);
+            level = packed(level.into_iter(), Node::branch);
         }
         Self(level.pop())
     }
 }
 
+impl<K: Clone + Debug, V: Clone> Tree<(K, V)> {
+    /// How many records lie before a point in the order of the keys, and the last of them.
+    pub(crate) fn seek(&self, is_before: impl Fn(&K) -> bool) -> (usize, Option<&(K, V)>) {
+        self.seek_by(&is_before, |(key, _)| is_before(key))
+    }
+
+    /// The same without the count.
+    pub(crate) fn last_before(&self, is_before: impl Fn(&K) -> bool) -> Option<&(K, V)> {
+        let leaf = self.descend(&is_before, |_| {});
+        leaf.get(leaf.partition_point(|(key, _)| is_before(key)).checked_sub(1)?)
+    }
+}
+
 impl<T: Record> Tree<T> {
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |root| root.len)
     }
 
-    /// How many records lie before a point in the order of the keys, and the last of them.
-    pub(super) fn seek(&self, is_before: impl Fn(&T::Key) -> bool) -> (usize, Option<&T>) {
-        let (mut next, mut position) = (self.0.as_ref(), 0_usize);
+    /// As [`Self::seek`], for records that cannot lend their key.
+    pub(crate) fn seek_by(
+        &self,
+        is_key_before: impl Fn(&T::Key) -> bool,
+        is_before: impl Fn(&T) -> bool,
+    ) -> (usize, Option<&T>) {
+        let mut position = 0_usize;
+        let leaf = self.descend(is_key_before, |child| position = position.wrapping_add(child.len));
+        let count = leaf.partition_point(is_before);
+        (position.saturating_add(count), leaf.get(count.wrapping_sub(1)))
+    }
+
+    /// The last leaf that begins before a point, or else the first. `pass` sees all before it.
+    fn descend(
+        &self,
+        is_before: impl Fn(&T::Key) -> bool,
+        mut pass: impl FnMut(&Subtree<T>),
+    ) -> &[T] {
+        let mut next = self.0.as_ref();
         while let Some(subtree) = next {
             match &*subtree.node {
-                Node::Leaf(records) => {
-                    let count = records.partition_point(|record| is_before(record.key()));
-                    return (position.saturating_add(count), records.get(count.wrapping_sub(1)));
-                }
-                Node::Branch(children) => {
-                    let at = children.partition_point(|it| is_before(&it.first)).saturating_sub(1);
-                    let passed = children.iter().take(at).map(|child| child.len);
-                    position = passed.fold(position, usize::wrapping_add);
+                Node::Leaf(records) => return records,
+                Node::Branch(children, bounds) => {
+                    let at = bounds.partition_point(&is_before);
+                    children.iter().take(at).for_each(&mut pass);
                     next = children.get(at);
                 }
             }
         }
-        (0, None)
+        &[]
     }
 
-    pub(super) fn iter(&self) -> Iter<'_, T> {
+    pub(crate) fn iter(&self) -> Iter<'_, T> {
         self.range(0..self.len())
     }
 
-    pub(super) fn range(&self, positions: Range<usize>) -> Iter<'_, T> {
+    pub(crate) fn range(&self, positions: Range<usize>) -> Iter<'_, T> {
         self.marked(positions, [i64::MIN; 2])
     }
 
     /// Only the records both of whose marks are above these.
-    pub(super) fn marked(&self, rest: Range<usize>, above: Marks) -> Iter<'_, T> {
+    pub(crate) fn marked(&self, rest: Range<usize>, above: Marks) -> Iter<'_, T> {
         Iter { root: self.0.as_ref(), rest, above, front: [].iter(), back: [].iter() }
     }
 
-    pub(super) fn insert(&mut self, position: usize, record: T) {
+    pub(crate) fn insert(&mut self, position: usize, record: T) {
         let Some(root) = &mut self.0 else {
             self.0 = Subtree::of(Node::Leaf(Vec::from([record])));
             return;
         };
         if let Some(right) = root.insert(position.min(root.len), record) {
-            self.0 = Subtree::of(Node::Branch(self.0.take().into_iter().chain([right]).collect()));
+            self.0 = Subtree::of(Node::branch(self.0.take().into_iter().chain([right]).collect()));
         }
     }
 
     /// The new record has the key and the marks of the old one, which is returned.
-    pub(super) fn replace(&mut self, mut position: usize, record: T) -> Option<T> {
+    pub(crate) fn replace(&mut self, mut position: usize, record: T) -> Option<T> {
         let mut subtree = self.0.as_mut()?;
         loop {
             match Arc::make_mut(&mut subtree.node) {
                 Node::Leaf(records) => {
                     return Some(mem::replace(records.get_mut(position)?, record));
                 }
-                Node::Branch(children) => {
+                Node::Branch(children, _) => {
                     let at = locate(children, &mut position);
                     subtree = children.get_mut(at)?;
                 }
@@ -133,9 +171,9 @@ impl<T: Record> Tree<T> {
         }
     }
 
-    pub(super) fn remove(&mut self, positions: Range<usize>) {
+    pub(crate) fn remove(&mut self, positions: Range<usize>) {
         self.0.take_if(|root| !root.remove(&positions));
-        while let Some(Node::Branch(children)) = self.0.as_ref().map(|root| &*root.node)
+        while let Some(Node::Branch(children, _)) = self.0.as_ref().map(|root| &*root.node)
             && let [only] = children.as_slice()
         {
             self.0 = Some(only.clone());
@@ -143,7 +181,7 @@ impl<T: Record> Tree<T> {
     }
 
     /// A tree that keeps only these records alive.
-    pub(super) fn slice(&self, positions: Range<usize>) -> Self {
+    pub(crate) fn slice(&self, positions: Range<usize>) -> Self {
         let mut slice = self.clone();
         slice.remove(positions.end..self.len());
         slice.remove(0..positions.start);
@@ -152,17 +190,22 @@ impl<T: Record> Tree<T> {
 }
 
 impl<T: Record> Node<T> {
-    fn first(&self) -> Option<&T::Key> {
+    fn branch(children: Vec<Subtree<T>>) -> Self {
+        let bounds = bounds_of(&children);
+        Self::Branch(children, bounds)
+    }
+
+    fn first(&self) -> Option<T::Key> {
         match self {
             Self::Leaf(records) => records.first().map(T::key),
-            Self::Branch(children) => children.first().map(|child| &child.first),
+            Self::Branch(children, _) => children.first()?.node.first(),
         }
     }
 
     const fn width(&self) -> usize {
         match self {
             Self::Leaf(records) => records.len(),
-            Self::Branch(children) => children.len(),
+            Self::Branch(children, _) => children.len(),
         }
     }
 
@@ -172,7 +215,7 @@ impl<T: Record> Node<T> {
         };
         match self {
             Self::Leaf(all) => all.iter().map(|it| (1, it.marks())).fold((0, [0; 2]), add),
-            Self::Branch(all) => all.iter().map(|it| (it.len, it.marks)).fold((0, [0; 2]), add),
+            Self::Branch(all, _) => all.iter().map(|it| (it.len, it.marks)).fold((0, [0; 2]), add),
         }
     }
 }
@@ -180,21 +223,26 @@ impl<T: Record> Node<T> {
 impl<T: Record> Subtree<T> {
     fn of(node: Node<T>) -> Option<Self> {
         let (len, marks) = node.summary();
-        Some(Self { first: node.first()?.clone(), len, marks, node: Arc::new(node) })
+        (len > 0).then(|| Self { len, marks, node: Arc::new(node) })
     }
 
     /// Returns its new right neighbour, if it had to split.
-    fn insert(&mut self, mut position: usize, record: T) -> Option<Self> {
-        if position == 0 {
-            self.first = record.key().clone();
-        }
+    fn insert(&mut self, position: usize, record: T) -> Option<Self> {
         (self.len, self.marks) = (self.len.saturating_add(1), highest(self.marks, record.marks()));
         let right = match Arc::make_mut(&mut self.node) {
             Node::Leaf(records) => Node::Leaf(insert_or_split(records, position, record)?),
-            Node::Branch(children) => {
-                let at = locate(children, &mut position);
-                let new = children.get_mut(at)?.insert(position, record)?;
-                Node::Branch(insert_or_split(children, at.saturating_add(1), new)?)
+            Node::Branch(children, bounds) => {
+                // It joins the record before it, so that no bound moves.
+                let mut before = position.saturating_sub(1);
+                let at = locate(children, &mut before);
+                let within = before.saturating_add(position.min(1));
+                let new = children.get_mut(at)?.insert(within, record)?;
+                let (lower, upper) =
+                    (bounds.iter().take(at).cloned(), bounds.iter().skip(at).cloned());
+                *bounds = lower.chain(new.node.first()).chain(upper).collect();
+                let right = insert_or_split(children, at.saturating_add(1), new)?;
+                *bounds = bounds_of(children);
+                Node::branch(right)
             }
         };
         (self.len, self.marks) = self.node.summary();
@@ -207,22 +255,24 @@ impl<T: Record> Subtree<T> {
         if positions.is_empty() || positions.len() == self.len {
             return positions.is_empty();
         }
-        let loses_first = positions.start == 0;
         self.len = self.len.saturating_sub(positions.len());
         match Arc::make_mut(&mut self.node) {
             Node::Leaf(records) => drop(records.drain(positions)),
-            Node::Branch(children) => {
-                let at = locate(children, &mut positions.start.clone());
+            Node::Branch(children, bounds) => {
+                let (at, width) = (locate(children, &mut positions.start.clone()), children.len());
+                let [before, last] = [positions.start, positions.end]
+                    .map(|edge| locate(children, &mut edge.saturating_sub(1)));
                 children.retain_mut(|child| {
                     let behind = shifted(&positions, child.len);
-                    child.remove(&mem::replace(&mut positions, behind))
+                    let own = mem::replace(&mut positions, behind);
+                    own.is_empty() || own.start >= child.len || child.remove(&own)
                 });
                 merge(children, at);
                 merge(children, at.saturating_sub(1));
+                if before != last || children.len() != width {
+                    *bounds = bounds_of(children);
+                }
             }
-        }
-        if let Some(first) = self.node.first().filter(|_| loses_first) {
-            self.first = first.clone();
         }
         true
     }
@@ -244,11 +294,11 @@ impl<T: Record> Subtree<T> {
         let mut edge = if is_last { end } else { start };
         match &*self.node {
             Node::Leaf(records) => Some((wanted.start, records.get(shifted(&wanted, start))?)),
-            Node::Branch(children) if is_last => children.iter().rev().find_map(|child| {
+            Node::Branch(children, _) if is_last => children.iter().rev().find_map(|child| {
                 edge = edge.saturating_sub(child.len);
                 (edge < rest.end).then(|| child.leaf(edge, rest, above, true))?
             }),
-            Node::Branch(children) => children.iter().find_map(|child| {
+            Node::Branch(children, _) => children.iter().find_map(|child| {
                 let start = edge;
                 edge = edge.saturating_add(child.len);
                 (edge > rest.start).then(|| child.leaf(start, rest, above, false))?
@@ -293,7 +343,12 @@ fn packed<T: Record, U>(
     mut parts: impl Iterator<Item = U>,
     node: fn(Vec<U>) -> Node<T>,
 ) -> Vec<Subtree<T>> {
-    core::iter::from_fn(|| Subtree::of(node(parts.by_ref().take(WIDTH).collect()))).collect()
+    let next = || Subtree::of(node(with_room(WIDTH, parts.by_ref().take(WIDTH))));
+    core::iter::from_fn(next).collect()
+}
+
+fn bounds_of<T: Record>(children: &[Subtree<T>]) -> Arc<[T::Key]> {
+    with_room(WIDTH, children.iter().skip(1).filter_map(|child| child.node.first())).into()
 }
 
 /// The child that has this position, or else the last; the position becomes one within it.
@@ -309,10 +364,22 @@ fn locate<T: Record>(children: &[Subtree<T>], position: &mut usize) -> usize {
 fn insert_or_split<U>(parts: &mut Vec<U>, at: usize, part: U) -> Option<Vec<U>> {
     let split = if at >= FILL { FILL } else { WIDTH / 2 };
     let mut right = (parts.len() >= WIDTH).then(|| parts.split_off(split));
+    if right.is_some() {
+        // Allocators keep the whole block when they are asked to shrink it by half or less.
+        *parts = with_room(split, parts.drain(..));
+    }
     let (into, at) = right.as_mut().zip(at.checked_sub(split)).unwrap_or((parts, at));
-    into.reserve_exact(WIDTH.saturating_sub(into.len()));
+    if into.len() == into.capacity() {
+        into.reserve_exact(SPARE.min(WIDTH.saturating_sub(into.len())));
+    }
     into.insert(at, part);
     right
+}
+
+fn with_room<U>(room: usize, parts: impl Iterator<Item = U>) -> Vec<U> {
+    let mut all = Vec::with_capacity(room);
+    all.extend(parts);
+    all
 }
 
 /// Joins a child and the next one if both are small.
@@ -323,9 +390,12 @@ fn merge<T: Record>(children: &mut Vec<Subtree<T>>, at: usize) {
     }
     match (Arc::make_mut(&mut left.node), &*right.node) {
         (Node::Leaf(records), Node::Leaf(more)) => records.extend_from_slice(more),
-        (Node::Branch(own), Node::Branch(more)) => own.extend_from_slice(more),
+        (Node::Branch(own, bounds), Node::Branch(more, _)) => {
+            own.extend_from_slice(more);
+            *bounds = bounds_of(own);
+        }
         // All leaves are equally deep.
-        (Node::Leaf(_) | Node::Branch(_), _) => return,
+        (Node::Leaf(_) | Node::Branch(..), _) => return,
     }
     (left.len, left.marks) = left.node.summary();
     children.remove(at.saturating_add(1));

@@ -1,0 +1,220 @@
+//! An ordered map on the tree, for the tables with a record for each segment and for those that
+//! each put walks. The library's map has leaves of one size, which ascending keys leave half
+//! empty, and it allocates for each range.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt::{self, Debug};
+use core::iter;
+use core::ops::{Bound, RangeBounds};
+
+use imbl::ordmap::DiffItem;
+
+use super::{Iter, Node, Record, Subtree, Tree};
+use crate::maps::FromSorted;
+
+/// A persistent ordered map that takes little more memory than its records.
+#[derive(Clone)]
+pub struct DenseMap<K: Clone + Debug, V: Clone>(Tree<(K, V)>);
+
+impl<K: Ord + Clone + Debug, V: Clone> DenseMap<K, V> {
+    /// How many records it has.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Whether it has none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// The value of a key.
+    pub fn get(&self, key: &K) -> Option<&V> {
+        let (found, value) = self.0.last_before(|other| other <= key)?;
+        (found == key).then_some(value)
+    }
+
+    /// Whether the key has a value.
+    pub fn contains_key(&self, key: &K) -> bool {
+        self.get(key).is_some()
+    }
+
+    /// All records, ascending.
+    pub fn iter(&self) -> Records<'_, K, V> {
+        self.range(..)
+    }
+
+    /// All keys, ascending.
+    pub fn keys(&self) -> impl DoubleEndedIterator<Item = &K> {
+        self.iter().map(|(key, _)| key)
+    }
+
+    /// All values, in the order of their keys.
+    pub fn values(&self) -> impl DoubleEndedIterator<Item = &V> {
+        self.iter().map(|(_, value)| value)
+    }
+
+    /// The records of these keys, ascending.
+    pub fn range(&self, keys: impl RangeBounds<K>) -> Records<'_, K, V> {
+        let before = |key: &K| self.0.seek(|other| other < key).0;
+        let start = match keys.start_bound() {
+            Bound::Included(key) => before(key),
+            Bound::Excluded(key) => self.through(key).0,
+            Bound::Unbounded => 0,
+        };
+        let end = match keys.end_bound() {
+            Bound::Included(key) => self.through(key).0,
+            Bound::Excluded(key) => before(key),
+            Bound::Unbounded => self.len(),
+        };
+        Records(self.0.range(start..end))
+    }
+
+    /// Returns the value that it replaces.
+    pub fn insert(&mut self, key: K, value: V) -> Option<V> {
+        let (end, old) = self.through(&key);
+        if old.is_some() {
+            return self.0.replace(end.saturating_sub(1), (key, value)).map(|(_, old)| old);
+        }
+        self.0.insert(end, (key, value));
+        None
+    }
+
+    /// Returns the value that the key had.
+    pub fn remove(&mut self, key: &K) -> Option<V> {
+        let (end, old) = self.through(key);
+        let old = old?.clone();
+        self.0.remove(end.saturating_sub(1)..end);
+        Some(old)
+    }
+
+    /// Whether one is an unchanged clone of the other. Members may differ in that.
+    pub(crate) fn ptr_eq(&self, other: &Self) -> bool {
+        match (&self.0.0, &other.0.0) {
+            (Some(one), Some(other)) => is_shared(one, other),
+            (one, other) => one.is_none() && other.is_none(),
+        }
+    }
+
+    /// What turns this map into the other, ascending. Skips the subtrees that they share.
+    pub fn diff<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = DiffItem<'a, 'a, K, V>>
+    where
+        V: PartialEq,
+    {
+        let [mut old, mut new] = [self, other].map(|map| Walk(Vec::from_iter(&map.0.0), &[]));
+        iter::from_fn(move || {
+            loop {
+                Walk::reach_records(&mut old, &mut new);
+                let key = old.1.first().into_iter().chain(new.1.first()).map(|it| &it.0).min()?;
+                return Some(match (old.take(key), new.take(key)) {
+                    (Some(old), None) => DiffItem::Remove(key, old),
+                    (None, Some(new)) => DiffItem::Add(key, new),
+                    (Some(old), Some(new)) if old != new => {
+                        DiffItem::Update { old: (key, old), new: (key, new) }
+                    }
+                    (Some(_), Some(_)) | (None, None) => continue,
+                });
+            }
+        })
+    }
+
+    /// How many keys are not above this one, and its value.
+    fn through(&self, key: &K) -> (usize, Option<&V>) {
+        let (count, last) = self.0.seek(|other| other <= key);
+        (count, last.filter(|(found, _)| found == key).map(|(_, value)| value))
+    }
+}
+
+impl<K: Clone + Debug, V: Clone> Default for DenseMap<K, V> {
+    fn default() -> Self {
+        Self(Tree::default())
+    }
+}
+
+impl<K: Clone + Debug, V: Clone> FromSorted<K, V> for DenseMap<K, V> {
+    fn from_sorted(sorted: impl IntoIterator<Item = (K, V)>) -> Self {
+        Self(sorted.into_iter().collect())
+    }
+}
+
+impl<K: Ord + Clone + Debug, V: Clone + PartialEq> PartialEq for DenseMap<K, V> {
+    fn eq(&self, other: &Self) -> bool {
+        self.len() == other.len() && self.diff(other).next().is_none()
+    }
+}
+
+impl<K: Ord + Clone + Debug, V: Clone + Eq> Eq for DenseMap<K, V> {}
+
+impl<K: Ord + Clone + Debug, V: Clone + Debug> Debug for DenseMap<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.iter()).finish()
+    }
+}
+
+impl<'a, K: Ord + Clone + Debug, V: Clone> IntoIterator for &'a DenseMap<K, V> {
+    type Item = (&'a K, &'a V);
+    type IntoIter = Records<'a, K, V>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.iter()
+    }
+}
+
+/// See [`DenseMap::range`].
+pub struct Records<'a, K: Clone + Debug, V: Clone>(Iter<'a, (K, V)>);
+
+impl<'a, K: Clone + Debug, V: Clone> Iterator for Records<'a, K, V> {
+    type Item = (&'a K, &'a V);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.0.next().map(|(key, value)| (key, value))
+    }
+}
+
+impl<K: Clone + Debug, V: Clone> DoubleEndedIterator for Records<'_, K, V> {
+    fn next_back(&mut self) -> Option<Self::Item> {
+        self.0.next_back().map(|(key, value)| (key, value))
+    }
+}
+
+/// What a comparison has left of a tree: subtrees, the next one last, and the records before them.
+struct Walk<'a, T: Record>(Vec<&'a Subtree<T>>, &'a [T]);
+
+impl<'a, K: Ord + Clone + Debug, V: Clone> Walk<'a, (K, V)> {
+    /// Goes on until each is at a record or at its end.
+    fn reach_records(old: &mut Self, new: &mut Self) {
+        loop {
+            match [&*old, &*new].map(|walk| walk.0.last().copied().filter(|_| walk.1.is_empty())) {
+                [Some(one), Some(other)] if is_shared(one, other) => {
+                    old.0.pop();
+                    new.0.pop();
+                }
+                [Some(one), Some(other)] if one.len < other.len => new.open(),
+                [Some(_), _] => old.open(),
+                [None, Some(_)] => new.open(),
+                [None, None] => return,
+            }
+        }
+    }
+
+    fn open(&mut self) {
+        match self.0.pop().map(|subtree| &*subtree.node) {
+            Some(Node::Leaf(records)) => self.1 = records,
+            Some(Node::Branch(children, _)) => self.0.extend(children.iter().rev()),
+            None => {}
+        }
+    }
+
+    fn take(&mut self, key: &K) -> Option<&'a V> {
+        let ((_, value), rest) = self.1.split_first().filter(|(first, _)| first.0 == *key)?;
+        self.1 = rest;
+        Some(value)
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "it only spares comparing what is equal")]
+fn is_shared<T: Record>(one: &Subtree<T>, other: &Subtree<T>) -> bool {
+    Arc::ptr_eq(&one.node, &other.node)
+}
