@@ -6,6 +6,7 @@ use super::record::KeyRevision;
 use super::reject::KeysRejection;
 use super::tables::{Counter, Keys};
 use crate::digest::Sum;
+use crate::epoch::Timestamp;
 use crate::event::Event;
 use crate::settings::Setting;
 use crate::state::State;
@@ -14,6 +15,11 @@ use crate::{level, limits};
 
 /// The time of a write is known to this share of the minimum age.
 const PERIODS: u64 = 10;
+/// A whole period comes of age at once, and no put is to wait for all of it. So many of its changes
+/// go with a put or a delete, rounded up to whole writes.
+const AGED_STEP: usize = 8;
+/// The same for the first in a period, so that a quiet group gets its memory back too.
+const AGED_FIRST_STEP: usize = 4_096;
 
 /// The rules at one moment.
 #[derive(Debug, Clone, Copy)]
@@ -34,28 +40,70 @@ impl Retention {
 
     /// The first revision to keep after a write. That write stays, however large it is.
     pub(super) fn after_write(self, keys: &mut Keys, sum: &mut Sum) -> Option<KeyRevision> {
-        let young = self.first_young(keys, sum).unwrap_or(keys.revision());
+        let step = match self.note_period(keys, sum) {
+            _ if self.min_age_ms == 0 => usize::MAX,
+            true => AGED_FIRST_STEP,
+            false => AGED_STEP,
+        };
+        let (changes, bytes) = keys.history_size();
+        if !is_long(changes, bytes) && bytes <= self.max_bytes {
+            return None;
+        }
+        let (young, least) = (self.first_young(keys), changes.saturating_sub(step));
         keys.trimmed_while(|oldest, changes, bytes| {
-            let is_long =
-                changes > limits::KEY_CHANGES_MAX || bytes > limits::KEY_HISTORY_BYTES_MAX;
-            bytes > self.max_bytes || (is_long && oldest < young)
+            self.drops(oldest < young && changes > least, changes, bytes)
         })
     }
 
-    /// Notes when the last write happened; returns the first that may not have the minimum age.
-    fn first_young(self, keys: &mut Keys, sum: &mut Sum) -> Option<KeyRevision> {
-        if self.min_age_ms > 0 && keys.periods().next_back().is_none_or(|it| it.0 < self.now_ms) {
+    /// The sizes of the changes that may have to go when so many are added at this time.
+    pub(crate) fn displaced(
+        self,
+        keys: &Keys,
+        now: Timestamp,
+        (more, more_bytes): (usize, u64),
+    ) -> impl Iterator<Item = u64> {
+        let young = Self { now_ms: self.now_ms.max(now.0), ..self }.first_young(keys);
+        let going = keys.oldest_while(move |oldest, changes, bytes| {
+            self.drops(
+                oldest < young,
+                changes.saturating_add(more),
+                bytes.saturating_add(more_bytes),
+            )
+        });
+        going.map(|(_, bytes)| bytes)
+    }
+
+    const fn drops(self, is_old: bool, changes: usize, bytes: u64) -> bool {
+        bytes > self.max_bytes || (is_old && is_long(changes, bytes))
+    }
+
+    /// Notes when the last write happened; true: it begins a period.
+    fn note_period(self, keys: &mut Keys, sum: &mut Sum) -> bool {
+        let begins =
+            self.min_age_ms > 0 && keys.periods().next_back().is_none_or(|it| it.0 < self.now_ms);
+        if begins {
             let until_ms = self.now_ms.saturating_add(self.min_age_ms / PERIODS);
             keys.put_revision(sum, Counter::Period { until_ms }, keys.revision());
         }
-        loop {
-            let (until_ms, first) = keys.periods().next()?;
-            if self.min_age_ms > 0 && until_ms.saturating_add(self.min_age_ms) > self.now_ms {
-                return Some(first);
-            }
+        let aged = |keys: &Keys| keys.periods().next().filter(|it| !self.is_young(it.0));
+        while let Some((until_ms, _)) = aged(keys) {
             keys.take_counter(sum, Counter::Period { until_ms });
         }
+        begins
     }
+
+    /// The first write that may not have the minimum age.
+    fn first_young(self, keys: &Keys) -> KeyRevision {
+        keys.periods().find(|it| self.is_young(it.0)).map_or(KeyRevision(i64::MAX), |it| it.1)
+    }
+
+    const fn is_young(self, written_ms: u64) -> bool {
+        self.min_age_ms > 0 && written_ms.saturating_add(self.min_age_ms) > self.now_ms
+    }
+}
+
+const fn is_long(changes: usize, bytes: u64) -> bool {
+    changes > limits::KEY_CHANGES_MAX || bytes > limits::KEY_HISTORY_BYTES_MAX
 }
 
 impl Keys {
@@ -65,21 +113,28 @@ impl Keys {
         self.trimmed_while(|_, _, bytes| bytes > max_bytes)
     }
 
-    /// Where the history begins if its oldest write goes for as long as this says so, given that
-    /// write's revision and the number and bytes of the changes; none: nothing goes.
+    /// Where the history begins without [`Self::oldest_while`], but with the last write; none:
+    /// nothing goes.
     fn trimmed_while(&self, goes: impl Fn(KeyRevision, usize, u64) -> bool) -> Option<KeyRevision> {
-        let ((mut changes, mut bytes), mut gone) = (self.history_size(), None);
         let last = self.revision();
-        for (at, change) in self.history.log.iter() {
-            let is_begun = gone == Some(at.revision);
-            if !is_begun && (at.revision >= last || !goes(at.revision, changes, bytes)) {
-                break;
-            }
-            changes = changes.saturating_sub(1);
-            bytes = bytes.saturating_sub(self.history.size(change));
-            gone = Some(at.revision);
-        }
-        gone.map(KeyRevision::next)
+        let gone = self.oldest_while(goes).take_while(|(revision, _)| *revision < last);
+        gone.last().map(|(revision, _)| revision.next())
+    }
+
+    /// Revision and size of each change, if the oldest write goes for as long as this says so,
+    /// given that write's revision and the number and bytes of the changes that are left.
+    fn oldest_while(
+        &self,
+        goes: impl Fn(KeyRevision, usize, u64) -> bool,
+    ) -> impl Iterator<Item = (KeyRevision, u64)> {
+        let ((mut changes, mut bytes), mut gone) = (self.history_size(), None);
+        self.history.log.iter().map_while(move |(at, change)| {
+            let is_begun = gone.replace(at.revision) == Some(at.revision);
+            let size = (is_begun || goes(at.revision, changes, bytes))
+                .then(|| self.history.size(change))?;
+            (changes, bytes) = (changes.saturating_sub(1), bytes.saturating_sub(size));
+            Some((at.revision, size))
+        })
     }
 }
 

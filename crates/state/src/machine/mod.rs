@@ -9,6 +9,7 @@ pub(crate) mod invariants;
 pub mod level;
 mod needs;
 pub mod outcome;
+mod quick;
 pub(crate) mod retry;
 pub mod snapshot;
 pub(crate) mod state;

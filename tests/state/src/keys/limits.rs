@@ -1,10 +1,11 @@
 //! Bounds of the key space.
 
-use crate::build::{accept, apply, text};
+use crate::build::{accept, apply, request, text};
 use crate::properties::sections;
 use state::State;
 use state::check;
 use state::command::Command;
+use state::epoch::Timestamp;
 use state::keys::command::{KeyRange, KeysCommand, Operation, Part, Put, RangeQuery, Transaction};
 use state::keys::record::{KeyRevision, LeaseId};
 use state::keys::reject::KeysRejection;
@@ -203,4 +204,42 @@ fn a_put_conflicts_with_exactly_the_deletes_that_contain_it() {
         transaction.parts[0].success.extend(ranges.map(|keys| Operation::Delete { keys }));
         assert_eq!(transaction.check_form(&state).is_err(), conflicts, "{transaction:?}");
     }
+}
+
+fn is_quick(state: &State, now: u64, commands: &[Command]) -> bool {
+    state.is_quick(Timestamp(now), &Vec::from_iter(commands.iter().cloned().map(request)))
+}
+
+#[test]
+fn changes_that_come_of_age_together_go_in_steps() {
+    let (mut state, small) = (state(), || put("k", Vec::new()));
+    accept(&mut state, 0, Command::SetLevel { level: level::WHOLE_ETCD });
+    (0..limits::KEY_CHANGES_MAX + 5_000).for_each(|_| accept(&mut state, 0, small()));
+    assert!(is_quick(&state, 0, &[small()]) && !is_quick(&state, 400_000, &[small()]));
+    let excess = Vec::from_iter((0..200).map(|_| {
+        accept(&mut state, 400_000, small());
+        state.keys().history_size().0 - limits::KEY_CHANGES_MAX
+    }));
+    assert_eq!([excess[0], excess[1], excess[199]], [905, 898, 0]);
+    assert!(is_quick(&state, 400_000, &[small()]));
+}
+
+#[test]
+fn only_little_work_is_called_quick() {
+    let (mut state, small) = (state(), |key| put(key, vec![0; 300]));
+    accept(&mut state, 0, Command::SetLevel { level: level::WHOLE_ETCD });
+    accept(&mut state, 0, put("large", vec![0; 1 << 20]));
+    let delete = |end: &[u8]| {
+        let keys = KeyRange { end: end.into(), ..KeyRange::one(b"a") };
+        Command::Keys(KeysCommand::Transact(Transaction::only(Operation::Delete { keys })))
+    };
+    assert!(is_quick(&state, 0, &vec![small("k"); 100]) && is_quick(&state, 0, &[delete(b"")]));
+    assert!(!is_quick(&state, 0, &vec![small("k"); 1_000]));
+    for slow in [small("large"), put("k", vec![0; 1 << 20]), delete(b"z")] {
+        assert!(!is_quick(&state, 0, &[small("k"), slow]));
+    }
+    accept(&mut state, 0, small("large"));
+    assert!(is_quick(&state, 0, &[small("k")]));
+    accept(&mut state, 0, set("etcd_history_max_bytes", 1 << 20));
+    assert!(!is_quick(&state, 0, &[small("k")]), "it pushes the large value out");
 }
