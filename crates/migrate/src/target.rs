@@ -22,6 +22,8 @@ const KEY_BYTES: usize = 64;
 const _: () = assert!(STEP_BYTES / KEY_BYTES < CHANGES_MAX);
 /// For a member that may be down.
 const MEMBER_WAIT: Duration = Duration::from_secs(2);
+/// What a member on an overloaded machine still manages.
+const HASHED_BYTES_PER_S_MIN: u64 = 8 << 20;
 const RAISE_QUOTA: &str = "If all members have the memory, raise it with `quorate settings set \
     etcd_quota_bytes=BYTES` and repeat the command";
 
@@ -157,7 +159,9 @@ impl Target {
     /// Whether the group has exactly these keys; it hashes what it has stored.
     pub(crate) async fn has(&self, keys: Fingerprint) -> Result<bool, Failure> {
         let asked = DescribeKeySpaceRequest { read: None, hash_keys: true };
-        let found = self.operator.describe_key_space(asked).await?;
+        let hashing = Duration::from_secs(keys.bytes / HASHED_BYTES_PER_S_MIN);
+        let deadline = self.operator.options().deadline.saturating_add(hashing);
+        let found = self.operator.for_long_calls(deadline).describe_key_space(asked).await?;
         Ok(found.revision == self.through && *found.key_fingerprint == keys.sum.to_le_bytes())
     }
 

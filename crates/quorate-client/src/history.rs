@@ -1,14 +1,12 @@
 //! Calls of HistoryService, and reads of the past.
 
-use std::sync::Arc;
-
 use ::proto::AT_KEY;
 use tonic::{Code, Response, Status};
 
 use crate::call::Repeat;
 use crate::channel::DECODE_BYTES_MAX;
 use crate::error::Error;
-use crate::operator::{Operator, Options};
+use crate::operator::Operator;
 use crate::proto;
 use crate::proto::history_service_client::HistoryServiceClient;
 
@@ -41,15 +39,8 @@ impl Operator {
         self.for_replays(Some(revision))
     }
 
-    /// A replay can take seconds, and asking others early would make them all replay.
     fn for_replays(&self, at: Option<u64>) -> Self {
-        let options = Options {
-            attempt_timeout: self.options.deadline,
-            ask_another_after: self.options.attempt_timeout,
-            ..self.options().clone()
-        };
-        let mut operator = self.clone();
-        (operator.options, operator.paces) = (Arc::new(options), Arc::default());
+        let mut operator = self.for_long_calls(self.options.deadline);
         operator.extras.at = at;
         operator
     }

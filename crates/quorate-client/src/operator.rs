@@ -111,6 +111,18 @@ impl Operator {
         Self { options: Arc::new(options), ..self.clone() }
     }
 
+    /// The same for calls that keep a coordinator busy for long. An attempt may take all of that
+    /// time, and others are asked late, since each would begin the same work.
+    pub fn for_long_calls(&self, deadline: Duration) -> Self {
+        let options = Options {
+            deadline,
+            attempt_timeout: deadline,
+            ask_another_after: self.options.attempt_timeout.max(deadline / 5),
+            ..(*self.options).clone()
+        };
+        Self { options: Arc::new(options), paces: Arc::default(), ..self.clone() }
+    }
+
     /// Its drains, freezes, loads, updates of loads and releases are recorded with this reason, of
     /// at most 256 bytes. Needs behaviour level 6.
     pub fn with_reason(mut self, reason: &str) -> Self {

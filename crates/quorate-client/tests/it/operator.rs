@@ -238,3 +238,16 @@ async fn reads_do_not_wait_for_who_hangs() {
     assert!(begun.elapsed() < Options::default().attempt_timeout, "{:?}", begun.elapsed());
     assert_eq!((hangs.reads().len(), answers.reads().len()), (1, 4), "it is asked once");
 }
+
+#[tokio::test]
+async fn a_long_call_is_not_begun_again_after_the_time_of_an_attempt() {
+    let (attempt_timeout, deadline) = (Duration::from_millis(200), Duration::from_millis(1500));
+    for is_long in [false, true] {
+        let busy = Fake::start(Stance::Hangs).await;
+        let options = Options { attempt_timeout, deadline, ..Options::default() };
+        let usual = with_options(&[&busy.address], options);
+        let operator = if is_long { usual.for_long_calls(deadline) } else { usual };
+        operator.list_nodes(Default::default()).await.expect_err("it never answers");
+        assert_eq!(busy.reads().len() == 1, is_long, "{} attempts", busy.reads().len());
+    }
+}
