@@ -38,6 +38,7 @@ mod reload;
 mod replica;
 mod resource_group;
 mod segments;
+mod runtimes;
 mod serve;
 mod settings;
 mod shape;
@@ -67,16 +68,8 @@ fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(error) => return finish(args::refuse(&error)),
     };
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    if matches!(arguments.command, Command::Bench(_)) {
-        // Each quiet session has a connection of its own.
-        server::raise_open_files();
-        // Half of the processors are left to the servers that it measures.
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        runtime.worker_threads(processors.div_ceil(2));
-    }
-    let result = match runtime.enable_all().build() {
-        Ok(runtime) => runtime.block_on(run(arguments)),
+    let result = match runtimes::start(&arguments.command) {
+        Ok(runtimes) => runtimes.main.block_on(run(arguments)),
         Err(error) => Err(Failure::failed(format!("cannot start the async runtime: {error}"))),
     };
     finish(result)

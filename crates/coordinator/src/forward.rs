@@ -61,16 +61,11 @@ pub async fn ask(
     call: Call,
     Timeouts { leader, answer, applied }: Timeouts,
 ) -> Result<Answer, Error> {
-    let is_renewal = matches!(call, Call::Renewals(_));
-    let asked = Asked { call: Some(call), actor }.encode_to_vec().into();
-    let patience = raft::Patience { leader, answer };
-    let answer = if is_renewal {
-        core.raft.relay(asked, patience).await?
-    } else {
-        core.raft.ask(asked, patience).await?
+    let (asked, patience) = (Asked { call: Some(call), actor }, raft::Patience { leader, answer });
+    let answered = match here(core, &asked, answer).await {
+        Some(answered) => answered?,
+        None => Box::pin(encoded(core, asked, patience)).await?,
     };
-    let unreadable = || AskError::Unknown(String::from("the answer cannot be read"));
-    let answered = Answered::decode(answer).map_err(|_| unreadable())?;
     // It is committed: a member that lags answers late rather than with an error.
     let _ = core.views.at_index(answered.index, applied).await;
     match answered.answer.ok_or_else(unreadable)? {
@@ -79,6 +74,39 @@ pub async fn ask(
         }
         answer => Ok(answer),
     }
+}
+
+/// Whether it is a transaction, whose answer is small from level 7.
+const fn is_transaction(asked: &Asked) -> bool {
+    matches!(asked.call, Some(Call::Transaction(_) | Call::FollowedTransaction(_)))
+}
+
+/// The leader does not encode a transaction for itself. None: nothing was done.
+async fn here(core: &Core, asked: &Asked, wait: Duration) -> Option<Result<Answered, AskError>> {
+    let term = core.leading().filter(|_| is_transaction(asked))?;
+    Some(match tokio::time::timeout(wait, answer_in(core, term, asked)).await {
+        Ok(Ok(answered)) => Ok(answered),
+        Ok(Err(AnswerError::NotReady(_))) => return None,
+        Ok(Err(AnswerError::Refused(detail))) => Err(AskError::Refused(detail)),
+        Ok(Err(AnswerError::Unknown(detail))) => Err(AskError::Unknown(detail)),
+        Err(_) => Err(AskError::Unknown(String::from("no answer in time"))),
+    })
+}
+
+async fn encoded(core: &Core, asked: Asked, patience: raft::Patience) -> Result<Answered, AskError> {
+    let request = asked.encode_to_vec().into();
+    let answer = if is_transaction(&asked) {
+        core.raft.ask_small(request, patience).await?
+    } else if let Some(Call::Renewals(_)) = asked.call {
+        core.raft.relay(request, patience).await?
+    } else {
+        core.raft.ask(request, patience).await?
+    };
+    Answered::decode(answer).map_err(|_| unreadable())
+}
+
+fn unreadable() -> AskError {
+    AskError::Unknown(String::from("the answer cannot be read"))
 }
 
 /// The answer to a forwarded call, and the log index that the asking member waits for.
@@ -151,13 +179,13 @@ impl Forwarded<'_> {
     }
 
     /// Leases and the audit are the core's own; everything else is offered to each door.
-    async fn carry_out(&self, call: Call) -> Reply {
+    async fn carry_out(&self, call: &Call) -> Reply {
         // Members of every version take this for "done", and an empty answer for an error.
         let done = |index: u64| (index, Answer::Renewals(Renewed::default()));
-        let ids = |leases: Vec<i64>| leases.into_iter().map(LeaseId).collect::<Vec<_>>();
+        let ids = |leases: &[i64]| leases.iter().copied().map(LeaseId).collect::<Vec<_>>();
         match call {
             Call::Renewals(asked) => {
-                let ttls = self.term.leases.renew(&ids(asked.leases)).await;
+                let ttls = Box::pin(self.term.leases.renew(&ids(&asked.leases))).await;
                 let ttls =
                     ttls.ok_or_else(|| Failed::not_ready("no majority heard of the renewal"));
                 let seconds = |ttl_s: u64| i64::try_from(ttl_s).unwrap_or(i64::MAX);
@@ -165,13 +193,13 @@ impl Forwarded<'_> {
                 Ok((0, Answer::Renewals(Renewed { ttls })))
             }
             Call::Unattended(asked) => {
-                self.term.leases.disconnected(&ids(asked.leases));
+                self.term.leases.disconnected(&ids(&asked.leases));
                 Ok(done(0))
             }
-            Call::Attempts(asked) => attempts::write_on_leader(self, asked).await.map(done),
+            Call::Attempts(asked) => Box::pin(attempts::write_on_leader(self, asked.clone())).await.map(done),
             call => {
                 for door in &self.core.doors {
-                    if let Some(reply) = door.answer(self, &call).await {
+                    if let Some(reply) = door.answer(self, call).await {
                         return reply;
                     }
                 }
@@ -190,10 +218,13 @@ pub(crate) fn answerer(core: Arc<Core>) -> raft::Answerer {
 }
 
 async fn answer(core: &Core, asked: Bytes) -> Result<Answered, AnswerError> {
-    let Ok(Asked { call: Some(call), actor }) = Asked::decode(asked) else {
-        return Err(unknown_call());
-    };
+    let asked = Asked::decode(asked).map_err(|_| unknown_call())?;
     let term = core.leader_term().await.map_err(|why| AnswerError::NotReady(why.to_string()))?;
+    answer_in(core, term, &asked).await
+}
+
+async fn answer_in(core: &Core, term: Arc<LeaderTerm>, asked: &Asked) -> Result<Answered, AnswerError> {
+    let (call, actor) = (asked.call.as_ref().ok_or_else(unknown_call)?, asked.actor.clone());
     let (index, answer) = match (Forwarded { core, term, actor }).carry_out(call).await {
         Ok(answered) => answered,
         Err(Failed::Refused(status)) => {

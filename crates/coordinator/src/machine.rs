@@ -1,5 +1,5 @@
 //! The state as a machine of the raft crate: decode, apply, publish.
-//! No rule of the domain and no IO lives here. Called by the raft crate's apply thread only.
+//! No rule of the domain and no IO lives here. Called by the raft crate's applier only.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use raft::{
 use state::command::{Command, Request};
 use state::epoch::{Term, Timestamp};
 use state::event::EventRecord;
+use state::keys::command::KeysCommand;
 use state::outcome::Outcome;
 use state::snapshot::DigestMismatch;
 use state::{Context, State};
@@ -29,6 +30,8 @@ pub struct StateMachine {
     state: State,
     /// Entries since the last view.
     unpublished: Vec<(u64, Arc<Outcomes>)>,
+    /// Whether all of their commands were transactions on keys.
+    is_keys_only: bool,
     publisher: Publisher,
     history: Arc<History>,
     level: Arc<AtomicU32>,
@@ -38,7 +41,7 @@ impl StateMachine {
     /// A machine with this state, publishing to the given places.
     #[must_use]
     pub fn new(state: State, publisher: Publisher, history: Arc<History>) -> Self {
-        Self { state, unpublished: Vec::new(), publisher, history, level: Arc::default() }
+        Self { state, unpublished: Vec::new(), is_keys_only: true, publisher, history, level: Arc::default() }
     }
 
     /// Follows the level of the state.
@@ -49,7 +52,11 @@ impl StateMachine {
 
     fn publish(&mut self, index: u64, term: u64) {
         self.level.store(self.state.level(), Ordering::Relaxed);
-        self.publisher.publish(self.state.clone(), index, term);
+        if std::mem::replace(&mut self.is_keys_only, true) {
+            self.publisher.publish_keys(self.state.clone(), index, term);
+        } else {
+            self.publisher.publish(self.state.clone(), index, term);
+        }
         let entries = std::mem::take(&mut self.unpublished);
         self.publisher.announce(Applied { entries, key_revision: self.state.keys().revision() });
     }
@@ -57,6 +64,7 @@ impl StateMachine {
     fn run(&mut self, index: u64, context: &Context, batch: &[Request]) -> Vec<Outcome> {
         let mut outcomes = Vec::with_capacity(batch.len());
         for request in batch {
+            self.is_keys_only &= matches!(request.command, Command::Keys(KeysCommand::Transact(_)));
             let before = ends_sessions(&request.command).then(|| self.state.clone());
             let outcome = self.state.apply(context, request);
             if let Outcome::Accepted(receipt) = &outcome {
@@ -122,6 +130,11 @@ impl Machine for StateMachine {
         Ok(Reply(outcomes))
     }
 
+    fn is_quick(&self, stamp_ms: u64, body: &[u8]) -> bool {
+        let batch = state::codec::decode_batch(body);
+        batch.is_ok_and(|batch| self.state.is_quick(Timestamp(stamp_ms), &batch))
+    }
+
     fn applied(&mut self, index: u64, term: u64) {
         if !self.unpublished.is_empty() {
             self.publish(index, term);
@@ -150,6 +163,7 @@ impl Machine for StateMachine {
     ) -> Result<(), RestoreError> {
         self.state = read_state(sections)?;
         self.unpublished.clear();
+        self.is_keys_only = false;
         self.history.restored(self.state.revision());
         self.publish(index, term);
         Ok(())

@@ -23,7 +23,16 @@ pub fn limit_bytes() -> Option<u64> {
 
 /// What it uses now.
 pub fn resident_bytes() -> Option<u64> {
+    status_bytes("VmRSS:")
+}
+
+/// The same without the program's own file.
+pub fn anonymous_bytes() -> Option<u64> {
+    status_bytes("RssAnon:")
+}
+
+fn status_bytes(field: &str) -> Option<u64> {
     let status = read_to_string("/proc/self/status").ok()?;
-    let kib = status.split_whitespace().skip_while(|word| *word != "VmRSS:").nth(1)?;
+    let kib = status.split_whitespace().skip_while(|word| *word != field).nth(1)?;
     Some(kib.parse::<u64>().ok()?.saturating_mul(1_024))
 }

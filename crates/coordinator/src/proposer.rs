@@ -183,7 +183,7 @@ async fn run(
     clock: Arc<Clock>,
     counters: Arc<Counters>,
 ) {
-    let mut in_flight = FuturesUnordered::new();
+    let (mut in_flight, mut batching) = (FuturesUnordered::new(), net::Batching::default());
     loop {
         let mut batch = Batch::default();
         tokio::select! {
@@ -195,12 +195,15 @@ async fn run(
             }
         }
         // Requests that came in the same packets are a moment behind the first.
-        tokio::task::yield_now().await;
+        if batching.should_yield() {
+ tokio::task::yield_now().await;
+}
         batch.fill(&mut waiting);
         if batch.bytes < LARGE_BYTES && !in_flight.is_empty() {
             let _late = tokio::time::timeout(FOLLOW_AFTER, in_flight.next()).await;
             batch.fill(&mut waiting);
         }
+        batching.note(batch.waiters.len() > 1);
         let commands = u64::try_from(batch.requests.len()).unwrap_or(u64::MAX);
         counters.entries.fetch_add(1, Ordering::Relaxed);
         counters.commands.fetch_add(commands, Ordering::Relaxed);

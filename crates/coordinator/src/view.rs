@@ -53,6 +53,7 @@ pub enum WaitError {
 #[derive(Debug, Clone)]
 pub struct Views {
     receiver: watch::Receiver<View>,
+    beyond_keys: watch::Receiver<()>,
     applied: broadcast::Sender<Arc<Applied>>,
 }
 
@@ -60,6 +61,7 @@ pub struct Views {
 #[derive(Debug)]
 pub struct Publisher {
     sender: watch::Sender<View>,
+    beyond_keys: watch::Sender<()>,
     applied: broadcast::Sender<Arc<Applied>>,
 }
 
@@ -70,11 +72,19 @@ impl Publisher {
         let first = View { state: Arc::new(state), index: 0, term: 0, past: None };
         let (sender, receiver) = watch::channel(first);
         let applied = broadcast::Sender::new(FOLLOWER_LAG_MAX);
-        (Self { sender, applied: applied.clone() }, Views { receiver, applied })
+        let beyond_keys = watch::Sender::new(());
+        let views = Views { receiver, beyond_keys: beyond_keys.subscribe(), applied: applied.clone() };
+        (Self { sender, beyond_keys, applied }, views)
     }
 
     /// Makes this state the present one.
     pub fn publish(&self, state: State, index: u64, term: u64) {
+        self.publish_keys(state, index, term);
+        self.beyond_keys.send_replace(());
+    }
+
+    /// The same for a state to which only transactions on keys have led.
+    pub(crate) fn publish_keys(&self, state: State, index: u64, term: u64) {
         self.sender.send_replace(View { state: Arc::new(state), index, term, past: None });
     }
 
@@ -92,6 +102,26 @@ impl Publisher {
     }
 }
 
+/// See [`Views::subscribe_beyond_keys`].
+#[derive(Debug)]
+pub struct BeyondKeys(Views);
+
+impl BeyondKeys {
+    /// The present state, which counts as seen. To hold it while waiting keeps old keys alive.
+    pub fn state(&mut self) -> Arc<State> {
+        self.0.beyond_keys.mark_unchanged();
+        self.0.now().state
+    }
+
+    /// Waits for a state that was not seen.
+    ///
+    /// # Errors
+    /// When none will come any more.
+    pub async fn changed(&mut self) -> Result<(), watch::error::RecvError> {
+        self.0.beyond_keys.changed().await
+    }
+}
+
 impl Views {
     /// The present view.
     #[must_use]
@@ -103,6 +133,12 @@ impl Views {
     #[must_use]
     pub fn subscribe(&self) -> watch::Receiver<View> {
         self.receiver.clone()
+    }
+
+    /// The same for duties that keys do not concern, and that every put would wake in vain.
+    #[must_use]
+    pub fn subscribe_beyond_keys(&self) -> BeyondKeys {
+        BeyondKeys(self.clone())
     }
 
     /// Gives every outcome from now on, each after its view. They are kept until they are taken.
@@ -124,7 +160,7 @@ impl Views {
             return Ok(present);
         }
         let mut receiver = self.receiver.clone();
-        match timeout(wait, receiver.wait_for(ready)).await {
+        match Box::pin(timeout(wait, receiver.wait_for(ready))).await {
             Ok(Ok(view)) => Ok(view.clone()),
             Ok(Err(_)) => Err(WaitError::Stopped),
             Err(_) => Err(WaitError::Timeout(wait)),

@@ -71,11 +71,11 @@ impl Door for EtcdDoor {
         Some(match call {
             Call::Transaction(asked) => self.transact(forwarded, asked, false).await,
             Call::FollowedTransaction(asked) => self.transact(forwarded, asked, true).await,
-            Call::Compaction(asked) => compact(forwarded, asked).await,
+            Call::Compaction(asked) => Box::pin(compact(forwarded, asked)).await,
             Call::Grant(asked) => self.grant(forwarded, asked).await,
             Call::Revoke(asked) => revoke(forwarded, asked).await,
-            Call::TimeToLive(asked) => time_to_live(forwarded, asked).await,
-            Call::Alarm(asked) => alarms::set(forwarded, asked).await,
+            Call::TimeToLive(asked) => Box::pin(time_to_live(forwarded, asked)).await,
+            Call::Alarm(asked) => Box::pin(alarms::set(forwarded, asked)).await,
             Call::Renewals(_) | Call::Unattended(_) | Call::Attempts(_) | Call::Milvus(_) => {
                 return None;
             }
@@ -127,12 +127,15 @@ impl EtcdDoor {
         let command = KeysCommand::Transact(request::transaction(asked)?);
         let (position, outcome) = write(forwarded, command).await?;
         let answer = answer_of(&outcome)?;
+        if let Some(built) = response::only_puts(asked, answer) {
+            return Ok((position.index, Answer::Transaction(built)));
+        }
         let answer = response::transaction(asked, answer, response::header(answer.revision));
         let out = Outgoing::new(self.turns.pace(), self.budgets.of(&Extensions::new()));
         let built = match is_followed {
             true if answer.cost() > SLICE => None,
-            true => answer.build(out, SMALL_BYTES).await.ok(),
-            false => Some(answer.build(out, BUILT_BYTES_MAX).await?),
+            true => Box::pin(answer.build(out, SMALL_BYTES)).await.ok(),
+            false => Some(Box::pin(answer.build(out, BUILT_BYTES_MAX)).await?),
         };
         Ok((position.index, built.map_or(Answer::Position(position), Answer::Transaction)))
     }

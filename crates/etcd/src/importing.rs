@@ -22,7 +22,7 @@ impl Etcd {
             return Ok(());
         }
         let ended = self.core.views.wait_for(WAIT, |view| !view.state.keys().is_importing());
-        match self.stop.run_until_cancelled(ended).await {
+        match Box::pin(self.stop.run_until_cancelled(ended)).await {
             // After an abort there is no import.
             Some(Ok(view)) if view.state.keys().import().is_some() => Ok(()),
             _ => Err(errors::keys(&KeysRejection::Importing)),

@@ -38,6 +38,7 @@ impl Methods for Kv {
         }
         out.keep(asked.len() + elements * ELEMENT_BYTES).await;
         let pace = &mut out.pace;
+        // Boxed, or every read would allocate and copy what a write needs.
         let answer = match method {
             "Range" => {
                 let (header, scan) = etcd.scan(&decode(asked, pace).await?).await?;
@@ -49,10 +50,12 @@ impl Methods for Kv {
                 let (header, scan) = etcd.scan(&decode(asked, pace).await?).await?;
                 return Ok(out.stream(&etcd, |out| stream(out, header, scan)));
             }
-            "Put" => etcd.put(decode(asked, pace).await?).await?,
-            "DeleteRange" => etcd.step(Op::RequestDeleteRange(decode(asked, pace).await?)).await?,
-            "Txn" => etcd.transaction(decode(asked, pace).await?).await?,
-            "Compact" => etcd.compact(decode(asked, pace).await?).await?,
+            "Put" => Box::pin(etcd.put(decode(asked, pace).await?)).await?,
+            "DeleteRange" => {
+                Box::pin(etcd.step(Op::RequestDeleteRange(decode(asked, pace).await?))).await?
+            }
+            "Txn" => Box::pin(etcd.transaction(decode(asked, pace).await?)).await?,
+            "Compact" => Box::pin(etcd.compact(decode(asked, pace).await?)).await?,
             _ => return Err(Status::unimplemented("")),
         };
         out.reply(&etcd, answer).await

@@ -56,7 +56,18 @@ pub struct PortConfig {
 
 /// What every call of this service needs.
 #[derive(Debug, Clone)]
-struct Etcd {
+struct Etcd(Arc<Parts>);
+
+impl std::ops::Deref for Etcd {
+    type Target = Parts;
+
+    fn deref(&self) -> &Parts {
+        &self.0
+    }
+}
+
+#[derive(Debug)]
+struct Parts {
     core: Arc<Core>,
     /// Cancelled when the port closes.
     stop: CancellationToken,
@@ -72,15 +83,8 @@ impl Etcd {
         let hub = watch::Hub::start(&core.views, stop.clone());
         let (budgets, turns) = Default::default();
         let snapshots = Arc::new(Semaphore::new(snapshot::AT_ONCE));
-        Self {
-            core,
-            stop,
-            hub,
-            budgets,
-            turns,
-            snapshots,
-            requires_consent: config.requires_consent,
-        }
+        let PortConfig { requires_consent } = config;
+        Self(Arc::new(Parts { core, stop, hub, budgets, turns, snapshots, requires_consent }))
     }
 
     /// For the answer to a request of the current caller.
@@ -90,12 +94,12 @@ impl Etcd {
 
     /// The head of an answer: who gives it, and where the key space was.
     fn header(&self, of_answer: Option<pb::ResponseHeader>) -> Option<pb::ResponseHeader> {
-        let place = self.core.raft.place();
+        let (cluster, member_id, raft_term) = self.core.raft.identity();
         Some(pb::ResponseHeader {
-            cluster_id: place.cluster_id.as_ref().map_or(0, number),
-            member_id: place.member,
+            cluster_id: cluster.as_ref().map_or(0, number),
+            member_id,
             revision: of_answer.unwrap_or_default().revision,
-            raft_term: place.term,
+            raft_term,
         })
     }
 
@@ -124,7 +128,7 @@ impl Etcd {
 }
 
 async fn fresh(core: &Core) -> Result<View, Status> {
-    let index = core.raft.read_index().await.map_err(|error| errors::read(&error))?;
+    let index = Box::pin(core.raft.read_index()).await.map_err(|error| errors::read(&error))?;
     let view = core.views.at_index(index, limits::READ_WAIT_MAX).await;
     let view = view.map_err(|_| errors::timed_out())?;
     check_level(&view.state)?;
@@ -155,8 +159,7 @@ pub async fn serve(
     let told = net::host::spawn(tell_level(Arc::clone(&core)));
     core.attendance.count_until(stop.clone());
     let etcd = Etcd::new(Arc::clone(&core), config, stop.clone());
-    let services = Routes::new(wire::Server::<kv::Kv>::new(&etcd))
-        .add_service(pb::auth_server::AuthServer::new(etcd.clone()))
+    let services = Routes::new(pb::auth_server::AuthServer::new(etcd.clone()))
         .add_service(wire::Server::<watch::Watch>::new(&etcd))
         .add_service(wire::Server::<lease::Lease>::new(&etcd))
         .add_service(pb::cluster_server::ClusterServer::new(etcd.clone()))

@@ -3,6 +3,7 @@
 
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::request_op::Request as Op;
+use proto::etcdserverpb::response_op::Response as Answered;
 use state::keys::record::KeyRevision;
 use state::keys::{Answer, TransactionAnswer};
 
@@ -28,6 +29,25 @@ pub(crate) fn transaction(
     let mut message = Message::default();
     Steps { revision: before, last: answer.revision }.add(&mut message, asked, answer, header);
     message
+}
+
+/// The same without the detour through its encoding, if all that happened are plain puts.
+pub(crate) fn only_puts(
+    asked: &pb::TxnRequest,
+    answer: &TransactionAnswer,
+) -> Option<pb::TxnResponse> {
+    let (header, succeeded) = (header(answer.revision), answer.succeeded);
+    let put = |step: &pb::RequestOp| {
+        let response = Some(Answered::ResponsePut(pb::PutResponse { header, prev_kv: None }));
+        let is_plain = matches!(&step.request, Some(Op::RequestPut(put)) if !put.prev_kv);
+        is_plain.then_some(pb::ResponseOp { response })
+    };
+    let steps = if succeeded { &asked.success } else { &asked.failure };
+    Some(pb::TxnResponse {
+        header,
+        succeeded,
+        responses: steps.iter().map(put).collect::<Option<_>>()?,
+    })
 }
 
 /// The answer of a put or delete that was made a transaction of one step.

@@ -8,6 +8,8 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::Batching;
+
 /// So many bytes are sent without waiting for more.
 const HELD_BYTES_MAX: usize = 32 << 10;
 /// A flush lets other tasks run at most so often.
@@ -21,11 +23,12 @@ pub struct Coalescing<S> {
     /// More was written since the last flush gave way.
     has_grown: bool,
     yields: u8,
+    batching: Batching,
 }
 
 impl<S: AsyncWrite + Unpin> Coalescing<S> {
     pub fn new(stream: S) -> Self {
-        Self { stream, held: BytesMut::new(), has_grown: false, yields: 0 }
+        Self { stream, held: BytesMut::new(), has_grown: false, yields: 0, batching: Batching::default() }
     }
 
     pub fn get_ref(&self) -> &S {
@@ -71,10 +74,14 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if std::mem::take(&mut self.has_grown) && self.yields < YIELDS_MAX {
+        if std::mem::take(&mut self.has_grown) && self.yields < YIELDS_MAX && self.batching.should_yield() {
             self.yields += 1;
             // Unlike a plain wake-up, this does not rouse another thread.
             ready!(pin!(tokio::task::yield_now()).poll(cx));
+        }
+        if !self.held.is_empty() {
+            let has_gained = self.yields > 1;
+            self.batching.note(has_gained);
         }
         ready!(self.poll_send(cx))?;
         Pin::new(&mut self.stream).poll_flush(cx)

@@ -2,7 +2,9 @@
 //! Knows whose certificate a connection has, not what its owner may do.
 
 mod arrivals;
+pub mod aside;
 pub mod background;
+mod batching;
 mod coalesce;
 mod connection_limit;
 mod dialer;
@@ -13,6 +15,7 @@ mod shared;
 mod throttle;
 pub mod tls;
 
+pub use batching::Batching;
 pub use coalesce::Coalescing;
 pub use ending::Ending;
 pub use remote::{Remote, Stream};

@@ -1,17 +1,18 @@
-//! The thread that owns the machine. It compares attestations, applies entries in order, fills the
-//! ring, and answers; so applying never holds up the core of raft or the network.
+//! The owner of the machine. It compares attestations, applies entries in order, fills the ring,
+//! and answers. Whatever may take long runs on its thread, and holds up neither raft nor callers.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use openraft::storage::ApplyResponder;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::counters::Meters;
 use crate::divergence::verdict::Verdicts;
 use crate::divergence::witness::Seen;
 use crate::error::Fault;
-use crate::log::record::{Position, encode_entry};
+use crate::log::record::{Position, encode_entry, entry_bytes};
 use crate::log::sled::panic_text;
 use crate::machine::{EntryMeta, Machine, Reply, RestoreError, SnapshotJob};
 use crate::member::hex;
@@ -61,6 +62,7 @@ pub(crate) enum Task {
 
 /// Tasks that may wait for the thread.
 pub(crate) const QUEUE: usize = 64;
+const QUICK_BYTES_MAX: usize = 24 << 10;
 
 /// The machine and what surrounds it.
 pub(crate) struct Applier {
@@ -74,29 +76,38 @@ pub(crate) struct Applier {
 
 impl Applier {
     /// Runs until all senders are gone.
-    pub(crate) async fn run(mut self, mut tasks: mpsc::Receiver<Task>) {
+    pub(crate) async fn run(shared: Arc<Mutex<Self>>, mut tasks: mpsc::Receiver<Task>) {
         while let Some(task) = tasks.recv().await {
-            match task {
-                Task::Apply { work, done } => {
-                    let progress = self.apply(work);
-                    let _ = done.send(progress);
-                }
-                Task::Freeze { done } => {
-                    let (last, membership) = (self.last, self.membership.clone());
-                    let job = self.machine.snapshot();
-                    let _ = done.send(Frozen { last, membership, job });
-                }
-                Task::Restore { file, done } => {
-                    let _ = done.send(self.restore(&file));
-                }
-                Task::State { done } => {
-                    let _ = done.send((self.last, self.membership.clone()));
-                }
-            }
+            shared.lock().carry_out(task);
         }
     }
 
-    fn apply(&mut self, work: Vec<Work>) -> Progress {
+    fn carry_out(&mut self, task: Task) {
+        match task {
+            Task::Apply { work, done } => _ = done.send(self.apply(work)),
+            Task::Freeze { done } => {
+                let (last, membership) = (self.last, self.membership.clone());
+                let job = self.machine.snapshot();
+                let _ = done.send(Frozen { last, membership, job });
+            }
+            Task::Restore { file, done } => _ = done.send(self.restore(&file)),
+            Task::State { done } => _ = done.send((self.last, self.membership.clone())),
+        }
+    }
+
+    /// See [`Machine::is_quick`].
+    pub(crate) fn is_quick(&self, work: &[Work]) -> bool {
+        let is_quick = |(entry, _): &Work| match &entry.payload {
+            Payload::Normal(Body(bytes)) => {
+                Proposal::decode(bytes).is_ok_and(|it| self.machine.is_quick(it.stamp_ms, &it.body))
+            }
+            Payload::Blank | Payload::Membership(_) => false,
+        };
+        work.iter().map(|(entry, _)| entry_bytes(entry)).sum::<usize>() <= QUICK_BYTES_MAX
+            && work.iter().all(is_quick)
+    }
+
+    pub(crate) fn apply(&mut self, work: Vec<Work>) -> Progress {
         let mut answers = Vec::with_capacity(work.len());
         let mut work = work.into_iter();
         let mut suspicious = None;

@@ -1,6 +1,7 @@
 //! The handle on a running member: everything a server may ask of it. It holds no state of its own
 //! and decides nothing; the work is in the files it calls.
 
+mod asks;
 pub(crate) mod propose;
 
 use std::collections::BTreeMap;
@@ -14,7 +15,7 @@ use openraft::{Instant, ServerState};
 use tokio::sync::watch;
 
 use crate::error::{
-    AskError, BootstrapError, Fault, MembershipError, ReadError, TakeSnapshotError, TransferError,
+    BootstrapError, Fault, MembershipError, ReadError, TakeSnapshotError, TransferError,
 };
 use crate::log::record::Position;
 use crate::machine::{SnapshotError, SnapshotJob};
@@ -32,7 +33,6 @@ use crate::status::{
 };
 use crate::succession::fence::{self, Successor, UnfenceError};
 use crate::succession::lineage::Lineage;
-use crate::transport::ask::{Answerer, Patience};
 use crate::types::Metrics;
 
 const HAND_OVER: Duration = Duration::from_secs(1);
@@ -41,7 +41,7 @@ const SERVICE_END: Duration = Duration::from_millis(500);
 /// A running member. Clones share it.
 #[derive(Clone)]
 pub struct Handle {
-    replica: Arc<Replica>,
+    pub(crate) replica: Arc<Replica>,
     peer_address: SocketAddr,
 }
 
@@ -92,54 +92,17 @@ impl Handle {
         }
     }
 
-    /// Has the leader answer a request, from any member; without the network when this one leads.
-    /// What was carried out may not be applied here yet when this returns.
-    ///
-    /// # Errors
-    /// See [`AskError`]; only `Unknown` leaves open whether it was carried out. Nothing is ever
-    /// given to a leader again after that.
-    pub async fn ask(&self, request: Bytes, patience: Patience) -> Result<Bytes, AskError> {
-        crate::transport::ask::ask(&self.replica, request, patience, Replica::leader).await
-    }
-
-    /// The same for a request whose outcome need not be applied here. It also reaches a leader
-    /// that this member cannot follow, because its stalled disk does not store the new term.
-    ///
-    /// # Errors
-    /// As [`Handle::ask`].
-    pub async fn relay(&self, request: Bytes, patience: Patience) -> Result<Bytes, AskError> {
-        crate::transport::ask::ask(&self.replica, request, patience, probing::leader).await
-    }
-
-    /// Whether only [`Handle::relay`] can reach the leader.
+    /// For a client that waits here for what others write.
     #[must_use]
-    pub fn relays(&self) -> bool {
-        self.replica.leader().is_none() && probing::leader(&self.replica).is_some()
+    pub fn watcher(&self) -> crate::Watcher {
+        crate::Watcher { _counted: Arc::clone(&self.replica.watchers) }
     }
 
-    /// Hands in what answers [`Handle::ask`] while this member leads. Once: the first one stays,
-    /// until the member stops.
-    pub fn answer_with(&self, answerer: Answerer) {
-        crate::transport::ask::answer_with(&self.replica, &self.replica.asks.as_leader, answerer);
-    }
-
-    /// Has this very member answer a request, whoever leads; one try, without the network when it
-    /// is this one.
-    ///
-    /// # Errors
-    /// As [`Handle::ask`].
-    pub async fn ask_member(
-        &self,
-        member: u64,
-        request: Bytes,
-        answer: Duration,
-    ) -> Result<Bytes, AskError> {
-        crate::transport::ask::ask_member(&self.replica, member, request, answer).await
-    }
-
-    /// Hands in what answers [`Handle::ask_member`]. Once, as [`Handle::answer_with`].
-    pub fn answer_as_member_with(&self, answerer: Answerer) {
-        crate::transport::ask::answer_with(&self.replica, &self.replica.asks.as_member, answerer);
+    /// The group, this member and its term: the part of [`Handle::place`] that is cheap.
+    #[must_use]
+    pub fn identity(&self) -> (Option<ClusterId>, u64, u64) {
+        let term = crate::election::leadership::term(&self.replica.leadership.borrow());
+        (self.replica.dir.cluster(), self.replica.me.member, term)
     }
 
     /// Who leads now.

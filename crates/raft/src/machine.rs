@@ -40,13 +40,19 @@ impl fmt::Debug for Reply {
     }
 }
 
-/// A deterministic machine. It is owned by one thread; no method is called concurrently.
+/// A deterministic machine. No method is called concurrently.
 pub trait Machine: Send + 'static {
     /// Applies the body of one committed entry.
     ///
     /// # Errors
     /// A [`Fault`] stops this member. Whatever a caller did wrong belongs into the reply.
     fn apply(&mut self, meta: &EntryMeta, body: &[u8]) -> Result<Reply, Fault>;
+
+    /// Whether this small body would surely be applied within a millisecond or so. Waking the
+    /// machine's thread would then take longer, and it is applied in place.
+    fn is_quick(&self, _stamp_ms: u64, _body: &[u8]) -> bool {
+        false
+    }
 
     /// Called after each batch, also when it held no body: the place to publish views.
     fn applied(&mut self, index: u64, term: u64);

@@ -2,6 +2,7 @@
 //! No membership change happens here; see `bootstrap.rs` and `membership.rs`.
 
 use std::fmt;
+use std::sync::Arc;
 
 /// One member of a group and where it is reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,13 +23,13 @@ impl fmt::Display for Member {
 
 /// Identity of a group: 16 random bytes in hex, made once by the bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ClusterId(String);
+pub struct ClusterId(Arc<str>);
 
 impl ClusterId {
     /// Reads 32 lower case hex digits.
     pub fn parse(text: &str) -> Option<Self> {
         let hex = |b: u8| b.is_ascii_digit() || (b'a'..=b'f').contains(&b);
-        (text.len() == 32 && text.bytes().all(hex)).then(|| Self(text.to_owned()))
+        (text.len() == 32 && text.bytes().all(hex)).then(|| Self(text.into()))
     }
 
     /// The hex digits.
@@ -39,7 +40,7 @@ impl ClusterId {
     pub(crate) fn random() -> Result<Self, getrandom::Error> {
         let mut bytes = [0_u8; 16];
         getrandom::fill(&mut bytes)?;
-        Ok(Self(hex(&bytes)))
+        Ok(Self(hex(&bytes).into()))
     }
 }
 

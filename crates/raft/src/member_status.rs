@@ -113,6 +113,10 @@ impl MemberStatus {
         seats.present.values().cloned().collect()
     }
 
+    pub(crate) fn has_member(&self, member: u64) -> bool {
+        self.seats.lock().present.contains_key(&member)
+    }
+
     /// One member.
     pub(crate) fn member(&self, member: u64) -> Option<Member> {
         let seats = self.seats.lock();

@@ -1,14 +1,21 @@
 //! Linearizable reads: a quorum confirms that the leader still leads, and that round serves all
 //! readers who came before it began. Leases are never used: clocks may lie.
 
+pub(crate) mod quorum;
+
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use openraft::error::{LinearizableReadError, RaftError};
 use openraft::{LinearizerOption, ReadPolicy};
 use proto::raft::v1::ReadIndexRequest;
+use proto::raft::v1::exchange_request::Question;
+use proto::raft::v1::exchange_response::Reply;
+use tokio::time::timeout;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use self::quorum::Claim;
+use crate::member::Member;
 use crate::error::ReadError;
 use crate::log::record::Position;
 use crate::replica::Replica;
@@ -18,6 +25,8 @@ use crate::transport::peers::Purpose;
 const QUEUE: usize = 65_536;
 const ASK_DEADLINE: Duration = Duration::from_millis(1000);
 const CONFIRM_DEADLINE: Duration = Duration::from_millis(800);
+/// A voter that hangs may be the only one whose stream is open.
+const HEARTBEATS_AFTER: Duration = Duration::from_millis(100);
 const AGAIN: Duration = Duration::from_millis(20);
 const REMOTE_DEADLINE: Duration = Duration::from_millis(1500);
 
@@ -61,8 +70,14 @@ async fn run(
     scope: Scope,
     mut queue: mpsc::Receiver<oneshot::Sender<Answer>>,
 ) {
-    let mut readers = Vec::new();
+    let (mut readers, mut batching) = (Vec::new(), net::Batching::default());
     while queue.recv_many(&mut readers, QUEUE).await > 0 {
+        // Readers that came in the same packets are a moment behind the first.
+        if batching.should_yield() {
+            tokio::task::yield_now().await;
+            readers.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(QUEUE));
+        }
+        batching.note(readers.len() > 1);
         let Some(replica) = replica.upgrade() else { return };
         let answer = match scope {
             Scope::Local => confirm(&replica).await,
@@ -78,6 +93,10 @@ async fn run(
 
 /// Confirms by a quorum that this member leads.
 async fn confirm(replica: &Replica) -> Answer {
+    let asked = async { Claim::of(replica).await?.confirmed(replica).await };
+    if let Ok(Some(index)) = timeout(HEARTBEATS_AFTER, asked).await {
+        return Ok(index);
+    }
     let raft = replica.raft().ok_or(ReadError::NoLeader)?;
     let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(CONFIRM_DEADLINE);
     match raft.get_read_log_id(option).await {
@@ -104,21 +123,14 @@ async fn ask(replica: &Replica) -> Answer {
                         return index;
                     }
                 }
-                Some(leader) => {
-                    let header = Some(replica.peers.header(leader.member));
-                    if let Ok(mut client) = replica.peers.client(&leader, Purpose::Control) {
-                        let call = client.read_index(ReadIndexRequest { header });
-                        // Who hangs is not waited for once another one leads.
-                        tokio::select! {
-                            answer = replica.peers.call(leader.member, ASK_DEADLINE, call) => {
-                                if let Ok(answer) = answer {
-                                    return answer.index;
-                                }
-                            }
-                            _ = leadership.changed() => continue,
-                        }
-                    }
-                }
+                Some(leader) => tokio::select! {
+                    biased;
+                    index = ask_leader(replica, &leader) => if let Some(index) = index {
+                        return index;
+                    },
+                    // Who hangs is not waited for once another one leads.
+                    _ = leadership.changed() => continue,
+                },
                 None => {}
             }
             tokio::time::sleep(AGAIN).await;
@@ -126,7 +138,20 @@ async fn ask(replica: &Replica) -> Answer {
     };
     let known = replica.leader().is_some();
     let failed = if known { ReadError::Timeout } else { ReadError::NoLeader };
-    tokio::time::timeout(REMOTE_DEADLINE, asked).await.map_err(|_| failed)
+    timeout(REMOTE_DEADLINE, asked).await.map_err(|_| failed)
+}
+
+/// One try.
+async fn ask_leader(replica: &Replica, leader: &Member) -> Option<u64> {
+    let (peers, term) = (&replica.peers, quorum::term_under(replica, leader.member));
+    if let Some(mut pending) = term.and_then(|it| replica.exchange(leader, Question::ReadInTerm(it))) {
+        let reply = timeout(ASK_DEADLINE, peers.reply(leader.member, &mut pending)).await;
+        let Ok(Some(Reply::ReadIndex(index))) = reply else { return None };
+        return Some(index);
+    }
+    let mut client = peers.client(leader, Purpose::Control).ok()?;
+    let call = client.read_index(ReadIndexRequest { header: Some(peers.header(leader.member)) });
+    Some(Box::pin(peers.call(leader.member, ASK_DEADLINE, call)).await.ok()?.index)
 }
 
 /// An index that a linearizable read needs, once it is applied here.
@@ -157,8 +182,7 @@ async fn until_applied<Asked: Future<Output = Answer>>(
 
 /// An index that was committed when this was called; see `Handle::read_index`.
 pub(crate) async fn read_index(replica: &Replica) -> Answer {
-    let leads = replica.leader().is_some_and(|leader| leader.member == replica.me.member);
-    if let Some(rounds) = replica.local_reads.get().filter(|_| leads)
+    if let Some(rounds) = replica.local_reads.get().filter(|_| replica.leads())
         && let Ok(index) = rounds.join().await
     {
         return Ok(index);
@@ -169,6 +193,16 @@ pub(crate) async fn read_index(replica: &Replica) -> Answer {
 /// The index to read at, for another member: this one must lead.
 pub(crate) async fn leader_index(replica: &Replica) -> Answer {
     replica.local_reads.get().ok_or(ReadError::NoLeader)?.join().await
+}
+
+/// The same for one that has voted in no later term than `term` since its reads began.
+pub(crate) async fn index_for_follower(replica: &Replica, follower: u64, term: u64) -> Answer {
+    match Claim::of(replica).await {
+        Some(claim) if claim.term == term && claim.is_quorum(&[replica.me.member, follower]) => {
+            Ok(claim.committed)
+        }
+        Some(_) | None => leader_index(replica).await,
+    }
 }
 
 #[cfg(test)]

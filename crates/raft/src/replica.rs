@@ -10,6 +10,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
 use parking_lot::Mutex;
 use proto::raft::v1::PeerHeader;
+use proto::raft::v1::exchange_request::Question;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -22,7 +23,7 @@ use crate::log::data_dir::DataDir;
 use crate::log::store::LogStore;
 use crate::member::Member;
 use crate::member_status::MemberStatus;
-use crate::membership::probing::Probes;
+use crate::membership::probing::{self, Probes};
 use crate::membership::trouble::Trouble;
 use crate::options::Options;
 use crate::reads::Rounds;
@@ -33,6 +34,7 @@ use crate::status::{Leadership, Place};
 use crate::succession::lineage::Lineage;
 use crate::succession::visitors::Visitors;
 use crate::transport::ask::Asks;
+use crate::transport::exchange::client::Pending;
 use crate::transport::peers::Peers;
 use crate::types::{Metrics, Raft};
 
@@ -76,6 +78,8 @@ pub(crate) struct Replica {
     pub(crate) remote_reads: OnceLock<Rounds>,
     pub(crate) proposals: Semaphore,
     pub(crate) asks: Asks,
+    /// Has a clone for each [`crate::Watcher`].
+    pub(crate) watchers: Arc<()>,
     /// Newest entry whose digest this member attested.
     pub(crate) attested: Counter,
     pub(crate) restored_from: Option<u64>,
@@ -110,6 +114,16 @@ impl Replica {
             Leadership::Follower { leader, .. } => Some(leader.clone()),
             Leadership::Unknown { .. } => None,
         }
+    }
+
+    /// Whether this member leads.
+    pub(crate) fn leads(&self) -> bool {
+        matches!(*self.leadership.borrow(), Leadership::Leader { .. })
+    }
+
+    /// See [`Peers::exchange`]; none as well while the group may have members without it.
+    pub(crate) fn exchange(&self, to: &Member, question: Question) -> Option<Pending> {
+        probing::is_extended(self).then(|| self.peers.exchange(to, question))?
     }
 
     /// See `Handle::quorum_age`.

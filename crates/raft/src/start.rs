@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use openraft::{Config, SnapshotPolicy};
@@ -93,7 +93,7 @@ pub async fn start(
     let owed = joined_at.filter(|joined| joined.index > replica.log.end().index);
     let config = Config { enable_elect: owed.is_none(), ..config(&replica.options)? };
     let network =
-        Network { peers: Arc::clone(&replica.peers), status: Arc::clone(&replica.status) };
+        Network { peers: Arc::clone(&replica.peers), status: Arc::clone(&replica.status), level: Arc::clone(&replica.options.level) };
     let log = replica.log.keeping_what_is_applied(&replica.status);
     let raft = Raft::new(member, Arc::new(config), network, log, parts.machine).await;
     let raft = raft.map_err(|fatal| {
@@ -197,7 +197,7 @@ impl Parts {
             .map_err(StartError::io("cannot read the verdicts"))?;
         let verdicts = Arc::new(verdicts);
         let snapshots = Arc::new(SnapshotStore::open(data_dir::snapshot_dir(dir.path()))?);
-        let tasks = spawn_applier(machine, &status, &meters, &verdicts)?;
+        let (tasks, applier) = spawn_applier(machine, &status, &meters, &verdicts)?;
         let restored = restore_newest(dir, &snapshots, &tasks).await?;
         let restored_at =
             restored.as_ref().map(|file| Position { index: file.info.index, term: file.info.term });
@@ -214,7 +214,7 @@ impl Parts {
         });
         let disk = Arc::new(DiskWatch::new(dir.path().to_owned(), options.disk_low_bytes));
         let dir = Arc::clone(dir);
-        let machine = StateMachine { tasks, snapshots, status, divergence, meters, dir, log, disk };
+        let machine = StateMachine { tasks, applier, snapshots, status, divergence, meters, dir, log, disk };
         Ok(Self { machine, peers, restored_from: restored_at.map(|at| at.index) })
     }
 
@@ -256,6 +256,7 @@ impl Parts {
             remote_reads: OnceLock::new(),
             proposals: Semaphore::new(options.proposals_max),
             asks: Asks::default(),
+            watchers: Arc::default(),
             attested: Counter::default(),
             restored_from: self.restored_from,
             receiving: Semaphore::new(1),
@@ -274,7 +275,7 @@ fn spawn_applier(
     status: &Arc<MemberStatus>,
     meters: &Arc<Meters>,
     verdicts: &Arc<Verdicts>,
-) -> Result<mpsc::Sender<Task>, StartError> {
+) -> Result<(mpsc::Sender<Task>, Weak<Mutex<Applier>>), StartError> {
     let (tasks, queue) = mpsc::channel(applier::QUEUE);
     let applier = Applier {
         machine,
@@ -284,9 +285,11 @@ fn spawn_applier(
         last: None,
         membership: crate::types::StoredMembership::default(),
     };
-    host::spawn_thread("raft-apply", applier.run(queue))
+    let applier = Arc::new(Mutex::new(applier));
+    let shared = Arc::downgrade(&applier);
+    host::spawn_thread("raft-apply", Applier::run(applier, queue))
         .map_err(StartError::io("cannot start the machine's thread"))?;
-    Ok(tasks)
+    Ok((tasks, shared))
 }
 
 /// Milliseconds since then, for the log.

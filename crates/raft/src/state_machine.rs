@@ -2,7 +2,7 @@
 //! judge attestations that do not match, and makes and installs snapshots.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::applier::{Frozen, Progress, Task, Work};
+use crate::applier::{Applier, Frozen, Progress, Task, Work};
 use crate::counters::Meters;
 use crate::divergence::diverge::DivergenceCheck;
 use crate::error::Fault;
@@ -40,6 +40,7 @@ pub(crate) type RaftSnapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotF
 #[derive(Clone)]
 pub(crate) struct StateMachine {
     pub(crate) tasks: mpsc::Sender<Task>,
+    pub(crate) applier: Weak<Mutex<Applier>>,
     pub(crate) snapshots: Arc<SnapshotStore>,
     pub(crate) status: Arc<MemberStatus>,
     pub(crate) divergence: Arc<DivergenceCheck>,
@@ -55,11 +56,21 @@ impl StateMachine {
         restore(&self.tasks, file).await
     }
 
+    /// Nothing is overtaken by applying in place: openraft waits for each batch.
+    async fn advance(&self, work: Vec<Work>) -> Option<Progress> {
+        if let Some(mut applier) = self.applier.upgrade()?.try_lock()
+            && applier.is_quick(&work)
+        {
+            return Some(applier.apply(work));
+        }
+        let (done, progress) = oneshot::channel();
+        self.tasks.send(Task::Apply { work, done }).await.ok()?;
+        progress.await.ok()
+    }
+
     async fn batch(&self, mut work: Vec<Work>) -> Result<(), io::Error> {
         loop {
-            let (done, progress) = oneshot::channel();
-            self.tasks.send(Task::Apply { work, done }).await.map_err(|_| ended())?;
-            match progress.await.map_err(|_| ended())? {
+            match self.advance(work).await.ok_or_else(ended)? {
                 Progress::Done => return Ok(()),
                 Progress::Stopped => return Err(self.fault()),
                 Progress::Suspicious(suspicion, rest) => {

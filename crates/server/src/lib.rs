@@ -14,6 +14,8 @@ mod error;
 #[doc(hidden)]
 pub mod fuzz;
 mod http;
+#[cfg(target_os = "linux")]
+pub mod huge_pages;
 mod node;
 pub mod offline;
 pub mod restore;

@@ -18,6 +18,7 @@ use coordinator::{Core, Setup};
 use etcd::EtcdDoor;
 use futures::FutureExt as _;
 use milvus::{DoorConfig, MilvusDoor};
+use net::aside;
 use net::host::{self, Listener};
 use net::tls::MemberTls;
 use raft::{BackendKind, Fault, MemoryDisk, Options, StartError, Timers};
@@ -294,23 +295,22 @@ impl Listeners {
         tasks: &mut JoinSet<()>,
     ) {
         let api = Arc::new(ApiContext::new(Arc::clone(core), config.version()));
-        tasks.spawn(api::serve(self.client, Arc::clone(&api)).boxed());
+        tasks.spawn(aside::run(api::serve(self.client, Arc::clone(&api))));
         if let Some(taken) = self.etcd {
             tasks.spawn(
                 serve_etcd(taken, Arc::clone(core), etcd_port(config), is_standalone).boxed(),
             );
         }
         if let Some(listener) = self.milvus {
-            tasks.spawn(
-                milvus::serve(listener, Arc::clone(core), config.milvus.root.clone()).boxed(),
-            );
+            let root = config.milvus.root.clone();
+            tasks.spawn(aside::run(milvus::serve(listener, Arc::clone(core), root)));
         }
         let page = config.page;
-        tasks.spawn(async move {
+        tasks.spawn(aside::run(async move {
             if let Err(error) = http::serve(self.http, api, page).await {
                 warn!(%error, "the HTTP port failed");
             }
-        });
+        }));
     }
 }
 

@@ -71,6 +71,10 @@ impl Machine for Watched {
         self.machine.apply(meta, body)
     }
 
+    fn is_quick(&self, stamp_ms: u64, body: &[u8]) -> bool {
+        self.machine.is_quick(stamp_ms, body)
+    }
+
     fn applied(&mut self, index: u64, term: u64) {
         self.machine.applied(index, term);
         self.note(index, term);

@@ -211,7 +211,7 @@ impl HistoryFiles {
         let file = OpenOptions::new().create(true).write(true).truncate(true).open(&path)?;
         inner.segments.retain(|segment| segment.path != path);
         inner.segments.push_back(Segment { first, path, framing: Framing::Checked, bytes: 0 });
-        inner.writer = Some(BufWriter::new(file));
+        inner.writer = Some(BufWriter::with_capacity(64 << 10, file));
         while inner.segments.len() > limits::HISTORY_FILES_MAX {
             if let Some(oldest) = inner.segments.pop_front() {
                 fs::remove_file(oldest.path)?;

@@ -16,9 +16,9 @@ const RETRY: Duration = Duration::from_millis(100);
 
 /// The duty: sleeps until the next deadline, proposes what is due.
 pub async fn run(parts: Parts) {
-    let mut views = parts.views.subscribe();
+    let mut views = parts.views.subscribe_beyond_keys();
     loop {
-        let state = std::sync::Arc::clone(&views.borrow_and_update().state);
+        let state = views.state();
         let wait = state.next_deadline().map_or(REST, |due| parts.clock.until(due));
         if wait.is_zero() {
             let due = state.due(parts.clock.stamp(), limits::DUTIES_BATCH_MAX);
@@ -32,6 +32,7 @@ pub async fn run(parts: Parts) {
                 continue;
             }
         }
+        drop(state);
         // A deadline inside this millisecond is judged in the next one.
         let wait = wait.max(Duration::from_millis(1));
         tokio::select! {

@@ -186,14 +186,14 @@ pub const fn is_routine(event: &Event) -> bool {
 
 /// The duty: follows the history and wakes who is concerned.
 pub async fn run(parts: Parts, leader: Arc<LeaderTerm>) {
-    let mut views = parts.views.subscribe();
-    let mut seen: Revision = views.borrow_and_update().state.revision();
+    let mut views = parts.views.subscribe_beyond_keys();
+    let mut seen: Revision = views.state().revision();
     leader.dispatch.wake_all();
     loop {
         if views.changed().await.is_err() {
             return;
         }
-        let state = Arc::clone(&views.borrow_and_update().state);
+        let state = views.state();
         while seen < state.revision() {
             match parts.history.after(seen, limits::DUTIES_BATCH_MAX) {
                 After::Records(records) => {

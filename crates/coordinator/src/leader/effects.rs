@@ -92,9 +92,9 @@ pub fn at_once(state: &State) -> Vec<Command> {
 
 /// The duty: proposes EffectDone for what nobody has to clean up.
 pub async fn run(parts: Parts) {
-    let mut views = parts.views.subscribe();
+    let mut views = parts.views.subscribe_beyond_keys();
     loop {
-        let commands = at_once(&views.borrow_and_update().state);
+        let commands = at_once(&views.state());
         if commands.is_empty() {
             if views.changed().await.is_err() {
                 return;

@@ -174,7 +174,8 @@ async fn lead(
         };
         phase.send_replace(Phase::Leading(Arc::clone(&leader)));
         info!(%term, phase = "leading", "open for writes");
-        tasks.spawn(guarded(&leader, doors::run(Arc::clone(core), Arc::clone(&leader))));
+        let doors = doors::run(Arc::clone(core), Arc::clone(&leader));
+        tasks.spawn(net::aside::run(guarded(&leader, doors)));
         // Duties run until they are cancelled; one that ends by itself would be missed silently.
         while let Some(ended) = tasks.join_next().await {
             if !over.is_cancelled() {

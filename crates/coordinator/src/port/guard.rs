@@ -38,10 +38,18 @@ pub struct Guard {
 impl Guard {
     /// Answers a gRPC request.
     pub fn call(self: Arc<Self>, request: Request<Body>) -> BoxFuture<'static, Response<Body>> {
-        self.admit(request).map(unserved::plainly).boxed()
+        let mut routes = self.routes.clone();
+        // Routes are always ready.
+        let route = move |request| routes.call(request).map(|Ok(response)| response);
+        self.admit(request, route).map(unserved::plainly).boxed()
     }
 
-    async fn admit(self: Arc<Self>, request: Request<Body>) -> Response<Body> {
+    /// The same for a door that knows the service, and spares its busiest calls the router.
+    pub async fn admit<F: Future<Output = Response<Body>>>(
+        self: Arc<Self>,
+        request: Request<Body>,
+        serve: impl FnOnce(Request<Body>) -> F,
+    ) -> Response<Body> {
         let (head, body) = request.into_parts();
         let (arrived, uri) = (Instant::now(), head.uri.clone());
         let rule = self.port.rules.of(uri.path());
@@ -62,8 +70,7 @@ impl Guard {
             Body::new(Metered { body, call, is_answer, pause: None, held: None, rest, seen: 0 })
         };
         let request = Request::from_parts(head, metered(body, false));
-        // Routes are always ready.
-        let Ok(response) = caller.serve(self.routes.clone().call(request)).await;
+        let response = caller.serve(serve(request)).await;
         if !rule.is_stream && is_served(&response) {
             let method = uri.path().rsplit('/').next().unwrap_or_default();
             self.times.observe(self.port.name, method, arrived.elapsed());

@@ -75,7 +75,7 @@ pub async fn serve(
     let (raft, times) = (core.raft.clone(), Arc::clone(&core.call_times));
     let guard = Arc::new(Guard { routes: routes.prepare(), gate, port, raft, times });
     let service = tower::service_fn(move |request| {
-        front(Arc::clone(&guard), request).map(Ok::<_, Infallible>).boxed()
+        front(Arc::clone(&guard), request).map(Ok::<_, Infallible>)
     });
     let served = Server::builder()
         .accept_http1(is_lenient)

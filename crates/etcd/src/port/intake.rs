@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use coordinator::port::schema::Framing;
 use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
-use http_body::Frame;
+use http_body::{Body as _, Frame};
 use http_body_util::{BodyExt, StreamBody};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
@@ -110,7 +110,7 @@ impl Intake {
 
     /// False at the end of the request.
     async fn read(&mut self, may_idle: bool) -> Result<bool, Status> {
-        let frame = if may_idle {
+        let frame = if may_idle || self.body.is_end_stream() {
             self.body.frame().await
         } else {
             let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + DEADLINE);

@@ -13,7 +13,7 @@ use coordinator::Core;
 use coordinator::access::rules::{Needs, Rules};
 use coordinator::port::schema::{Framing, Method, Schema};
 use coordinator::port::{self, Front, Guard, PUBLIC_BYTES_MAX, Port};
-use futures::FutureExt;
+use futures::future::{BoxFuture, FutureExt, ready};
 use net::Remote;
 use net::host::Listener;
 use proto::v3lockpb::lock_server::LockServer;
@@ -26,12 +26,15 @@ use tonic_health::ServingStatus;
 use self::intake::{Budget, Format, Intake};
 use self::leader::LeaderWatch;
 use self::traffic::Traffic;
+use crate::kv::Kv;
 use crate::queue::Election;
-use crate::wire::Server;
+use crate::wire::{self, Server};
 use crate::{Etcd, errors, roles, sizes, unserved};
 
 /// Writes the page `/metrics`.
 pub type Metrics = fn(&Core, &Traffic) -> Result<String, std::fmt::Error>;
+
+type Answering = BoxFuture<'static, Response<Body>>;
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     Schema::new(&[proto::ETCD_DESCRIPTOR_SET, tonic_health::pb::FILE_DESCRIPTOR_SET])
@@ -42,7 +45,7 @@ struct Shared {
     etcd: Etcd,
     rules: Rules,
     budget: Arc<Budget>,
-    leader: LeaderWatch,
+    leader: Arc<LeaderWatch>,
     traffic: Arc<Traffic>,
     metrics: Metrics,
 }
@@ -64,11 +67,10 @@ pub(crate) async fn serve(etcd: Etcd, listener: Listener, services: Routes, metr
         is_lenient: true,
     };
     let (budget, traffic) = Default::default();
-    let (leader, rules) = (LeaderWatch::new(etcd.core.raft.clone()), roles::rules());
+    let (leader, rules) = (LeaderWatch::new(etcd.core.raft.clone()).into(), roles::rules());
     let shared = Arc::new(Shared { etcd: etcd.clone(), rules, budget, leader, traffic, metrics });
     let answering = Arc::clone(&shared);
-    let front: Front =
-        Arc::new(move |guard, request| Arc::clone(&answering).answer(guard, request).boxed());
+    let front: Front = Arc::new(move |guard, request| answering.answer(guard, request));
     let follow = async {
         etcd.stop.run_until_cancelled(shared.leader.follow(&shared.traffic)).await;
         // An open stream would hold up the stop.
@@ -80,43 +82,49 @@ pub(crate) async fn serve(etcd: Etcd, listener: Listener, services: Routes, metr
 }
 
 impl Shared {
-    async fn answer(self: Arc<Self>, guard: Arc<Guard>, request: Request<Body>) -> Response<Body> {
+    fn answer(self: &Arc<Self>, guard: Arc<Guard>, request: Request<Body>) -> Answering {
         let (head, body) = request.into_parts();
         let (path, kind) = (head.uri.path(), head.headers.get(header::CONTENT_TYPE));
         // Any web page could otherwise write to a member on its reader's machine.
         if head.headers.contains_key(header::ORIGIN) && !head.method.is_safe() {
-            return gateway::from_browser();
+            return ready(gateway::from_browser()).boxed();
         }
         if let Some((path, method)) = SCHEMA.methods.get_key_value(path) {
             let intake = self.intake(&head, body, method, Format::Grpc(Framing::default()));
             let request = Request::from_parts(head, intake::body(intake.messages()));
-            self.call(guard, path, request).await
+            self.call(guard, path, request)
         } else if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
             match unserved::refusal(path) {
-                Some(status) => status.into_http(),
-                None => guard.call(Request::from_parts(head, body)).await,
+                Some(status) => ready(status.into_http()).boxed(),
+                None => guard.call(Request::from_parts(head, body)),
             }
         } else if path.starts_with("/v3/") || path.starts_with("/v3beta/") {
-            gateway::answer(&self, guard, head, body).boxed().await
+            let this = Arc::clone(self);
+            async move { gateway::answer(&this, guard, head, body).await }.boxed()
         } else {
-            pages::answer(&self, &head).boxed().await
+            let this = Arc::clone(self);
+            async move { pages::answer(&this, &head).await }.boxed()
         }
     }
 
-    async fn call(
-        &self,
-        guard: Arc<Guard>,
-        path: &'static str,
-        request: Request<Body>,
-    ) -> Response<Body> {
+    fn call(&self, guard: Arc<Guard>, path: &'static str, request: Request<Body>) -> Answering {
         let counted = self.traffic.start(path);
-        let is_stream = self.rules.of(path).is_some_and(|rule| rule.is_stream);
-        counted.until_end(if request.headers().get("hasleader").is_some_and(|it| it == "true") {
-            let is_renewal = path.ends_with("/LeaseKeepAlive");
-            self.leader.require(guard.call(request), is_stream, is_renewal).await
+        let needs_leader = request.headers().get("hasleader").is_some_and(|it| it == "true");
+        let call = if path.starts_with("/etcdserverpb.KV/") {
+            let etcd = self.etcd.clone();
+            guard.admit(request, |request| wire::answer::<Kv>(etcd, request)).boxed()
         } else {
-            guard.call(request).await
-        })
+            guard.call(request)
+        };
+        let call = if needs_leader {
+            let is_stream = self.rules.of(path).is_some_and(|rule| rule.is_stream);
+            let is_renewal = path.ends_with("/LeaseKeepAlive");
+            let leader = Arc::clone(&self.leader);
+            async move { leader.require(call, is_stream, is_renewal).await }.boxed()
+        } else {
+            call
+        };
+        call.map(|response| counted.until_end(response)).boxed()
     }
 
     /// It reads nothing until the gate has let the caller in.

@@ -99,6 +99,7 @@ impl Methods for Watch {
 impl Stream {
     /// A client that closes its side goes on hearing.
     async fn serve(mut self, mut incoming: Incoming) -> Result<(), Status> {
+        let _watcher = self.etcd.core.raft.watcher();
         let (mut is_open, mut look_at) = (true, Instant::now());
         loop {
             let mut next = tokio::select! {

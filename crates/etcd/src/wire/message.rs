@@ -113,6 +113,11 @@ impl Message {
         self.push(Piece::Close);
     }
 
+    /// Its bytes, if nothing is left to encode.
+    pub(super) fn encoded(&self) -> Option<&[u8]> {
+        if let [Piece::Encoded(bytes)] = &*self.pieces { Some(bytes) } else { None }
+    }
+
     /// How many records its scans look at, at most.
     pub(crate) fn cost(&self) -> usize {
         self.pieces.iter().map(|it| if let Piece::Scan(scan) = it { scan.cost() } else { 0 }).sum()

@@ -11,7 +11,7 @@ use std::convert::Infallible;
 use std::marker::PhantomData;
 use std::task::{Context, Poll};
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, FutureExt};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
@@ -62,13 +62,21 @@ impl<M: Methods> Service<Request<Body>> for Server<M> {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let (etcd, uri) = (self.0.clone(), request.uri().clone());
-        Box::pin(async move {
-            let method = uri.path().rsplit('/').next().unwrap_or_default();
-            if let Err(status) = etcd.opened().await {
-                return Ok(status.into_http());
-            }
-            Ok(M::call(etcd, method, request).await.unwrap_or_else(Status::into_http))
-        })
+        answer::<M>(self.0.clone(), request).map(Ok).boxed()
     }
+}
+
+/// Answers a request that has passed the gate.
+pub(crate) fn answer<M: Methods>(
+    etcd: Etcd,
+    request: Request<Body>,
+) -> BoxFuture<'static, Response<Body>> {
+    let uri = request.uri().clone();
+    Box::pin(async move {
+        let method = uri.path().rsplit('/').next().unwrap_or_default();
+        if let Err(status) = etcd.opened().await {
+            return status.into_http();
+        }
+        M::call(etcd, method, request).await.unwrap_or_else(Status::into_http)
+    })
 }

@@ -5,6 +5,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::TryFutureExt;
 use http_body::Frame;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -66,7 +67,16 @@ impl Outgoing {
     }
 
     /// Answers with one message.
-    pub(crate) async fn reply(mut self, etcd: &Etcd, mut message: Message) -> Served {
+    pub(crate) async fn reply(self, etcd: &Etcd, message: Message) -> Served {
+        match message.encoded().filter(|bytes| bytes.len() <= SMALL_BYTES) {
+            Some(bytes) => {
+                Ok(Answer::Whole(Some([&prefix(bytes.len()), bytes].concat().into())).into())
+            }
+            None => Box::pin(self.encode(etcd, message)).await,
+        }
+    }
+
+    async fn encode(mut self, etcd: &Etcd, mut message: Message) -> Served {
         if message.measure(&mut self, Message::BYTES_MAX).await? <= SMALL_BYTES {
             message.write(&mut self).await?;
             return Ok(Answer::Whole(Some(self.buffer.into())).into());
@@ -151,8 +161,9 @@ impl Outgoing {
         self.patiently(sender.send(Ok(chunk))).await?.map_err(|_| errors::stopped())
     }
 
-    async fn patiently<T>(&self, wait: impl Future<Output = T>) -> Result<T, Status> {
-        timeout(self.stall_max, wait).await.map_err(|_| errors::timed_out())
+    /// Boxed, or every small answer would carry what only a large one needs.
+    fn patiently<F: Future>(&self, wait: F) -> impl Future<Output = Result<F::Output, Status>> {
+        Box::pin(timeout(self.stall_max, wait)).map_err(|_| errors::timed_out())
     }
 }
 
@@ -186,7 +197,13 @@ impl http_body::Body for Answer {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let next = match &mut *self {
-            Self::Whole(bytes) => bytes.take().ok_or_else(|| Status::ok("")),
+            Self::Whole(bytes) => {
+                return Poll::Ready(Some(Ok(bytes.take().map(Frame::data).unwrap_or_else(|| {
+                    *self = Self::Ended;
+                    let ok = (Status::GRPC_STATUS, HeaderValue::from_static("0"));
+                    Frame::trailers(HeaderMap::from_iter([ok]))
+                }))));
+            }
             Self::Streamed(all) => {
                 ready!(all.poll_recv(cx)).unwrap_or_else(|| Err(errors::stopped()))
             }

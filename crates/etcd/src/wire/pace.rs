@@ -61,7 +61,7 @@ impl Pace {
         self.records = self.records.saturating_add(records);
         if self.records > SLICE {
             self.records = 0;
-            let _turn = self.turns.sliced.acquire().await;
+            let _turn = Box::pin(self.turns.sliced.acquire()).await;
             tokio::task::yield_now().await;
         }
     }

@@ -21,6 +21,9 @@ pub struct AppendRequest {
 pub struct AppendResponse {
     #[prost(bytes = "bytes", tag = "1")]
     pub record: ::prost::bytes::Bytes,
+    /// Clients watch this member, so the news of a commit must not wait for the next entry.
+    #[prost(bool, tag = "2")]
+    pub is_watched: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VoteRequest {
@@ -319,6 +322,59 @@ pub struct AskRefusal {
     #[prost(bool, tag = "2")]
     pub again: bool,
 }
+/// Small calls share one stream, from level 7. The first message has only the header.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExchangeRequest {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<PeerHeader>,
+    /// Comes back with the answer; answers have no order.
+    #[prost(uint64, tag = "2")]
+    pub id: u64,
+    #[prost(oneof = "exchange_request::Question", tags = "3, 4, 5")]
+    pub question: ::core::option::Option<exchange_request::Question>,
+}
+/// Nested message and enum types in `ExchangeRequest`.
+pub mod exchange_request {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Question {
+        /// As `Ask` of the leader.
+        #[prost(bytes, tag = "3")]
+        Ask(::prost::bytes::Bytes),
+        /// As `ReadIndex`. The caller has voted in no later term than this since its reads began.
+        #[prost(uint64, tag = "4")]
+        ReadInTerm(u64),
+        /// Whether the receiver follows the caller in this term, and has voted in no later one.
+        #[prost(uint64, tag = "5")]
+        FollowsInTerm(u64),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExchangeResponse {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(oneof = "exchange_response::Reply", tags = "2, 3, 4, 5, 6, 7")]
+    pub reply: ::core::option::Option<exchange_response::Reply>,
+}
+/// Nested message and enum types in `ExchangeResponse`.
+pub mod exchange_response {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Reply {
+        #[prost(bytes, tag = "2")]
+        Answer(::prost::bytes::Bytes),
+        #[prost(message, tag = "3")]
+        Refusal(super::AskRefusal),
+        /// It is unknown whether the request was carried out, for this reason.
+        #[prost(string, tag = "4")]
+        Unknown(::prost::alloc::string::String),
+        #[prost(uint64, tag = "5")]
+        ReadIndex(u64),
+        #[prost(bool, tag = "6")]
+        Follows(bool),
+        /// The last message of the stream: whatever has no answer yet was not carried out.
+        #[prost(bool, tag = "7")]
+        Closed(bool),
+    }
+}
 /// Generated client implementations.
 pub mod raft_service_client {
     #![allow(
@@ -554,6 +610,23 @@ pub mod raft_service_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.raft.v1.RaftService", "Ask"));
             self.inner.client_streaming(req, path, codec).await
         }
+        pub async fn exchange(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::ExchangeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ExchangeResponse>>,
+            tonic::Status,
+        > {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.raft.v1.RaftService/Exchange");
+            let mut req = request.into_streaming_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.raft.v1.RaftService", "Exchange"));
+            self.inner.streaming(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -614,6 +687,15 @@ pub mod raft_service_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::AskRequest>>,
         ) -> std::result::Result<tonic::Response<super::AskResponse>, tonic::Status>;
+        /// Server streaming response type for the Exchange method.
+        type ExchangeStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ExchangeResponse, tonic::Status>,
+            > + std::marker::Send
+            + 'static;
+        async fn exchange(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::ExchangeRequest>>,
+        ) -> std::result::Result<tonic::Response<Self::ExchangeStream>, tonic::Status>;
     }
     /// What members say to each other.
     #[derive(Debug)]
@@ -1076,6 +1158,46 @@ pub mod raft_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.raft.v1.RaftService/Exchange" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExchangeSvc<T: RaftService>(pub Arc<T>);
+                    impl<T: RaftService> tonic::server::StreamingService<super::ExchangeRequest> for ExchangeSvc<T> {
+                        type Response = super::ExchangeResponse;
+                        type ResponseStream = T::ExchangeStream;
+                        type Future =
+                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<tonic::Streaming<super::ExchangeRequest>>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut =
+                                async move { <T as RaftService>::exchange(&inner, request).await };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExchangeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -55,7 +55,7 @@ pub(crate) async fn follow(replica: Arc<Replica>, raft: Raft) {
     });
 }
 
-fn term(leadership: &Leadership) -> u64 {
+pub(crate) fn term(leadership: &Leadership) -> u64 {
     match leadership {
         Leadership::Leader { term }
         | Leadership::Follower { term, .. }

@@ -22,7 +22,7 @@ use crate::succession::fence::{self, Successor};
 pub(crate) const EVERY: Duration = Duration::from_millis(400);
 /// Below this level members tell each other only what every released version does, until somebody
 /// else answers at one of their addresses: the fence is a matter between two groups.
-const EXTENDED_LEVEL: u32 = 7;
+pub(crate) const EXTENDED_LEVEL: u32 = 7;
 /// Nothing depends on clocks but the times that people read, so this is generous.
 const CLOCK_SKEW_MAX_MS: u64 = 10_000;
 

@@ -18,7 +18,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 const BUSY: Duration = Duration::from_millis(500);
 /// A large state is written again only after so much log that this is worth it: a share of its
 /// bytes, or entries that take about as long to replay as it takes to read.
-const SNAPSHOT_SHARE: u64 = 4;
+const BUSY_SHARE: u64 = 2;
+const QUIET_SHARE: u64 = 16;
 const SNAPSHOT_BYTES_PER_ENTRY: u64 = 4_096;
 /// In place of the options while the disk is low.
 const LOW_SNAPSHOT_EVERY_BYTES: u64 = 8 << 20;
@@ -85,10 +86,10 @@ fn due_bytes(replica: &Replica, is_low: bool, is_quiet: bool) -> u64 {
         let low = if is_quiet { options.snapshot_quiet_bytes } else { LOW_SNAPSHOT_EVERY_BYTES };
         return low.min(options.snapshot_every_bytes);
     }
-    let share = replica.snapshots.newest().map_or(0, |file| file.info.bytes) / SNAPSHOT_SHARE;
-    let busy = options.snapshot_every_bytes.max(share);
+    let newest = replica.snapshots.newest().map_or(0, |file| file.info.bytes);
+    let (busy, share) = (options.snapshot_every_bytes.max(newest / BUSY_SHARE), newest / QUIET_SHARE);
     // So that a restart of a group at rest replays little.
-    if is_quiet { busy.min(options.snapshot_quiet_bytes.max(share / 4)) } else { busy }
+    if is_quiet { busy.min(options.snapshot_quiet_bytes.max(share)) } else { busy }
 }
 
 fn has_enough_entries(replica: &Replica) -> bool {

@@ -16,15 +16,15 @@ use crate::transport::ask;
 use crate::transport::peers::Peers;
 use crate::{AnswerError, AskError, Faults, Handle, Member, Patience};
 
-const PATIENCE: Patience =
+pub(super) const PATIENCE: Patience =
     Patience { leader: Duration::from_secs(10), answer: Duration::from_secs(10) };
-const SHORT: Patience =
+pub(super) const SHORT: Patience =
     Patience { leader: Duration::from_millis(200), answer: Duration::from_secs(10) };
 
-type Answer = BoxFuture<'static, Result<Bytes, AnswerError>>;
+pub(super) type Answer = BoxFuture<'static, Result<Bytes, AnswerError>>;
 
 /// A group whose members answer, and how often they were asked.
-fn answering(answer: fn(u64, usize, Bytes) -> Answer) -> (Group, Arc<AtomicUsize>) {
+pub(super) fn answering(answer: fn(u64, usize, Bytes) -> Answer) -> (Group, Arc<AtomicUsize>) {
     let group = Group::three(|_| {});
     let asked = Arc::new(AtomicUsize::new(0));
     for number in group.alive() {
@@ -62,16 +62,16 @@ fn ask_at(
     )
 }
 
-fn follower(group: &Group) -> u64 {
+pub(super) fn follower(group: &Group) -> u64 {
     let leader = group.leader();
     group.alive().into_iter().find(|number| *number != leader).unwrap()
 }
 
-fn echo(member: u64, _count: usize, request: Bytes) -> Answer {
+pub(super) fn echo(member: u64, _count: usize, request: Bytes) -> Answer {
     Box::pin(async move { Ok([&request, member.to_string().as_bytes()].concat().into()) })
 }
 
-fn never(_member: u64, _count: usize, _request: Bytes) -> Answer {
+pub(super) fn never(_member: u64, _count: usize, _request: Bytes) -> Answer {
     Box::pin(std::future::pending())
 }
 

@@ -76,6 +76,11 @@ impl Machine for Counter {
         Ok(Reply::new(self.sum))
     }
 
+    /// So that every test has entries that are applied in place between those that are not.
+    fn is_quick(&self, _stamp_ms: u64, body: &[u8]) -> bool {
+        body.first().is_some_and(|byte| byte % 2 == 1)
+    }
+
     fn applied(&mut self, index: u64, _term: u64) {
         *self.view.inner.lock().unwrap() = (index, self.sum, self.count);
     }

@@ -33,7 +33,11 @@ fn garbage_to_every_call_changes_nothing() {
         for round in 0..40 {
             let record: bytes::Bytes = noise.bytes(round * 3).into();
             let header = Some(good.clone());
-            let append = pb::AppendRequest { header: header.clone(), record: record.clone() };
+            let append = pb::AppendRequest {
+                header: header.clone(),
+                record: record.clone(),
+                is_news: false,
+            };
             let many = futures::stream::iter(vec![append.clone(), append.clone()]);
             assert!(client.append(many).await.is_err());
             assert!(client.heartbeat(append).await.is_err());

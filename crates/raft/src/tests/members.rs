@@ -99,7 +99,8 @@ fn send_members(group: &Group, joins_at: Option<pb::LogEnd>, sets: &[&[u64]]) {
                 ..Default::default()
             };
             peer.probe(found).await.unwrap();
-            let append = futures::stream::iter([pb::AppendRequest { header, record }]);
+            let append =
+                futures::stream::iter([pb::AppendRequest { header, record, is_news: false }]);
             peer.append(append).await.unwrap().into_inner().message().await.unwrap().unwrap();
         });
     }

@@ -6,6 +6,7 @@ mod counter;
 mod crash;
 mod damage;
 mod diverge;
+mod exchange;
 mod garbage;
 mod group;
 mod guards;

@@ -12,12 +12,16 @@ use futures::stream;
 use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use proto::raft::v1::ask_response::Outcome;
+use proto::raft::v1::exchange_request::Question;
+use proto::raft::v1::exchange_response::Reply;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use crate::error::{AnswerError, AskError};
 use crate::member::Member;
+use crate::membership::probing;
+use crate::transport::exchange::{self, client::Pending};
 use crate::replica::Replica;
 use crate::status::Leadership;
 use crate::transport::peers::{Peers, Purpose};
@@ -31,6 +35,8 @@ const AGAIN_MIN: Duration = Duration::from_millis(10);
 const AGAIN_MAX: Duration = Duration::from_millis(160);
 /// A former leader that says nothing for so long will not answer either.
 const SIGN_DEADLINE: Duration = Duration::from_millis(100);
+const LOST: &str = "it no longer leads, and says nothing";
+const UNREADABLE: &str = "the answer cannot be read";
 
 /// Answers a request while this member leads. Its future may be dropped before it ends: the caller
 /// then hears that the outcome is unknown.
@@ -47,6 +53,17 @@ pub struct Patience {
     pub leader: Duration,
     /// From then on, until it answers.
     pub answer: Duration,
+}
+
+/// Which way a request takes to the leader.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// See `Handle::ask`.
+    Call,
+    /// See `Handle::ask_small`.
+    Shared,
+    /// See `Handle::relay`.
+    Relayed,
 }
 
 /// Requests under way from this member, and who answers those of others.
@@ -94,7 +111,7 @@ pub(crate) async fn ask(
     replica: &Replica,
     request: Bytes,
     patience: Patience,
-    leader: fn(&Replica) -> Option<Member>,
+    route: Route,
 ) -> Result<Bytes, AskError> {
     let _room = replica.asks.enter(&request)?;
     let give_up = Instant::now() + patience.leader;
@@ -105,7 +122,7 @@ pub(crate) async fn ask(
             return Err(AskError::Stopped);
         }
         leadership.mark_unchanged();
-        match ask_once(replica, leader(replica), request.clone(), patience.answer).await {
+        match ask_once(replica, route, request.clone(), patience.answer).await {
             Err(AskError::NoLeader(_)) if Instant::now() < give_up => {}
             outcome => return outcome,
         }
@@ -124,16 +141,23 @@ pub(crate) async fn ask(
 /// One try. `NoLeader` says that another one is harmless and may help.
 async fn ask_once(
     replica: &Replica,
-    leader: Option<Member>,
+    route: Route,
     request: Bytes,
     deadline: Duration,
 ) -> Result<Bytes, AskError> {
+    let leader = if route == Route::Relayed { probing::leader(replica) } else { replica.leader() };
     match leader {
         None => Err(AskError::NoLeader("none is known".into())),
         Some(leader) if leader.member == replica.me.member => {
             here(deadline, answer(replica, request)).await
         }
         Some(leader) => {
+            if route == Route::Shared
+                && request.len() <= exchange::REQUEST_BYTES_MAX
+                && let Some(pending) = replica.exchange(&leader, Question::Ask(request.clone()))
+            {
+                return exchanged(replica, &leader, pending, deadline).await;
+            }
             let message = pb::AskRequest { request, ..pb::AskRequest::default() };
             // Boxed, or every call on the leader would carry the kilobytes of a gRPC client.
             Box::pin(ask_other(
@@ -141,11 +165,39 @@ async fn ask_once(
                 &leader,
                 message,
                 deadline,
-                Box::pin(lost(replica, &leader)),
+                lost(replica, &leader),
             ))
             .await
         }
     }
+}
+
+/// The outcome of a request on the shared stream.
+async fn exchanged(
+    replica: &Replica,
+    leader: &Member,
+    mut pending: Pending,
+    deadline: Duration,
+) -> Result<Bytes, AskError> {
+    let reply = tokio::select! {
+        biased;
+        reply = replica.peers.reply(leader.member, &mut pending) => reply.ok_or("the stream broke"),
+        () = tokio::time::sleep(deadline) => Err("no answer in time"),
+        () = lost(replica, leader) => Err(LOST),
+    };
+    Err(match reply {
+        Ok(Reply::Answer(answer)) => return Ok(answer),
+        Ok(Reply::Refusal(refusal)) => refused(refusal),
+        Ok(Reply::Closed(_)) => AskError::NoLeader(format!("{leader}: it is stopping")),
+        Ok(Reply::Unknown(detail)) => AskError::Unknown(format!("{leader}: {detail}")),
+        Ok(Reply::ReadIndex(_) | Reply::Follows(_)) => AskError::Unknown(UNREADABLE.into()),
+        Err(why) if pending.withdraw() => AskError::NoLeader(format!("{leader}: {why}")),
+        Err(why) => AskError::Unknown(format!("{leader}: {why}")),
+    })
+}
+
+fn refused(pb::AskRefusal { detail, again }: pb::AskRefusal) -> AskError {
+    if again { AskError::NoLeader(detail) } else { AskError::Refused(detail) }
 }
 
 /// Ends once another member leads and this one says nothing any more. One that handed over in order
@@ -158,7 +210,7 @@ async fn lost(replica: &Replica, former: &Member) {
     let mut leadership = replica.leadership.subscribe();
     let _ = leadership.wait_for(|now| !follows(now)).await;
     // Meanwhile the next one is elected.
-    while replica.peers.probe(former, None, SIGN_DEADLINE).await.is_ok() {
+    while Box::pin(replica.peers.probe(former, None, SIGN_DEADLINE)).await.is_ok() {
         tokio::time::sleep(AGAIN_MAX).await;
     }
     let another = |now: &Leadership| !matches!(now, Leadership::Unknown { .. }) && !follows(now);
@@ -216,16 +268,13 @@ pub(crate) async fn ask_other(
     let requests = stream::iter(std::iter::from_fn(move || take(&outgoing)));
     let answered = tokio::select! {
         answered = peers.call(to.member, deadline, client.ask(requests)) => answered,
-        () = lost => Err(Status::unavailable("it no longer leads, and says nothing")),
+        () = lost => Err(Status::unavailable(LOST)),
     };
     match answered {
         Ok(response) => match response.outcome {
             Some(Outcome::Answer(answer)) => Ok(answer),
-            Some(Outcome::Refusal(refusal)) if refusal.again => {
-                Err(AskError::NoLeader(refusal.detail))
-            }
-            Some(Outcome::Refusal(refusal)) => Err(AskError::Refused(refusal.detail)),
-            None => Err(AskError::Unknown("the answer cannot be read".into())),
+            Some(Outcome::Refusal(refusal)) => Err(refused(refusal)),
+            None => Err(AskError::Unknown(UNREADABLE.into())),
         },
         Err(status) if status.code() == Code::Unimplemented => Err(AskError::OldLeader),
         Err(status) if take(&message).is_some() => {
@@ -249,7 +298,7 @@ fn ask_error(error: AnswerError) -> AskError {
 
 /// Answers a request as the leader.
 pub(crate) async fn answer(replica: &Replica, request: Bytes) -> Result<Bytes, AnswerError> {
-    if replica.leader().is_none_or(|leader| leader.member != replica.me.member) {
+    if !replica.leads() {
         return Err(AnswerError::NotReady("this member does not lead".into()));
     }
     answer_by(&replica.asks.as_leader, request).await

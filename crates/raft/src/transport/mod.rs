@@ -1,6 +1,7 @@
 //! What members send each other, and the connections that carry it.
 
 pub(crate) mod ask;
+pub(crate) mod exchange;
 pub(crate) mod faults;
 mod lent;
 pub(crate) mod network;

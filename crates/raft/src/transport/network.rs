@@ -2,7 +2,7 @@
 //! stream, everything that must not wait goes over calls of its own, snapshots over a third.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,6 +20,7 @@ use tonic::{Code, Status};
 
 use crate::member::Member;
 use crate::member_status::MemberStatus;
+use crate::membership::probing::EXTENDED_LEVEL;
 use crate::snapshot::snapshot_file::SnapshotFile;
 use crate::state_machine::RaftSnapshot;
 use crate::transport::peers::{Client, Peers, Purpose};
@@ -44,6 +45,7 @@ const CALL_MIN: Duration = Duration::from_millis(50);
 pub(crate) struct Network {
     pub(crate) peers: Arc<Peers>,
     pub(crate) status: Arc<MemberStatus>,
+    pub(crate) level: Arc<AtomicU32>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -66,6 +68,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 pub(crate) struct Link {
     peers: Arc<Peers>,
     status: Arc<MemberStatus>,
+    level: Arc<AtomicU32>,
     to: Member,
     purpose: Purpose,
     /// A heartbeat that has no answer yet.
@@ -78,7 +81,7 @@ impl Link {
     fn new(network: &Network, target: u64, node: &Member, purpose: Purpose) -> Self {
         let to = Member { member: target, ..node.clone() };
         let (peers, status) = (Arc::clone(&network.peers), Arc::clone(&network.status));
-        Self { peers, status, to, purpose, under_way: None }
+        Self { peers, status, level: Arc::clone(&network.level), to, purpose, under_way: None }
     }
 
     /// Where the member is now: openraft keeps its links when addresses change.
@@ -125,7 +128,7 @@ impl Link {
         }
         let mut client = self.client(Purpose::Control)?;
         let header = Some(self.peers.header(self.to.member));
-        let message = pb::AppendRequest { header, record: wire::encode_append(request) };
+        let message = pb::AppendRequest { header, record: wire::encode_append(request), is_news: false };
         let (peers, to) = (Arc::clone(&self.peers), self.target());
         let call = self.under_way.insert(host::spawn(async move {
             let answer = peers.call(to.member, STREAM_STALL, client.heartbeat(message)).await;
@@ -135,13 +138,20 @@ impl Link {
         self.under_way = None;
         let answer = answer.unwrap_or_else(|error| Err(Status::internal(error.to_string())));
         let answer = answer.map_err(|status| rpc_error(&status))?;
-        let result = wire::decode_append_result(&answer.record);
+        let result = self.read(&answer);
         if let Ok(Err(StreamAppendError::Conflict(_))) = &result {
             // A heartbeat names what that member is known to hold.
             let member = &self.to;
             tracing::error!(%member, "follower lost acknowledged entries; resending");
         }
-        result.map_err(|error| network_error(&error))
+        result
+    }
+
+    fn read(&self, answer: &pb::AppendResponse) -> Result<AppendResult, RpcError> {
+        if answer.is_watched {
+            self.peers.askers.note(self.to.member);
+        }
+        wire::decode_append_result(&answer.record).map_err(|error| network_error(&error))
     }
 
     async fn ask_vote(
@@ -180,14 +190,18 @@ impl Link {
         };
         let broken = self.peers.followers.streams(to);
         let peers = Arc::clone(&self.peers);
+        let (level, mut sent) = (Arc::clone(&self.level), None);
         let (input, lent) = lent::lend(input);
         let outbound = stream::once(async { first })
             .chain(piggyback::merged(input, may_wait))
             .map(move |request| {
-                owing.fetch_add(1, Ordering::Relaxed);
+                let end = request.entries.last().map(|last| last.log_id).or(request.prev_log_id);
+                let is_news = sent.replace(end) == Some(end)
+                    && level.load(Ordering::Relaxed) >= EXTENDED_LEVEL;
+                owing.fetch_add((!is_news).into(), Ordering::Relaxed);
                 let record = wire::encode_append(&request);
                 peers.link(to).sent_bytes += record.len();
-                pb::AppendRequest { header: header.take(), record }
+                pb::AppendRequest { header: header.take(), record, is_news }
             })
             .take_until(async move { faults.cut_of(me, to).await });
         let opened = tokio::time::timeout(STREAM_STALL, client.append(outbound))
@@ -203,7 +217,7 @@ impl Link {
                     let status = Status::aborted("the follower is too far behind");
                     return Some((Err(rpc_error(&status)), None));
                 }
-                let answer = next_response(&mut open, &owed).await?;
+                let answer = next_response(&mut open, &owed).await?.and_then(|it| self.read(&it));
                 if let Ok(Ok(Some(held))) = &answer {
                     self.peers.followers.holds(to, held.index);
                 }
@@ -219,14 +233,13 @@ impl Link {
 async fn next_response(
     open: &mut tonic::Streaming<pb::AppendResponse>,
     owed: &AtomicUsize,
-) -> Option<Result<AppendResult, RpcError>> {
+) -> Option<Result<pb::AppendResponse, RpcError>> {
     loop {
         let before = owed.load(Ordering::Relaxed);
         match tokio::time::timeout(STREAM_STALL, open.message()).await {
             Ok(Ok(Some(message))) => {
                 owed.fetch_sub(1, Ordering::Relaxed);
-                let answer = wire::decode_append_result(&message.record);
-                return Some(answer.map_err(|error| network_error(&error)));
+                return Some(Ok(message));
             }
             Ok(Ok(None)) => return None,
             Ok(Err(status)) => return Some(Err(rpc_error(&status))),

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
+use proto::raft::v1::exchange_request::Question;
+use proto::raft::v1::exchange_response::Reply;
 use proto::raft::v1::raft_service_client::RaftServiceClient;
 use proto::raft::v1::{
     LeaderDoubt, LogEnd, PeerHeader, ProbeRequest, ProbeResponse, Prober, WitnessRequest,
@@ -20,6 +22,7 @@ use crate::log::data_dir::DataDir;
 use crate::member::{ClusterId, Member};
 use crate::space::followers::Followers;
 use crate::succession::fence::Successor;
+use crate::transport::exchange::client::{Exchange, Pending};
 use crate::transport::faults::Faults;
 use crate::transport::piggyback::Askers;
 use crate::transport::wire::MESSAGE_MAX;
@@ -38,6 +41,8 @@ pub(crate) enum Purpose {
     Snapshot,
     /// Calls of the server to the leader, with values of any size.
     Ask,
+    /// The stream that small calls share.
+    Exchange,
 }
 
 /// A client of one member.
@@ -57,6 +62,8 @@ pub(crate) struct Peers {
     /// While there is a successor, only probes pass, in either direction.
     pub(crate) fence: watch::Sender<Option<Successor>>,
     channels: Mutex<BTreeMap<(String, Purpose), Channel>>,
+    /// By member, with the address that each was opened to.
+    exchanges: Mutex<BTreeMap<u64, (String, Exchange)>>,
     /// Members at whose address another one answers, and what that one says.
     strangers: Mutex<BTreeMap<u64, String>>,
     pub(crate) links: Mutex<BTreeMap<u64, crate::Link>>,
@@ -73,6 +80,7 @@ impl Peers {
             followers: Followers::default(),
             fence: watch::Sender::new(None),
             channels: Mutex::default(),
+            exchanges: Mutex::default(),
             strangers: Mutex::default(),
             links: Mutex::default(),
         }
@@ -138,6 +146,30 @@ impl Peers {
             .max_encoding_message_size(MESSAGE_MAX))
     }
 
+    /// Puts a question on the stream to a member. None: it is not open, and is being opened.
+    pub(crate) fn exchange(&self, to: &Member, question: Question) -> Option<Pending> {
+        if self.is_fenced() || self.faults.is_cut(self.me, to.member) {
+            return None;
+        }
+        let mut exchanges = self.exchanges.lock();
+        match exchanges.get(&to.member) {
+            Some((address, it)) if *address == to.peer_address && !it.is_spent() => {
+                it.send(question)
+            }
+            Some(_) | None => {
+                let client = self.connect(to, Purpose::Exchange).ok()?;
+                let opened = Exchange::open(client, self.header(to.member));
+                exchanges.insert(to.member, (to.peer_address.clone(), opened));
+                None
+            }
+        }
+    }
+
+    /// None: the stream broke, or the link is cut.
+    pub(crate) async fn reply(&self, from: u64, pending: &mut Pending) -> Option<Reply> {
+        pending.reply().await.filter(|_| !self.faults.is_cut(from, self.me))
+    }
+
     /// Makes a call with a deadline; a cut link answers nothing.
     pub(crate) async fn call<T>(
         &self,
@@ -194,8 +226,8 @@ impl Peers {
     }
 
     fn disconnect(&self, from: impl Fn(&str) -> bool) {
-        let mut channels = self.channels.lock();
-        channels.retain(|(address, _), _| !from(address));
+        self.exchanges.lock().retain(|_, (address, _)| !from(address));
+        self.channels.lock().retain(|(address, _), _| !from(address));
     }
 
     /// Members at whose address another one answers, and what that one says.

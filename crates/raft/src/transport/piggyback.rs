@@ -1,19 +1,54 @@
 //! Lets the news of a commit travel with the next entry. Sent by itself, it doubles the messages of
 //! a busy group. A follower whose own clients wait for it gets it at once. Used by `network.rs`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{self, Stream, StreamExt};
 use parking_lot::Mutex;
+use proto::raft::v1::AppendResponse;
 use tokio::time::{Instant, timeout_at};
+
+use crate::membership::probing::is_extended;
+use crate::replica::Replica;
+use crate::transport::wire;
+use crate::types::AppendResult;
 
 /// How long the news waits for an entry.
 const HOLD: Duration = Duration::from_millis(3);
 /// For so long after a follower has asked the leader, its clients count as waiting.
 const URGENT_FOR: Duration = Duration::from_secs(1);
 
-/// When each follower last asked the leader for a read or a write.
+/// While this lives, its member hears of each commit at once.
+#[derive(Debug)]
+pub struct Watcher {
+    pub(crate) _counted: Arc<()>,
+}
+
+/// A follower's answer to an append or a heartbeat.
+pub(crate) fn response(replica: &Replica, result: &AppendResult) -> AppendResponse {
+    let is_watched = Arc::strong_count(&replica.watchers) > 1 && is_extended(replica);
+    AppendResponse { record: wire::encode_append_result(result), is_watched }
+}
+
+/// For each append of a stream that has no result yet, whether it is only the news of a commit.
+/// Its answer would repeat the one before it, and wake the leader for nothing.
+#[derive(Default)]
+pub(crate) struct Unanswered(Mutex<VecDeque<bool>>);
+
+impl Unanswered {
+    pub(crate) fn push(&self, is_news: bool) {
+        self.0.lock().push_back(is_news);
+    }
+
+    /// Whether the leader expects the next result.
+    pub(crate) fn is_expected(&self, is_accepted: bool) -> bool {
+        self.0.lock().pop_front() != Some(true) || !is_accepted
+    }
+}
+
+/// When each follower last asked the leader for a read or a write, or said that it is watched.
 #[derive(Default)]
 pub(crate) struct Askers(Mutex<BTreeMap<u64, Instant>>);
 

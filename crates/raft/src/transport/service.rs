@@ -1,6 +1,7 @@
 //! What the other members may ask of this one. Every call is checked for group and target first;
 //! bytes that are no record of ours get an error and change nothing.
 
+use std::future::ready;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,7 +22,7 @@ use crate::membership::trouble::Trouble;
 use crate::replica::Replica;
 use crate::snapshot::receive;
 use crate::status::Leadership;
-use crate::transport::wire;
+use crate::transport::{exchange, piggyback, wire};
 use crate::types::{AppendRequest, LogId, Raft, Vote, VoteRequest};
 use net::host;
 
@@ -36,18 +37,21 @@ const NO_GROUP: &str = "this member has no data: if it lost them, run `quorate m
 impl Service {
     /// Refuses calls that are not meant for this member of this group.
     fn check(&self, header: Option<pb::PeerHeader>) -> Result<u64, Status> {
-        let header = header.ok_or_else(|| Status::invalid_argument("no header"))?;
+        self.check_header(&header.ok_or_else(no_header)?)
+    }
+
+    pub(super) fn check_header(&self, header: &pb::PeerHeader) -> Result<u64, Status> {
         let Some(cluster) = self.replica.dir.cluster() else {
-            self.replica.note_wanted(&header);
+            self.replica.note_wanted(header);
             return Err(Status::failed_precondition(NO_GROUP));
         };
         if header.cluster_id != cluster.as_str() {
-            self.replica.tell_stranger(&header);
+            self.replica.tell_stranger(header);
             return Err(Status::failed_precondition(format!("this is group {cluster}")));
         }
         let me = self.replica.me.member;
         if header.to_member != me {
-            self.replica.tell_stranger(&header);
+            self.replica.tell_stranger(header);
             return Err(Status::failed_precondition(format!("this is member {me}")));
         }
         if self.replica.peers.faults.is_cut(header.from_member, me) {
@@ -57,8 +61,8 @@ impl Service {
         Ok(header.from_member)
     }
 
-    fn note_asker(&self, from: u64) {
-        if self.replica.status.member(from).is_some() {
+    pub(super) fn note_asker(&self, from: u64) {
+        if self.replica.status.has_member(from) {
             self.replica.peers.askers.note(from);
         }
     }
@@ -140,6 +144,10 @@ impl Service {
     }
 }
 
+fn no_header() -> Status {
+    Status::invalid_argument("no header")
+}
+
 fn bad(error: RecordError) -> Status {
     Status::invalid_argument(error.to_string())
 }
@@ -153,6 +161,7 @@ type AppendStream = Pin<Box<dyn Stream<Item = Result<pb::AppendResponse, Status>
 #[tonic::async_trait]
 impl pb::raft_service_server::RaftService for Service {
     type AppendStream = AppendStream;
+    type ExchangeStream = exchange::server::Replies;
 
     async fn append(
         &self,
@@ -162,6 +171,9 @@ impl pb::raft_service_server::RaftService for Service {
         let first = inbound.message().await?.ok_or_else(|| Status::invalid_argument("empty"))?;
         let from = self.check(first.header)?;
         self.replica.peers.link(from).received_bytes += first.record.len();
+        let unanswered = Arc::new(piggyback::Unanswered::default());
+        let noted = Arc::clone(&unanswered);
+        noted.push(false);
         let first = wire::decode_append(&first.record).map_err(bad)?;
         let heard = Arc::clone(&self.replica);
         let raft = self.raft()?;
@@ -174,8 +186,9 @@ impl pb::raft_service_server::RaftService for Service {
         let requests = stream::once(async { first })
             .chain(inbound.scan(breaking, move |breaking, message| {
                 peers.link(from).received_bytes += message.as_ref().map_or(0, |it| it.record.len());
+                noted.push(message.as_ref().is_ok_and(|it| it.is_news));
                 let request = peers.refuse_if_fenced().and_then(|()| read_append(message));
-                std::future::ready(match request {
+                ready(match request {
                     Ok(request) => Some(request),
                     Err(status) => {
                         *breaking.lock() = Some(status);
@@ -188,17 +201,17 @@ impl pb::raft_service_server::RaftService for Service {
         // A member that stops must not wait for the leader to end an idle stream: until then its
         // directory would stay locked.
         let end = self.replica.service_end.clone();
+        let replica = Arc::clone(&self.replica);
         let answers = raft
             .stream_append(requests.take_until(end.clone().cancelled_owned()))
-            .map(|answer| match answer {
-                Ok(result) => {
-                    Ok(pb::AppendResponse { record: wire::encode_append_result(&result) })
-                }
+            .filter(move |answer| ready(unanswered.is_expected(matches!(answer, Ok(Ok(_))))))
+            .map(move |answer| match answer {
+                Ok(result) => Ok(piggyback::response(&replica, &result)),
                 Err(fatal) => Err(stopped(&fatal)),
             })
             .take_until(end.cancelled_owned());
         let last = stream::once(async move { broken.lock().take() });
-        let ended = last.filter_map(|status| std::future::ready(status.map(Err)));
+        let ended = last.filter_map(|status| ready(status.map(Err)));
         Ok(Response::new(Box::pin(answers.chain(ended))))
     }
 
@@ -229,7 +242,7 @@ impl pb::raft_service_server::RaftService for Service {
             }
             answer => answer.into_stream_result(prev, last.or(prev)),
         };
-        Ok(Response::new(pb::AppendResponse { record: wire::encode_append_result(&result) }))
+        Ok(Response::new(piggyback::response(&self.replica, &result)))
     }
 
     async fn vote(
@@ -323,6 +336,16 @@ impl pb::raft_service_server::RaftService for Service {
             Err(status) => Err(AnswerError::NotReady(status.message().to_owned())),
         };
         crate::transport::ask::response(answered).map(Response::new)
+    }
+
+    async fn exchange(
+        &self,
+        request: Request<Streaming<pb::ExchangeRequest>>,
+    ) -> Result<Response<Self::ExchangeStream>, Status> {
+        let mut questions = request.into_inner();
+        let header = questions.message().await?.and_then(|it| it.header).ok_or_else(no_header)?;
+        self.check_header(&header)?;
+        Ok(Response::new(exchange::server::serve(self.clone(), header, questions)))
     }
 
     async fn witness(

@@ -58,12 +58,12 @@ pub(crate) fn encode_append(request: &AppendRequest) -> Bytes {
     put_vote(&mut out, &request.vote);
     put_id(&mut out, request.prev_log_id.as_ref());
     put_id(&mut out, request.leader_commit.as_ref());
-    let mut one = Vec::new();
     for entry in &request.entries {
-        one.clear();
-        record::put_entry(&mut one, entry);
-        out.put_u32_le(u32::try_from(one.len()).unwrap_or(u32::MAX));
-        out.put_slice(&one);
+        out.put_u32_le(0);
+        let start = out.len();
+        record::put_entry(&mut out, entry);
+        let length = u32::try_from(out.len() - start).unwrap_or(u32::MAX);
+        out[start - 4..start].copy_from_slice(&length.to_le_bytes());
     }
     record::seal(Kind::APPEND, out).into()
 }

@@ -158,13 +158,13 @@ pub struct Totals {
 /// The duty: plans on every change that leaves work, proposes, waits for the outcome.
 pub async fn run<P: Planner>(parts: Parts, leader: Arc<LeaderTerm>) {
     let planning = P::of(&leader);
-    let mut views = parts.views.subscribe();
+    let mut views = parts.views.subscribe_beyond_keys();
     let began = parts.clock.stamp();
     let mut rests_until = began;
     let mut backoff = BACKOFF.0;
     let mut last: Option<Look> = None;
     loop {
-        let state = Arc::clone(&views.borrow_and_update().state);
+        let state = views.state();
         let due = P::plan_at(&state, last.as_ref(), began);
         let mut wake_at = due.map(|at| at.max(rests_until));
         let now = parts.clock.stamp();
@@ -191,6 +191,7 @@ pub async fn run<P: Planner>(parts: Parts, leader: Arc<LeaderTerm>) {
             let rest_ms = u64::try_from(rest_ms).unwrap_or(u64::MAX);
             rests_until = parts.clock.stamp().plus_ms(rest_ms);
         }
+        drop(state);
         let wait = wake_at.map_or(REST, |at| parts.clock.until(at));
         tokio::select! {
             changed = views.changed() => if changed.is_err() { return },
