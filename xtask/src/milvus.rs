@@ -20,7 +20,7 @@ const GATE: [&[&str]; 3] = [
     &["migrate --rounds 1"],
 ];
 /// These also need the etcd 3.5 that tests/etcd installs.
-const FROM_ETCD: [&str; 4] = ["migrate", "standalone", "stall", "kills"];
+const FROM_ETCD: [&str; 5] = ["migrate", "standalone", "stall", "kills", "collections"];
 /// How the tests say that this machine can't run them.
 pub(crate) const LEFT_OUT: i32 = 77;
 

@@ -40,6 +40,13 @@ def compare_flags(made: argparse.ArgumentParser) -> None:
     flag("--idle-for", type=positive, default=30, metavar="SECONDS", help="calls are counted")
 
 
+def collections_flags(made: argparse.ArgumentParser) -> None:
+    flag = made.add_argument
+    flag("--rounds", type=positive, default=5, help="turns of each store")
+    flag("--collections", type=positive, default=200, help="how many")
+    flag("--coordinator", choices=COORDINATORS, default="milvus", help="on Quorate's side")
+
+
 def stall_flags(made: argparse.ArgumentParser) -> None:
     flag, stores = made.add_argument, ["quorate-1", "etcd-1", "quorate-3", "etcd-3"]
     flag("--on", nargs="+", choices=stores, default=stores, help="store and number of members")
@@ -117,6 +124,7 @@ def arguments() -> argparse.Namespace:
     stall_flags(plain("stall", "holds every sync of Quorate, and of etcd, under a Milvus"))
     plain("fences", "brings old members back after a recover or restore, under etcdctl")
     compare_flags(plain("compare", "measures our query coordinator and Milvus' own in turns"))
+    collections_flags(plain("collections", "times many creations and a restart, beside etcd"))
     moving_commands(plain)
     alive.add_commands(plain)
     return parser.parse_args()
@@ -128,6 +136,7 @@ def run_many(
     """Commands that start several clusters. They import late for the reason that `run` has."""
     from lab import fences, stall
     from lab.alive import kills, roles, survivors
+    from lab.compare import metadata
     from lab.compare.rounds import Rounds
     from lab.living import cases
     from lab.moving import migrate
@@ -143,6 +152,8 @@ def run_many(
         OneMachine(processes, data, found).run(options.embedded)
     elif options.command == "cleanup":
         Cleanup(processes, data, found).run()
+    elif options.command == "collections":
+        metadata.run(options, data, found)
     elif options.command == "kills":
         kills.run(options, data, found)
     elif options.command == "survivors":
@@ -223,8 +234,8 @@ def run(
 
 def main() -> None:
     options = arguments()
-    several = ("stories", "living", "compare", "fences", "stall", *MOVING, *alive.COMMANDS)
-    many = options.command in several
+    several = ("stories", "living", "compare", "fences", "stall", "collections")
+    many = options.command in (*several, *MOVING, *alive.COMMANDS)
     conclude(partial(run_many if many else run, options), options.keep)
 
 
