@@ -20,7 +20,7 @@ def arguments() -> argparse.Namespace:
     def test(name: str, text: str) -> argparse.ArgumentParser:
         made = tests.add_parser(name, help=text, description=text)
         made.add_argument("--keep", type=Path, metavar="FOLDER", help="keep the logs there")
-        if name not in ("compare", "streams", "replay", *MOVING):
+        if name not in ("compare", "streams", "replay", "bench", *MOVING):
             made.add_argument("--only", choices=["quorate", "etcd"], help="leave the other out")
         return made
 
@@ -36,6 +36,8 @@ def arguments() -> argparse.Namespace:
     flag("--keys", type=positive, default=1_000_000, help="the larger size; the other is a tenth")
     flag = test("sessions", "Milvus' leases and locks while members fail").add_argument
     flag("--seconds", type=positive, default=600)
+    flag = test("bench", "`quorate bench --against-etcd` measures both stores").add_argument
+    flag("--all", action="store_true", help="every row instead of three")
     test("streams", "renewals, periodic progress and a stalled read")
     test("patroni", "Patroni and PostgreSQL go through a switchover")
     test("kubernetes", "a Kubernetes API server streams a list")
