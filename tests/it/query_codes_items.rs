@@ -179,7 +179,7 @@ async fn code_901_an_unknown_node() {
     let (group, mut query, node) = loaded().await;
     let not_found = |status: Status| expect_code(&status, 901, "NODE_NOT_FOUND", Code::NotFound);
     let nobody = Some(v1::NodeRef { node_id: 999, ..Default::default() });
-    let request = v1::GetDistributionRequest { read: None, node: nobody };
+    let request = v1::GetDistributionRequest { node: nobody, ..Default::default() };
     not_found(query.placement.get_distribution(request).await.unwrap_err());
     let request = v1::CheckDistributionRequest { source_node_id: 999, ..Default::default() };
     not_found(query.placement.check_distribution(request).await.unwrap_err());

@@ -114,7 +114,7 @@ async fn operations_on_an_unknown_node_are_refused() {
     let refused = group.operator().freeze_node(request).await.unwrap_err();
     assert_eq!(refused.reason(), Some("UNKNOWN_NAME"), "901 under the name of the node service");
     let nobody = Some(v1::NodeRef { node_id: 999, ..Default::default() });
-    let request = v1::GetDistributionRequest { read: None, node: nobody };
+    let request = v1::GetDistributionRequest { node: nobody, ..Default::default() };
     let status = query.placement.get_distribution(request).await.unwrap_err();
     expect_code(&status, 901, "NODE_NOT_FOUND", Code::NotFound);
     let request = v1::CheckDistributionRequest { source_node_id: 999, ..Default::default() };

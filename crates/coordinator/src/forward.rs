@@ -93,7 +93,11 @@ async fn here(core: &Core, asked: &Asked, wait: Duration) -> Option<Result<Answe
     })
 }
 
-async fn encoded(core: &Core, asked: Asked, patience: raft::Patience) -> Result<Answered, AskError> {
+async fn encoded(
+    core: &Core,
+    asked: Asked,
+    patience: raft::Patience,
+) -> Result<Answered, AskError> {
     let request = asked.encode_to_vec().into();
     let answer = if is_transaction(&asked) {
         core.raft.ask_small(request, patience).await?
@@ -196,7 +200,9 @@ impl Forwarded<'_> {
                 self.term.leases.disconnected(&ids(&asked.leases));
                 Ok(done(0))
             }
-            Call::Attempts(asked) => Box::pin(attempts::write_on_leader(self, asked.clone())).await.map(done),
+            Call::Attempts(asked) => {
+                Box::pin(attempts::write_on_leader(self, asked.clone())).await.map(done)
+            }
             call => {
                 for door in &self.core.doors {
                     if let Some(reply) = door.answer(self, call).await {
@@ -223,7 +229,11 @@ async fn answer(core: &Core, asked: Bytes) -> Result<Answered, AnswerError> {
     answer_in(core, term, &asked).await
 }
 
-async fn answer_in(core: &Core, term: Arc<LeaderTerm>, asked: &Asked) -> Result<Answered, AnswerError> {
+async fn answer_in(
+    core: &Core,
+    term: Arc<LeaderTerm>,
+    asked: &Asked,
+) -> Result<Answered, AnswerError> {
     let (call, actor) = (asked.call.as_ref().ok_or_else(unknown_call)?, asked.actor.clone());
     let (index, answer) = match (Forwarded { core, term, actor }).carry_out(call).await {
         Ok(answered) => answered,

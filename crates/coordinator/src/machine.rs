@@ -41,7 +41,14 @@ impl StateMachine {
     /// A machine with this state, publishing to the given places.
     #[must_use]
     pub fn new(state: State, publisher: Publisher, history: Arc<History>) -> Self {
-        Self { state, unpublished: Vec::new(), is_keys_only: true, publisher, history, level: Arc::default() }
+        Self {
+            state,
+            unpublished: Vec::new(),
+            is_keys_only: true,
+            publisher,
+            history,
+            level: Arc::default(),
+        }
     }
 
     /// Follows the level of the state.

@@ -196,8 +196,8 @@ async fn run(
         }
         // Requests that came in the same packets are a moment behind the first.
         if batching.should_yield() {
- tokio::task::yield_now().await;
-}
+            tokio::task::yield_now().await;
+        }
         batch.fill(&mut waiting);
         if batch.bytes < LARGE_BYTES && !in_flight.is_empty() {
             let _late = tokio::time::timeout(FOLLOW_AFTER, in_flight.next()).await;

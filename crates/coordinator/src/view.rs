@@ -73,7 +73,8 @@ impl Publisher {
         let (sender, receiver) = watch::channel(first);
         let applied = broadcast::Sender::new(FOLLOWER_LAG_MAX);
         let beyond_keys = watch::Sender::new(());
-        let views = Views { receiver, beyond_keys: beyond_keys.subscribe(), applied: applied.clone() };
+        let views =
+            Views { receiver, beyond_keys: beyond_keys.subscribe(), applied: applied.clone() };
         (Self { sender, beyond_keys, applied }, views)
     }
 

@@ -76,7 +76,11 @@ impl Door for EtcdDoor {
             Call::Revoke(asked) => revoke(forwarded, asked).await,
             Call::TimeToLive(asked) => Box::pin(time_to_live(forwarded, asked)).await,
             Call::Alarm(asked) => Box::pin(alarms::set(forwarded, asked)).await,
-            Call::Renewals(_) | Call::Unattended(_) | Call::Attempts(_) | Call::Milvus(_) => {
+            Call::Renewals(_)
+            | Call::Unattended(_)
+            | Call::Attempts(_)
+            | Call::Milvus(_)
+            | Call::Postponed(_) => {
                 return None;
             }
         })

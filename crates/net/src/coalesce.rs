@@ -28,7 +28,13 @@ pub struct Coalescing<S> {
 
 impl<S: AsyncWrite + Unpin> Coalescing<S> {
     pub fn new(stream: S) -> Self {
-        Self { stream, held: BytesMut::new(), has_grown: false, yields: 0, batching: Batching::default() }
+        Self {
+            stream,
+            held: BytesMut::new(),
+            has_grown: false,
+            yields: 0,
+            batching: Batching::default(),
+        }
     }
 
     pub fn get_ref(&self) -> &S {
@@ -74,7 +80,10 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if std::mem::take(&mut self.has_grown) && self.yields < YIELDS_MAX && self.batching.should_yield() {
+        if std::mem::take(&mut self.has_grown)
+            && self.yields < YIELDS_MAX
+            && self.batching.should_yield()
+        {
             self.yields += 1;
             // Unlike a plain wake-up, this does not rouse another thread.
             ready!(pin!(tokio::task::yield_now()).poll(cx));

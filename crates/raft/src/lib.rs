@@ -62,5 +62,5 @@ pub use status::{
 pub use succession::fence::{Successor, UnfenceError};
 pub use succession::lineage::Lineage;
 pub use transport::ask::{Answerer, Patience};
-pub use transport::piggyback::Watcher;
 pub use transport::faults::Faults;
+pub use transport::piggyback::Watcher;

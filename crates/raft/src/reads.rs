@@ -11,13 +11,13 @@ use openraft::{LinearizerOption, ReadPolicy};
 use proto::raft::v1::ReadIndexRequest;
 use proto::raft::v1::exchange_request::Question;
 use proto::raft::v1::exchange_response::Reply;
-use tokio::time::timeout;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::timeout;
 
 use self::quorum::Claim;
-use crate::member::Member;
 use crate::error::ReadError;
 use crate::log::record::Position;
+use crate::member::Member;
 use crate::replica::Replica;
 use crate::status::Leadership;
 use crate::transport::peers::Purpose;
@@ -144,7 +144,9 @@ async fn ask(replica: &Replica) -> Answer {
 /// One try.
 async fn ask_leader(replica: &Replica, leader: &Member) -> Option<u64> {
     let (peers, term) = (&replica.peers, quorum::term_under(replica, leader.member));
-    if let Some(mut pending) = term.and_then(|it| replica.exchange(leader, Question::ReadInTerm(it))) {
+    if let Some(mut pending) =
+        term.and_then(|it| replica.exchange(leader, Question::ReadInTerm(it)))
+    {
         let reply = timeout(ASK_DEADLINE, peers.reply(leader.member, &mut pending)).await;
         let Ok(Some(Reply::ReadIndex(index))) = reply else { return None };
         return Some(index);

@@ -92,8 +92,11 @@ pub async fn start(
     serve(&replica, listener);
     let owed = joined_at.filter(|joined| joined.index > replica.log.end().index);
     let config = Config { enable_elect: owed.is_none(), ..config(&replica.options)? };
-    let network =
-        Network { peers: Arc::clone(&replica.peers), status: Arc::clone(&replica.status), level: Arc::clone(&replica.options.level) };
+    let network = Network {
+        peers: Arc::clone(&replica.peers),
+        status: Arc::clone(&replica.status),
+        level: Arc::clone(&replica.options.level),
+    };
     let log = replica.log.keeping_what_is_applied(&replica.status);
     let raft = Raft::new(member, Arc::new(config), network, log, parts.machine).await;
     let raft = raft.map_err(|fatal| {
@@ -214,7 +217,8 @@ impl Parts {
         });
         let disk = Arc::new(DiskWatch::new(dir.path().to_owned(), options.disk_low_bytes));
         let dir = Arc::clone(dir);
-        let machine = StateMachine { tasks, applier, snapshots, status, divergence, meters, dir, log, disk };
+        let machine =
+            StateMachine { tasks, applier, snapshots, status, divergence, meters, dir, log, disk };
         Ok(Self { machine, peers, restored_from: restored_at.map(|at| at.index) })
     }
 

@@ -39,6 +39,7 @@ impl Receiver {
             | Call::Unattended(_)
             | Call::TimeToLive(_)
             | Call::Attempts(_)
+            | Call::Postponed(_)
             | Call::Alarm(_) => {
                 return true;
             }

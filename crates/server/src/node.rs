@@ -323,7 +323,7 @@ fn doors(config: &Config, bound: Bound) -> Vec<Arc<dyn Door>> {
         ends_dead_leases: config.milvus.revoke_dead_nodes,
     };
     let etcd = bound.etcd.map(|_| etcd_port(config));
-    vec![Arc::new(EtcdDoor::new(etcd)), Arc::new(MilvusDoor::new(milvus))]
+    vec![Arc::new(EtcdDoor::new(etcd)), Arc::new(MilvusDoor::new(milvus)), Arc::new(api::ApiDoor)]
 }
 
 const fn etcd_port(config: &Config) -> etcd::PortConfig {

@@ -11,6 +11,7 @@ use state::State;
 use state::epoch::Revision;
 use state::event::{Event, EventRecord};
 use state::ids::NodeId;
+use state::keys::KeysEvent;
 use state::node::Registration;
 
 use self::sentences::{Names, Sentence};
@@ -32,6 +33,8 @@ enum Rank {
     Warning,
     Asked,
     Info,
+    /// Milvus deletes ranges all day, by the same call as a person with etcdctl.
+    Deleted,
     Routine,
 }
 
@@ -62,7 +65,11 @@ impl Marks {
             let text = record.events.iter().find_map(|event| names.asked(record, event));
             let text = text.or_else(|| told.first().map(|(_, it)| it.text.clone()));
             let text = text.unwrap_or_else(|| record.caused_by.to_string());
-            told = vec![(first, Sentence { kind: "operator", rank: Rank::Asked, text })];
+            if record.events.iter().all(is_of_etcd_write) {
+                told.push((first, Sentence { kind: "keys", rank: Rank::Deleted, text }));
+            } else {
+                told = vec![(first, Sentence { kind: "operator", rank: Rank::Asked, text })];
+            }
         }
         for (event, sentence) in told {
             self.add(record, event, sentence);
@@ -90,15 +97,16 @@ impl Marks {
         let severity = match rank {
             Rank::Error => "error",
             Rank::Warning => "warning",
-            Rank::Asked | Rank::Info | Rank::Routine => "info",
+            Rank::Asked | Rank::Info | Rank::Deleted | Rank::Routine => "info",
         };
+        let has_caller = matches!(rank, Rank::Asked | Rank::Deleted);
         let shown = v1::TimelineMark {
             revision: record.revision.0,
             at_ms: record.at.0,
             kind: kind.into(),
             severity: severity.into(),
             text,
-            actor: if rank == Rank::Asked { record.actor.to_string() } else { String::new() },
+            actor: if has_caller { record.actor.to_string() } else { String::new() },
             reason: record.events.iter().find_map(audit::reason).unwrap_or_default(),
             more: 0,
         };
@@ -145,4 +153,12 @@ impl Marks {
         marks.sort_by_key(|mark| mark.revision);
         (marks, found.count())
     }
+}
+
+const fn is_of_etcd_write(event: &Event) -> bool {
+    use KeysEvent::{HistoryCompacted, KeyPut, KeysDeleted, MilvusNoted};
+    matches!(
+        event,
+        Event::Keys(KeyPut { .. } | KeysDeleted { .. } | MilvusNoted(_) | HistoryCompacted { .. })
+    )
 }

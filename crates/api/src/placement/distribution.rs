@@ -50,10 +50,17 @@ pub fn find(state: &State, meant: Option<&v1::NodeRef>) -> Result<NodeId, Status
     Err(query::refuse(NODE_NOT_FOUND, why))
 }
 
-/// Everything a node serves, loads, or has not released.
-pub fn of_node(state: &State, node: NodeId) -> v1::GetDistributionResponse {
+/// What a node serves, loads, or has not released; a `limit` of 0 is none.
+pub fn of_node(
+    state: &State,
+    node: NodeId,
+    offset: u32,
+    limit: u32,
+) -> v1::GetDistributionResponse {
     let items = state.node_items(node);
     let keys = items.into_iter().flat_map(|items| items.items.keys());
+    let [offset, limit] = [offset, limit].map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+    let keys = keys.skip(offset).take(if limit == 0 { usize::MAX } else { limit });
     v1::GetDistributionResponse {
         header: None,
         node_id: node.0,

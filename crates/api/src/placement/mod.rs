@@ -5,6 +5,7 @@ pub mod distribution;
 pub mod outlooks;
 pub mod pauses;
 pub mod pins;
+pub(crate) mod postponed;
 pub mod reports;
 pub mod resource_groups;
 pub mod transfers;
@@ -56,9 +57,12 @@ impl PlacementService for Placement {
         let request = request.into_inner();
         self.0.told_by_leader(request.read.as_ref()).await?;
         let (view, header) = self.read(request.read.as_ref()).await?;
-        let report = self.0.leading().and_then(|leader| leader.item_planning.report());
-        let checkers = checkers::list(&view.state, &request.checker_ids, report.as_deref())?;
-        Ok(Response::new(v1::ListCheckersResponse { header, checkers }))
+        let leader = self.0.leading();
+        let report = leader.as_ref().and_then(|leader| leader.item_planning.report());
+        let mut checkers = checkers::list(&view.state, &request.checker_ids, report.as_deref())?;
+        let waiting_unknown =
+            leader.is_none() && !postponed::add(&self.0, &view.state, &mut checkers).await;
+        Ok(Response::new(v1::ListCheckersResponse { header, checkers, waiting_unknown }))
     }
 
     async fn set_checker(
@@ -122,7 +126,7 @@ impl PlacementService for Placement {
         let request = request.into_inner();
         let (view, header) = self.read(request.read.as_ref()).await?;
         let node = distribution::find(&view.state, request.node.as_ref())?;
-        let mut answer = distribution::of_node(&view.state, node);
+        let mut answer = distribution::of_node(&view.state, node, request.offset, request.limit);
         answer.header = header;
         Ok(Response::new(answer))
     }

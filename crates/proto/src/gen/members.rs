@@ -4,7 +4,7 @@ pub struct Asked {
     /// The user for whom it asks; empty: none is known.
     #[prost(string, tag = "10")]
     pub actor: ::prost::alloc::string::String,
-    #[prost(oneof = "asked::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12")]
+    #[prost(oneof = "asked::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 13")]
     pub call: ::core::option::Option<asked::Call>,
 }
 /// Nested message and enum types in `Asked`.
@@ -36,6 +36,9 @@ pub mod asked {
         /// From level 7 on: a transaction that may be answered with `position`.
         #[prost(message, tag = "12")]
         FollowedTransaction(super::super::etcdserverpb::TxnRequest),
+        /// From level 7 on.
+        #[prost(message, tag = "13")]
+        Postponed(super::ListPostponed),
     }
 }
 /// Calls for the audit.
@@ -62,7 +65,7 @@ pub struct Answered {
     /// The member has applied the log up to here before it answers its client.
     #[prost(uint64, tag = "1")]
     pub index: u64,
-    #[prost(oneof = "answered::Answer", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "answered::Answer", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub answer: ::core::option::Option<answered::Answer>,
 }
 /// Nested message and enum types in `Answered`.
@@ -89,6 +92,8 @@ pub mod answered {
         Alarm(super::super::etcdserverpb::AlarmResponse),
         #[prost(message, tag = "11")]
         Position(super::Position),
+        #[prost(message, tag = "12")]
+        Postponed(super::Postponed),
     }
 }
 /// Where a command stands in the log. Its answer is large, and the member that asks gets the same by
@@ -105,6 +110,21 @@ pub struct Position {
 pub struct Renewed {
     #[prost(int64, repeated, tag = "1")]
     pub ttls: ::prost::alloc::vec::Vec<i64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListPostponed {}
+/// What the leader's last plan left, and why.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Postponed {
+    #[prost(message, repeated, tag = "1")]
+    pub lines: ::prost::alloc::vec::Vec<PostponedLine>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PostponedLine {
+    #[prost(uint32, tag = "1")]
+    pub checker_id: u32,
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
 }
 /// Nothing was changed: the status that the client gets.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -16,6 +16,9 @@ pub struct AppendRequest {
     pub header: ::core::option::Option<PeerHeader>,
     #[prost(bytes = "bytes", tag = "2")]
     pub record: ::prost::bytes::Bytes,
+    /// It only brings the news of a commit, and is answered only if it is refused. From level 7.
+    #[prost(bool, tag = "3")]
+    pub is_news: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendResponse {

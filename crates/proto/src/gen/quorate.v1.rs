@@ -7648,7 +7648,7 @@ pub struct TimelineMark {
     pub revision: u64,
     #[prost(uint64, tag = "2")]
     pub at_ms: u64,
-    /// `leader`, `node`, `load`, `move`, `operator` or `milvus`.
+    /// `leader`, `node`, `load`, `move`, `keys`, `operator` or `milvus`.
     #[prost(string, tag = "3")]
     pub kind: ::prost::alloc::string::String,
     /// `info`, `warning` or `error`.
@@ -10464,6 +10464,9 @@ pub struct ListCheckersResponse {
     pub header: ::core::option::Option<ReadHeader>,
     #[prost(message, repeated, tag = "2")]
     pub checkers: ::prost::alloc::vec::Vec<Checker>,
+    /// The checkers do not say what waits: this is the past, or the leader could not be asked.
+    #[prost(bool, tag = "3")]
+    pub waiting_unknown: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetCheckerRequest {
@@ -10574,6 +10577,12 @@ pub struct GetDistributionRequest {
     pub read: ::core::option::Option<ReadOptions>,
     #[prost(message, optional, tag = "2")]
     pub node: ::core::option::Option<NodeRef>,
+    /// Items to skip.
+    #[prost(uint32, tag = "3")]
+    pub offset: u32,
+    /// Items in the answer; 0: all.
+    #[prost(uint32, tag = "4")]
+    pub limit: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetDistributionResponse {

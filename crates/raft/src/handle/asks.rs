@@ -68,5 +68,4 @@ impl Handle {
     pub fn answer_as_member_with(&self, answerer: Answerer) {
         ask::answer_with(&self.replica, &self.replica.asks.as_member, answerer);
     }
-
 }

@@ -87,7 +87,8 @@ fn due_bytes(replica: &Replica, is_low: bool, is_quiet: bool) -> u64 {
         return low.min(options.snapshot_every_bytes);
     }
     let newest = replica.snapshots.newest().map_or(0, |file| file.info.bytes);
-    let (busy, share) = (options.snapshot_every_bytes.max(newest / BUSY_SHARE), newest / QUIET_SHARE);
+    let (busy, share) =
+        (options.snapshot_every_bytes.max(newest / BUSY_SHARE), newest / QUIET_SHARE);
     // So that a restart of a group at rest replays little.
     if is_quiet { busy.min(options.snapshot_quiet_bytes.max(share)) } else { busy }
 }

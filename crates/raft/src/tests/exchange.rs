@@ -83,7 +83,9 @@ fn only_what_was_surely_not_carried_out_is_asked_again() {
 #[test]
 fn a_request_that_dies_with_the_leader_is_unknown_and_the_next_one_is_answered() {
     let (mut group, asked) =
-        answering(|by, count, it| if count == 0 { never(by, count, it) } else { echo(by, count, it) });
+        answering(
+            |by, count, it| if count == 0 { never(by, count, it) } else { echo(by, count, it) },
+        );
     let (leader, asking) = opened(&group);
     let (runtime, handle) = group.node(asking).running.as_ref().unwrap();
     let handle: Handle = handle.clone();
@@ -133,7 +135,9 @@ fn a_follower_confirms_only_its_leader_in_its_term_and_only_until_it_votes_again
     assert!(!follows(leader, term + 1) && !follows(leader, term - 1) && !follows(third, term));
     // As when the core has granted a vote, and has not told anybody here yet.
     let later = vote(term + 1, third, false);
-    group.block(asking, |it| async move { it.replica.log.clone().save_vote(&later).await }).unwrap();
+    group
+        .block(asking, |it| async move { it.replica.log.clone().save_vote(&later).await })
+        .unwrap();
     assert!(!follows(leader, term));
 }
 

@@ -21,9 +21,9 @@ use tonic::{Code, Status};
 use crate::error::{AnswerError, AskError};
 use crate::member::Member;
 use crate::membership::probing;
-use crate::transport::exchange::{self, client::Pending};
 use crate::replica::Replica;
 use crate::status::Leadership;
+use crate::transport::exchange::{self, client::Pending};
 use crate::transport::peers::{Peers, Purpose};
 
 /// The largest value, and what the server wraps around it.
@@ -160,14 +160,8 @@ async fn ask_once(
             }
             let message = pb::AskRequest { request, ..pb::AskRequest::default() };
             // Boxed, or every call on the leader would carry the kilobytes of a gRPC client.
-            Box::pin(ask_other(
-                &replica.peers,
-                &leader,
-                message,
-                deadline,
-                lost(replica, &leader),
-            ))
-            .await
+            Box::pin(ask_other(&replica.peers, &leader, message, deadline, lost(replica, &leader)))
+                .await
         }
     }
 }

@@ -128,7 +128,8 @@ impl Link {
         }
         let mut client = self.client(Purpose::Control)?;
         let header = Some(self.peers.header(self.to.member));
-        let message = pb::AppendRequest { header, record: wire::encode_append(request), is_news: false };
+        let message =
+            pb::AppendRequest { header, record: wire::encode_append(request), is_news: false };
         let (peers, to) = (Arc::clone(&self.peers), self.target());
         let call = self.under_way.insert(host::spawn(async move {
             let answer = peers.call(to.member, STREAM_STALL, client.heartbeat(message)).await;
