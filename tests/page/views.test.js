@@ -215,6 +215,60 @@ test("the time line is dragged and stepped, and says what it cannot show", async
   await shows(main, "too far back", "no longer kept", "Go to the oldest moment");
 });
 
+test("an address takes an age or a time, and refuses what is no moment", async () => {
+  await group.put("app/time", "before");
+  const page = await visit("keys");
+  for (const moment of ["0s", new Date().toJSON().replace("Z", "+00:00")]) {
+    await page.evaluate((at) => location.assign(`#/keys?key=app/time&at=${at}`), moment);
+    await page.waitForURL(/at=\d+$/);
+    await shows(page.locator("main"), "You are looking at the past", "before");
+    await group.put("app/time", "after");
+    assert.equal(await page.locator("pre").first().innerText(), "before");
+  }
+  await go(page, "timeline?from=9d");
+  await shows(page.locator("h1"), "too far back");
+  await go(page, "map?at=yesterday");
+  await shows(page.locator("main"), "cannot be shown", "takes a revision");
+});
+
+test("a slow look back says so, and holds one connection however often it is moved", async () => {
+  const page = await visit("map");
+  const held = new Set();
+  page.on("requestfailed", (it) => held.delete(it));
+  await page.route("**/api/*", (route, it) =>
+    it.headers()["quorate-at"] ? held.add(it) : route.fallback(),
+  );
+  for (const at of ["3", "4"]) {
+    await page.evaluate((to) => location.assign(`#/map?at=${to}`), at);
+    await shows(page.getByRole("status"), "Rebuilding");
+    await shows(page.locator("main"), "Rebuilding that moment", `revision ${at}`);
+  }
+  await eventually(() =>
+    assert.deepEqual(
+      [...held].map((it) => it.headers()["quorate-at"]),
+      ["4"],
+    ),
+  );
+});
+
+test("blank and long keys can be chosen, and a value cannot reverse itself", async () => {
+  await group.put("odd/ ", "\xe2\x80\xaeevil");
+  await group.put(`odd/${"x".repeat(3000)}end`, "");
+  const page = await visit("keys?prefix=odd/");
+  await shows(card(page, "Keys"), "x…x", "xend");
+  await follow(page, String.raw`\x20`);
+  await shows(card(page, "Details"), String.raw`odd/\x20`, "e2 80 ae");
+});
+
+test("a range delete is on the time line, but not as an operator's", async () => {
+  for (const key of ["range/1", "range/2"]) await group.put(key, "");
+  await group.kv("deleterange", { key: btoa("range/"), range_end: btoa("range0") });
+  const page = await visit("timeline?kind=keys");
+  await shows(card(page, "Events"), "2 keys were deleted");
+  await go(page, "timeline?kind=operator");
+  assert.doesNotMatch(await card(page, "Events").innerText(), /were deleted/);
+});
+
 /** Each node, worded like its tile. @type {(flags: string) => Promise<string[]>} */
 async function nodesByCommand(flags) {
   /** @type {Record<string, string | number>[]} */

@@ -2,14 +2,14 @@
 
 import { contact } from "./core/contact.js";
 import { h, patch } from "./core/dom.js";
-import { timeline } from "./core/moment.js";
-import { atRevision, view } from "./core/route.js";
-import { ask, askOnce, isPast, isWaiting, loginDemand, read, track } from "./core/store.js";
-import { headline, link, prose } from "./parts/blocks.js";
+import { view } from "./core/route.js";
+import { askOnce, isPast, isWaiting, loginDemand, track } from "./core/store.js";
+import { headline } from "./parts/blocks.js";
 import { contactBanner, pastBanner } from "./shell/banner.js";
 import { applyTheme, bar } from "./shell/bar.js";
 import { closeOnEscape, followDetails } from "./shell/focus.js";
 import { login } from "./shell/login.js";
+import { beforeMoment } from "./shell/past.js";
 import { scrubber } from "./shell/scrubber.js";
 import { VIEWS } from "./views/all.js";
 
@@ -28,15 +28,7 @@ const content = () => {
   const chosen = VIEWS.find(({ name }) => name === view());
   document.title = `${chosen?.title ?? "Not found"} · Quorate`;
   if (!chosen) return headline("plain", "There is no such view", "Choose one above.");
-  const refusal = isPast() ? ask("GetStatus", { read }).error : undefined;
-  if (!refusal?.status) return chosen.draw();
-  const oldest = timeline().data?.oldest;
-  const title =
-    refusal.reason === "PAST_GONE" ? "That is too far back" : "That moment cannot be shown";
-  return headline("plain", title, [
-    prose(refusal.message),
-    oldest && [". ", link(atRevision(oldest.revision), "Go to the oldest moment")],
-  ]);
+  return beforeMoment() ?? chosen.draw();
 };
 
 const page = () => {

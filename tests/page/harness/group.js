@@ -73,9 +73,15 @@ export class Group {
   };
 
   /** One character is one byte. @type {(key: string, value: string) => Promise<void>} */
-  put = async (key, value) => {
-    const body = JSON.stringify({ key: btoa(key), value: btoa(value) });
-    const answer = await fetch(`http://${this.ports(1).etcd}/v3/kv/put`, { method: "POST", body });
+  put = (key, value) => this.kv("put", { key: btoa(key), value: btoa(value) });
+
+  /** @type {(call: string, request: Record<string, string>) => Promise<void>} */
+  kv = async (call, request) => {
+    const body = JSON.stringify(request);
+    const answer = await fetch(`http://${this.ports(1).etcd}/v3/kv/${call}`, {
+      method: "POST",
+      body,
+    });
     assert.ok(answer.ok, await answer.text());
   };
 

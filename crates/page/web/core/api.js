@@ -5,6 +5,9 @@
 /** The status of a call that got no answer from a member. */
 export const UNREACHABLE = 0;
 const TIMEOUT_MS = 15_000;
+/** For calls that may restore a snapshot, or plan for every segment. */
+const LONG_TIMEOUT_MS = 180_000;
+const LONG = ["CompareMoments", "PlanBalance"];
 const TOKEN = "quorate-token";
 
 /** It lasts as long as the tab, and is never part of an address. */
@@ -15,13 +18,17 @@ export const keepToken = (value) => sessionStorage.setItem(TOKEN, value);
 
 /** @typedef {{data?: unknown, error?: Refusal, ageMs: number}} Reply */
 
-/** @type {(method: string, body: string, revision: string) => Promise<Reply>} */
-export const call = async (method, body, revision) => {
+/** @type {(method: string, body: string, revision: string, stop: AbortSignal) => Promise<Reply>} */
+export const call = async (method, body, revision, stop) => {
   const headers = new Headers({ "content-type": "application/json" });
   if (token()) headers.set("authorization", `Bearer ${encodeURI(token())}`);
   if (revision) headers.set("quorate-at", revision);
   try {
-    const signal = AbortSignal.timeout(TIMEOUT_MS);
+    // A short call is left to finish, since stopping it closes its connection.
+    const signal =
+      revision || LONG.includes(method)
+        ? AbortSignal.any([stop, AbortSignal.timeout(LONG_TIMEOUT_MS)])
+        : AbortSignal.timeout(TIMEOUT_MS);
     const response = await fetch(`api/${method}`, { method: "POST", headers, body, signal });
     const data = await response.json();
     const ageMs = Number(response.headers.get("quorate-age-ms"));

@@ -32,10 +32,13 @@ export const keyBytes = (text) => {
   );
 };
 
-/** Undefined for a binary value. @type {(base64: string) => string | undefined} */
+/**
+ * Undefined for a binary value, and for one that would be drawn in another order than it has.
+ * @type {(base64: string) => string | undefined}
+ */
 export const valueText = (base64) => {
   const text = decode(atob(base64));
-  return text && /[^\P{Cc}\t\r\n]/u.test(text) ? undefined : text;
+  return text && /[^\P{Cc}\t\r\n]|[\u202d\u202e]/u.test(text) ? undefined : text;
 };
 
 /** @type {(base64: string) => string} */

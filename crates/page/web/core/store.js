@@ -13,7 +13,10 @@ import { digits } from "./route.js";
  * @typedef {<M extends keyof v1.Calls>(method: M, request?: v1.Calls[M]["request"])
  *   => Answer<v1.Calls[M]["response"]>} Ask
  */
-/** @typedef {Answer<unknown> & {method: string, body: string, dueMs: number}} Entry */
+/**
+ * @typedef {Answer<unknown>
+ *   & {method: string, body: string, dueMs: number, stop?: AbortController}} Entry
+ */
 
 /** Needs no quorum and costs the leader nothing. The banner says when the member lags. */
 export const read = /** @type {const} */ ({ consistency: "CONSISTENCY_STALE" });
@@ -71,8 +74,10 @@ export const track = (draw) => {
   // Every refused call is audited, so a refused token is not tried again.
   if (loginDemand()) return;
   for (const [key, entry] of entries) {
-    if (!wanted.has(entry)) entries.delete(key);
-    else if (entry.dueMs <= performance.now()) void refresh(entry);
+    if (!wanted.has(entry)) {
+      entries.delete(key);
+      entry.stop?.abort();
+    } else if (entry.dueMs <= performance.now()) void refresh(entry);
   }
 };
 
@@ -80,7 +85,8 @@ export const track = (draw) => {
 const refresh = async (entry) => {
   const dueMs = performance.now() + POLL_MS;
   entry.dueMs = Infinity;
-  const { data, error, ageMs } = await call(entry.method, entry.body, entry.at);
+  entry.stop = new AbortController();
+  const { data, error, ageMs } = await call(entry.method, entry.body, entry.at, entry.stop.signal);
   entry.error = error;
   if (error?.status !== UNREACHABLE) Object.assign(entry, { data, madeMs: Date.now() - ageMs });
   if (error?.status !== 403) entry.dueMs = dueMs;

@@ -9,6 +9,7 @@ import { askOnce, isPast } from "../core/store.js";
 import { badge, icon } from "../parts/blocks.js";
 import { VIEWS } from "../views/all.js";
 import { switchToken } from "./login.js";
+import { isRebuilding } from "./past.js";
 
 const THEME = "quorate-theme";
 const MOON = "M20 14.5A8.5 8.5 0 0 1 9.5 4 8.5 8.5 0 1 0 20 14.5Z";
@@ -37,7 +38,8 @@ const tabs = () =>
 const state = () => {
   if (contact() !== "live")
     return badge(contact() === "connecting" ? "plain" : "error", capital(contact()));
-  return isPast() ? h("span.badge.past", {}, "Past") : badge("good", "Live");
+  if (!isPast()) return badge("good", "Live");
+  return h("span.badge.past", {}, isRebuilding() ? "Rebuilding…" : "Past");
 };
 
 const session = () => {

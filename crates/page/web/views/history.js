@@ -15,6 +15,7 @@ const KINDS = {
   node: "Nodes",
   load: "Loads",
   move: "Moves",
+  keys: "Deleted keys",
   operator: "Operators",
   milvus: "Milvus",
 };

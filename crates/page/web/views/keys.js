@@ -25,6 +25,7 @@ import { pager, table } from "../parts/table.js";
 /** @import {Child} from "../core/dom.js" */
 
 const RANKS = 7;
+const NAME_MAX = 120;
 const FOLDER = "M3 6h6l2 2h10v11H3Z";
 const FILE = "M6 3h8l4 4v14H6Z";
 
@@ -63,6 +64,17 @@ const toolbar = (prefix) => {
   );
 };
 
+/** Spaces that a browser would swallow. @type {(name: string) => string} */
+const visible = (name) => name.replace(/^ | $| (?= )/g, "\\x20");
+
+/** Long keys often differ only at the end. @type {(name: string) => string} */
+const shortened = (name) => {
+  const all = [...name];
+  return all.length > NAME_MAX
+    ? all.toSpliced(NAME_MAX / 2, all.length - NAME_MAX, "…").join("")
+    : name;
+};
+
 /** @type {(row: v1.KeyRow, prefix: string) => Child} */
 const rowLink = (row, prefix) => {
   const path = keyText(row.path);
@@ -73,7 +85,7 @@ const rowLink = (row, prefix) => {
       "aria-current": !row.folder && path === param("key"),
     },
     icon(row.folder ? FOLDER : FILE),
-    mono(path.slice(prefix.lastIndexOf("/") + 1) || path),
+    mono(shortened(visible(path.slice(prefix.lastIndexOf("/") + 1) || path))),
   );
 };
 
@@ -110,7 +122,7 @@ const browser = ([root, another]) => {
       note(
         data.keys === "0"
           ? "There are no keys here."
-          : `${plural(data.keys, "key")}, ${bytes(data.bytes)} in all.`,
+          : `${plural(data.keys, "key")}, ${bytes(data.bytes)} in all, as the quota counts them.`,
       ),
       by_size
         ? data.more !== "0" &&
@@ -143,7 +155,7 @@ const keyVersion = ({ mod_revision, deleted, value, value_bytes, version, lease 
 const keyDetail = (key) =>
   detail(
     "Key",
-    key,
+    visible(key),
     here({ key: "" }),
     when(ask("DescribeKey", { read, key: keyBytes(key) }), ({ versions, more, kept_from }) => [
       versions.length

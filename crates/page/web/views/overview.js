@@ -172,7 +172,7 @@ const members = () =>
             Member: (it) => `Member ${it.member}`,
             State: memberState,
             Address: (it) => mono(it.client_address),
-            ">Applied": (it) => (it.applied_index === "0" ? "–" : it.applied_index),
+            ">Log index": (it) => (it.applied_index === "0" ? "–" : it.applied_index),
           }) || note("This member belongs to no group yet."),
       );
 

@@ -1,6 +1,5 @@
 // What moves and why; what waits and for what.
 
-import { presentStatus } from "../../core/contact.js";
 import { count, time, variant } from "../../core/format.js";
 import { ask, isPast, read } from "../../core/store.js";
 import { badge, card, entry, link, mono, note, prose, rest, when } from "../../parts/blocks.js";
@@ -120,18 +119,19 @@ export const waiting = ({ channels_buffered }) =>
   card(
     "Waiting",
     "",
-    when(ask("ListCheckers", { read }), ({ checkers }) => {
+    when(ask("ListCheckers", { read }), ({ checkers, waiting_unknown }) => {
       const rows = [
         ...waitingLoads(),
         ...checkers.filter((it) => !it.active || it.waiting.length).map(waitingChecker),
         ...channelsIn("CHANNEL_PHASE_BUFFERED", channels_buffered).map(waitingChannel),
       ];
-      const isPlanner = !isPast() && presentStatus().data?.state === "MEMBER_STATE_LEADER";
-      if (rows.length) return [rows, rest(channels_buffered, ROWS)];
-      return note(
-        isPlanner
-          ? "Nothing is waiting."
-          : "No load or channel is waiting. Postponed moves show only on the leader's live page.",
-      );
+      const why = isPast() ? "they are not recorded" : "the leader cannot be asked";
+      return [
+        rows,
+        rest(channels_buffered, ROWS),
+        waiting_unknown
+          ? note(`Postponed moves are not shown: ${why}.`)
+          : rows.length === 0 && note("Nothing is waiting."),
+      ];
     }),
   );

@@ -2,7 +2,7 @@
 
 import { h } from "../../core/dom.js";
 import { time, variant } from "../../core/format.js";
-import { param } from "../../core/route.js";
+import { digits, param } from "../../core/route.js";
 import { ask, read } from "../../core/store.js";
 import { detail, facts, mono, note, part, when } from "../../parts/blocks.js";
 import { cells } from "../../parts/cells.js";
@@ -11,7 +11,6 @@ import {
   channelLink,
   collectionLink,
   collectionName,
-  distribution,
   hue,
   itemAddress,
   itemName,
@@ -24,8 +23,6 @@ import { whatIf } from "./whatif.js";
 
 /** @import {Child} from "../../core/dom.js" */
 
-/** A distribution comes in one piece, so a larger one is not asked for. */
-const ITEMS_MAX = 5000;
 const PAGE = 300;
 
 /** @type {(id: string, held: v1.ItemState[]) => Child} */
@@ -46,16 +43,15 @@ const ofCollection = (id, held) =>
   );
 
 /** @type {(node: v1.Node) => Child} */
-const items = (node) => {
-  if (node.segments > ITEMS_MAX)
-    return note("Too many to draw. Choose a collection to page through its segments.");
-  const first = Number(param("page")) || 0;
-  return when(distribution(node), ({ items: all }) => [
-    all.length === 0 && note("It holds none."),
-    [...Map.groupBy(all.slice(first, first + PAGE), (it) => it.collection_id)].map(([id, held]) =>
+const items = ({ node_id }) => {
+  const offset = Number(digits("page"));
+  const answer = ask("GetDistribution", { read, node: { node_id }, offset, limit: PAGE + 1 });
+  return when(answer, ({ items: all }) => [
+    all.length === 0 && note(offset ? "It holds no more." : "It holds none."),
+    [...Map.groupBy(all.slice(0, PAGE), (it) => it.collection_id)].map(([id, held]) =>
       ofCollection(id, held),
     ),
-    pager("page", all.length > first + PAGE ? String(first + PAGE) : ""),
+    pager("page", all.length > PAGE ? String(offset + PAGE) : ""),
   ]);
 };
 

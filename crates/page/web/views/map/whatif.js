@@ -88,7 +88,7 @@ export const whatIf = ({ node_id, role }) => {
         { href: here({ whatif: isOpen ? "" : "1" }) },
         isOpen ? "Hide forecast" : "Show forecast",
       ),
-      h("span.muted", {}, "It changes nothing."),
+      h("span.muted", {}, "This is only a simulation."),
     ),
   ];
 };
