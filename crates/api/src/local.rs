@@ -1,6 +1,7 @@
 //! The services for callers that have come in by another port, under the same rules.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use coordinator::access::Pass;
 use coordinator::access::rules::{Rule, Rules};
@@ -13,6 +14,13 @@ use tonic::codegen::http::{HeaderMap, Request, Response};
 use tonic::service::Routes;
 
 use crate::{ApiContext, past, port, roles, status};
+
+/// A page asks every two seconds, and a check of the invariants visits every record.
+const POLLED_CHECK_AGE: Duration = Duration::from_secs(60);
+
+tokio::task_local! {
+    static POLLED: ();
+}
 
 /// Admission is apart from the call, so that many callers can share one answer.
 #[derive(Debug)]
@@ -52,6 +60,16 @@ impl Local {
     /// Answers the gRPC request for which the pass was given.
     pub async fn call(&self, pass: &Pass, request: Request<Body>) -> Response<Body> {
         let call = |request| self.routes.clone().call(request).map(|Ok(answer)| answer).boxed();
-        pass.caller.clone().serve(past::within(request, call)).await
+        POLLED.scope((), pass.caller.clone().serve(past::within(request, call))).await
     }
+}
+
+/// Whether this call came in here.
+pub(crate) fn is_polled() -> bool {
+    POLLED.try_with(|()| ()).is_ok()
+}
+
+/// How old a check of the invariants may be for this call.
+pub(crate) fn check_age() -> Duration {
+    if is_polled() { POLLED_CHECK_AGE } else { Duration::ZERO }
 }

@@ -10,7 +10,7 @@ use raft::{ReadError, Trouble};
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
-use crate::{ApiContext, past, status};
+use crate::{ApiContext, local, past, status};
 
 /// Longest wait for a quorum: the group may have none.
 const QUORUM_WAIT: Duration = Duration::from_secs(1);
@@ -65,7 +65,7 @@ async fn judge(
         Err(status) => (api.core.views.now(), Some(status)),
     };
     let unconfirmed = failed.as_ref().map(Status::message);
-    let verdict = verdict::judge(&api.core, &view, &answers, unconfirmed, Duration::ZERO).await;
+    let verdict = verdict::judge(&api.core, &view, &answers, unconfirmed, local::check_age()).await;
     Ok((api.reads.header(&view), verdict))
 }
 

@@ -97,7 +97,12 @@ impl Admin {
             committed_index: raft.committed.unwrap_or_default(),
             snapshot_index: raft.snapshot.unwrap_or_default(),
             restored_from_index: raft.restored_from.unwrap_or_default(),
-            violations: self.0.core.invariants.violations(&view.state, Duration::ZERO).await,
+            violations: self
+                .0
+                .core
+                .invariants
+                .violations(&view.state, crate::local::check_age())
+                .await,
             log_bytes: raft.log_bytes,
             started_ms: self.0.started_ms,
             leader_client_address: leader.client_address,
@@ -113,6 +118,10 @@ impl Admin {
     }
 
     fn last_decisions(&self) -> Vec<v1::DecisionSummary> {
+        // The page does not show them, and apply waits while the history is searched.
+        if crate::local::is_polled() {
+            return Vec::new();
+        }
         let placed = |event: &Event| ["ChannelPlaced", "ItemsPlaced"].contains(&event.kind());
         self.0
             .core
