@@ -38,23 +38,23 @@ test("a failover, a lost quorum and a lost member show without a reload", async 
   assert.deepEqual(await flaws(page), []);
 });
 
-test("a follower pages through a large node, and shows what the leader postpones", async (context) => {
+test("a follower pages through a large node, and shows postponed moves", async (context) => {
   const group = new Group();
   context.after(group.stop);
   await group.start(2);
   await group.run("settings set settle_ms=300");
   group.worker("query", "query-1", "--memory=4096GiB", "--load-ms-per-gib=0");
   await eventually(() => group.run("node describe query-1"));
+  const leader = Number((await group.json("status")).leader);
   await group.collection(1n, "large", 5200);
   await group.run("collection load large --wait 30s");
-  const leader = Number((await group.json("status")).leader);
   const page = await open(browser, `${group.url(3 - leader)}#/map?node=1&page=4800`);
   const cells = card(page, "Details").locator(".cell");
   await eventually(async () => assert.equal(await cells.count(), 300));
   await follow(page, "Next page");
   await eventually(async () => assert.equal(await cells.count(), 102));
 
-  await group.run("node drain query-1");
+  await group.run("node drain query-1 --force");
   await go(page, "map");
   await shows(card(page, "Waiting"), "The balance checker", "drain");
   group.signal(`member-${leader}`, "SIGKILL");

@@ -7,10 +7,18 @@ const OF_TIME = ["at", "t", "from", "span"];
 
 export const view = () => /^#\/(\w+)/.exec(location.hash)?.[1] ?? "overview";
 
-const params = () => new URLSearchParams(location.hash.replace(/^[^?]*/, ""));
+/** One drawing of a large map reads it thousands of times. */
+let parsed = { hash: "", all: /** @type {Params} */ ({}) };
+
+const params = () => {
+  const { hash } = location;
+  if (parsed.hash !== hash)
+    parsed = { hash, all: Object.fromEntries(new URLSearchParams(hash.replace(/^[^?]*/, ""))) };
+  return parsed.all;
+};
 
 /** @type {(name: string) => string} */
-export const param = (name) => params().get(name) ?? "";
+export const param = (name) => params()[name] ?? "";
 
 /** Empty unless the parameter is a whole number. @type {(name: string) => string} */
 export const digits = (name) => (/^\d{1,20}$/.test(param(name)) ? param(name) : "");
@@ -22,11 +30,11 @@ const address = (name, all) => {
 };
 
 /** This address with changes; an empty value removes. @type {(changes: Params) => string} */
-export const here = (changes) => address(view(), { ...Object.fromEntries(params()), ...changes });
+export const here = (changes) => address(view(), { ...params(), ...changes });
 
 /** A view at the same moment. @type {(name: string, chosen?: Params) => string} */
 export const to = (name, chosen = {}) => {
-  const kept = [...params()].filter(([key]) => OF_TIME.includes(key));
+  const kept = Object.entries(params()).filter(([key]) => OF_TIME.includes(key));
   return address(name, { ...Object.fromEntries(kept), ...chosen });
 };
 
