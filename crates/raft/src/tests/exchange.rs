@@ -45,7 +45,9 @@ fn reads(group: &Group, number: u64) -> bool {
 fn answers_out_of_order_reach_those_who_asked() {
     let (group, asked) = answering(|member, count, request| {
         Box::pin(async move {
-            tokio::time::sleep(Duration::from_millis((count * 7 % 23).try_into().unwrap())).await;
+            for _ in 0..count * 7 % 23 {
+                tokio::task::yield_now().await;
+            }
             echo(member, count, request).await
         })
     });

@@ -11,8 +11,8 @@ use crate::state::State;
 const BYTES_MAX: u64 = 128 * 1024;
 
 impl State {
-    /// Whether applying all of these at this log time surely takes no more than about a
-    /// millisecond. Costs a search for each key.
+    /// Whether applying all of these at this log time surely takes no more than a few
+    /// milliseconds. Costs a search for each key.
     #[must_use]
     pub fn is_quick(&self, now: Timestamp, batch: &[Request]) -> bool {
         let mut work = Work { keys: self.keys(), changes: 0, bytes: 0 };
@@ -40,7 +40,44 @@ impl Work<'_> {
             Command::Keys(KeysCommand::Transact(transaction)) => self.transaction(transaction),
             Command::CommitMeta { positions, .. } => self.step(&[positions]),
             Command::Keys(KeysCommand::Grant { .. }) | Command::Tick => self.step(&[]),
-            _ => false,
+            Command::Keys(
+                KeysCommand::Revoke { .. }
+                | KeysCommand::Compact { .. }
+                | KeysCommand::LeasesObserved { .. }
+                | KeysCommand::ExpireLeases { .. }
+                | KeysCommand::Hold { .. }
+                | KeysCommand::GiveUp { .. }
+                | KeysCommand::SetAlarm { .. }
+                | KeysCommand::Import(_)
+                | KeysCommand::AllowNewMilvus { .. }
+                | KeysCommand::MilvusObserved { .. },
+            )
+            | Command::LeaderStart { .. }
+            | Command::RegisterSession(_)
+            | Command::SessionsObserved { .. }
+            | Command::SetStopping { .. }
+            | Command::UnsetStopping { .. }
+            | Command::Revoke { .. }
+            | Command::ExpireSession { .. }
+            | Command::WatchChannels(_)
+            | Command::MarkDropped { .. }
+            | Command::RemoveChannel { .. }
+            | Command::Release { .. }
+            | Command::NodeAck(_)
+            | Command::OpTimeout { .. }
+            | Command::ExtendDeadline { .. }
+            | Command::EffectDone { .. }
+            | Command::Place(_)
+            | Command::Freeze { .. }
+            | Command::Thaw { .. }
+            | Command::SetPolicy { .. }
+            | Command::SetLevel { .. }
+            | Command::RegisterCleaner { .. }
+            | Command::DeregisterCleaner { .. }
+            | Command::Query(_)
+            | Command::Balance(_)
+            | Command::Access(_)
+            | Command::NodeExited { .. } => false,
         }
     }
 

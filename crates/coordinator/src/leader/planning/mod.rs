@@ -78,7 +78,7 @@ pub struct Decision {
 /// The last plan that was made.
 #[derive(Debug, Clone)]
 pub struct Look {
-    /// The state it was made on.
+    /// The state it was made on. Without its keys, whose old values it would keep in memory.
     pub state: Arc<State>,
     /// When it was made.
     pub at: Timestamp,
@@ -172,7 +172,7 @@ pub async fn run<P: Planner>(parts: Parts, leader: Arc<LeaderTerm>) {
             let begun = Instant::now();
             let Some((plan, planned)) = plan::<P>(&parts, &leader, &state).await else { return };
             wake_at = plan.wake_at;
-            last = Some(Look { state: Arc::clone(&state), at: now, wake_at });
+            last = Some(Look { state: Arc::new(state.without_keys()), at: now, wake_at });
             *planning.report.lock() = Some(Arc::new(plan.report));
             if let Some(decision) = plan.decision {
                 let balance_moves = u64::try_from(decision.balance_moves).unwrap_or(u64::MAX);
