@@ -9,7 +9,7 @@ const TABLE: Table = &[
         (OPERATE, "TransferLeader TakeSnapshot SaveSnapshot"),
         (ADMINISTER, "Bootstrap SetSettings RaiseLevel"),
     ]),
-    ("quorate.v1.BrowseService", &[(READ, "ListKeys DescribeKey GetRates")]),
+    ("quorate.v1.BrowseService", &[(READ, "ListKeys DescribeKey GetRates ListNodeItems")]),
     ("quorate.v1.ChannelService", &[
         (READ, "ListChannels DescribeChannel FindOwner ExplainChannel CheckOwner ListCleaners"),
         (WORKER, "CommitMeta DropChannel RegisterCleaner WatchCleanups CompleteCleanup"),

@@ -185,7 +185,7 @@ async fn served(
     global: &Global,
 ) -> Result<Vec<String>, Failure> {
     let node = Some(proto::NodeRef { node_id: from, ..proto::NodeRef::default() });
-    let request = GetDistributionRequest { read: global.read(), node, ..Default::default() };
+    let request = GetDistributionRequest { read: global.read(), node };
     let has = operator.get_distribution(request).await?.items.into_iter();
     let mine = has.filter(|item| {
         item.collection_id == collection && item.node_id == from && item.state != "leaving"

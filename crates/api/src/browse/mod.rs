@@ -1,4 +1,4 @@
-//! BrowseService: the keys as folders, and the recent rates of this member.
+//! BrowseService: the keys as folders, a node's items, and the recent rates of this member.
 
 mod keys;
 mod rates;
@@ -10,6 +10,7 @@ use proto::v1::browse_service_server::BrowseService;
 use tonic::{Request, Response, Status};
 
 pub(crate) use self::rates::Rates;
+use crate::placement::distribution;
 use crate::{ApiContext, read, status};
 
 /// Serves BrowseService.
@@ -44,6 +45,18 @@ impl BrowseService for Browse {
         let header = Some(self.0.reads.header(&view));
         let described = keys::describe(view.state.keys(), &asked.key);
         Ok(Response::new(v1::DescribeKeyResponse { header, ..described }))
+    }
+
+    async fn list_node_items(
+        &self,
+        request: Request<v1::ListNodeItemsRequest>,
+    ) -> Result<Response<v1::GetDistributionResponse>, Status> {
+        let asked = request.into_inner();
+        let view = self.0.reads.view(asked.read.as_ref()).await?;
+        let header = Some(self.0.reads.header(&view));
+        let node = distribution::find(&view.state, asked.node.as_ref())?;
+        let listed = distribution::of_node(&view.state, node, asked.offset, asked.limit);
+        Ok(Response::new(v1::GetDistributionResponse { header, ..listed }))
     }
 
     async fn get_rates(

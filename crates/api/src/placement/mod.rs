@@ -126,7 +126,7 @@ impl PlacementService for Placement {
         let request = request.into_inner();
         let (view, header) = self.read(request.read.as_ref()).await?;
         let node = distribution::find(&view.state, request.node.as_ref())?;
-        let mut answer = distribution::of_node(&view.state, node, request.offset, request.limit);
+        let mut answer = distribution::of_node(&view.state, node, 0, 0);
         answer.header = header;
         Ok(Response::new(answer))
     }

@@ -1370,522 +1370,6 @@ pub mod admin_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListKeysRequest {
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub prefix: ::prost::bytes::Bytes,
-    /// At most 1,000; 0: 200.
-    #[prost(uint32, tag = "3")]
-    pub page_size: u32,
-    /// The largest rows, in place of the first by name.
-    #[prost(bool, tag = "4")]
-    pub by_size: bool,
-    /// Only rows whose path is greater.
-    #[prost(bytes = "bytes", tag = "5")]
-    pub after: ::prost::bytes::Bytes,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct KeyRow {
-    /// With the prefix. That of a folder ends with a slash.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub path: ::prost::bytes::Bytes,
-    #[prost(bool, tag = "2")]
-    pub folder: bool,
-    #[prost(uint64, tag = "3")]
-    pub keys: u64,
-    /// As the quota counts them.
-    #[prost(uint64, tag = "4")]
-    pub bytes: u64,
-    /// The highest among its keys.
-    #[prost(int64, tag = "5")]
-    pub mod_revision: i64,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListKeysResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-    #[prost(message, repeated, tag = "2")]
-    pub rows: ::prost::alloc::vec::Vec<KeyRow>,
-    /// Rows that did not fit.
-    #[prost(uint64, tag = "3")]
-    pub more: u64,
-    /// Of all under the prefix.
-    #[prost(uint64, tag = "4")]
-    pub keys: u64,
-    #[prost(uint64, tag = "5")]
-    pub bytes: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DescribeKeyRequest {
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub key: ::prost::bytes::Bytes,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct KeyVersion {
-    #[prost(int64, tag = "1")]
-    pub mod_revision: i64,
-    #[prost(bool, tag = "2")]
-    pub deleted: bool,
-    /// Cut after 64 KiB in the first version, and after 4 KiB in the others.
-    #[prost(bytes = "bytes", tag = "3")]
-    pub value: ::prost::bytes::Bytes,
-    #[prost(uint64, tag = "4")]
-    pub value_bytes: u64,
-    #[prost(int64, tag = "5")]
-    pub create_revision: i64,
-    #[prost(int64, tag = "6")]
-    pub version: i64,
-    #[prost(int64, tag = "7")]
-    pub lease: i64,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DescribeKeyResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-    /// Newest first, at most 100. None: there is no such key, and no kept change of it.
-    #[prost(message, repeated, tag = "2")]
-    pub versions: ::prost::alloc::vec::Vec<KeyVersion>,
-    /// Whether older ones are kept.
-    #[prost(bool, tag = "3")]
-    pub more: bool,
-    /// Changes before this revision of the keys are compacted.
-    #[prost(int64, tag = "4")]
-    pub kept_from: i64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetRatesRequest {
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-    /// 0: five minutes.
-    #[prost(uint64, tag = "2")]
-    pub span_ms: u64,
-    /// 0: now.
-    #[prost(uint64, tag = "3")]
-    pub until_ms: u64,
-}
-/// What was counted in `span_ms` up to `at_ms`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RateSample {
-    #[prost(uint64, tag = "1")]
-    pub at_ms: u64,
-    #[prost(uint64, tag = "2")]
-    pub span_ms: u64,
-    /// Accepted commands of the whole group.
-    #[prost(uint64, tag = "3")]
-    pub writes: u64,
-    /// Linearizable reads at this member.
-    #[prost(uint64, tag = "4")]
-    pub reads: u64,
-    /// Of its log. One counts when it returns.
-    #[prost(uint64, tag = "5")]
-    pub syncs: u64,
-    #[prost(uint64, tag = "6")]
-    pub sync_total_us: u64,
-    #[prost(uint64, tag = "7")]
-    pub sync_max_us: u64,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetRatesResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-    /// Oldest first, at most 180.
-    #[prost(message, repeated, tag = "2")]
-    pub samples: ::prost::alloc::vec::Vec<RateSample>,
-}
-/// Generated client implementations.
-pub mod browse_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value
-    )]
-    use tonic::codegen::http::Uri;
-    use tonic::codegen::*;
-    /// For people who look around: the keys as folders, and the recent rates of a member.
-    #[derive(Debug, Clone)]
-    pub struct BrowseServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl BrowseServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> BrowseServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> BrowseServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
-                >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            BrowseServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// What lies under a prefix, up to the next slash. Reads every key there.
-        pub async fn list_keys(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListKeysRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListKeysResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/quorate.v1.BrowseService/ListKeys");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.BrowseService", "ListKeys"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// The value of a key, and the changes that are not compacted yet.
-        pub async fn describe_key(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DescribeKeyRequest>,
-        ) -> std::result::Result<tonic::Response<super::DescribeKeyResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/quorate.v1.BrowseService/DescribeKey");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.BrowseService", "DescribeKey"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// Of the member that answers, for up to six hours since its start. Needs no quorum.
-        pub async fn get_rates(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetRatesRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetRatesResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/quorate.v1.BrowseService/GetRates");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.BrowseService", "GetRates"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod browse_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with BrowseServiceServer.
-    #[async_trait]
-    pub trait BrowseService: std::marker::Send + std::marker::Sync + 'static {
-        /// What lies under a prefix, up to the next slash. Reads every key there.
-        async fn list_keys(
-            &self,
-            request: tonic::Request<super::ListKeysRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListKeysResponse>, tonic::Status>;
-        /// The value of a key, and the changes that are not compacted yet.
-        async fn describe_key(
-            &self,
-            request: tonic::Request<super::DescribeKeyRequest>,
-        ) -> std::result::Result<tonic::Response<super::DescribeKeyResponse>, tonic::Status>;
-        /// Of the member that answers, for up to six hours since its start. Needs no quorum.
-        async fn get_rates(
-            &self,
-            request: tonic::Request<super::GetRatesRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetRatesResponse>, tonic::Status>;
-    }
-    /// For people who look around: the keys as folders, and the recent rates of a member.
-    #[derive(Debug)]
-    pub struct BrowseServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> BrowseServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for BrowseServiceServer<T>
-    where
-        T: BrowseService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/quorate.v1.BrowseService/ListKeys" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListKeysSvc<T: BrowseService>(pub Arc<T>);
-                    impl<T: BrowseService> tonic::server::UnaryService<super::ListKeysRequest> for ListKeysSvc<T> {
-                        type Response = super::ListKeysResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListKeysRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as BrowseService>::list_keys(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListKeysSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.BrowseService/DescribeKey" => {
-                    #[allow(non_camel_case_types)]
-                    struct DescribeKeySvc<T: BrowseService>(pub Arc<T>);
-                    impl<T: BrowseService> tonic::server::UnaryService<super::DescribeKeyRequest>
-                        for DescribeKeySvc<T>
-                    {
-                        type Response = super::DescribeKeyResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DescribeKeyRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as BrowseService>::describe_key(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DescribeKeySvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.BrowseService/GetRates" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetRatesSvc<T: BrowseService>(pub Arc<T>);
-                    impl<T: BrowseService> tonic::server::UnaryService<super::GetRatesRequest> for GetRatesSvc<T> {
-                        type Response = super::GetRatesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetRatesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as BrowseService>::get_rates(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetRatesSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
-            }
-        }
-    }
-    impl<T> Clone for BrowseServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "quorate.v1.BrowseService";
-    impl<T> tonic::server::NamedService for BrowseServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionRequest {
     /// Echoed in the response that answers this message.
@@ -7093,6 +6577,2597 @@ pub mod collection_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Checker {
+    #[prost(uint32, tag = "1")]
+    pub checker_id: u32,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub active: bool,
+    /// False: there is none of this number.
+    #[prost(bool, tag = "4")]
+    pub found: bool,
+    #[prost(string, tag = "5")]
+    pub about: ::prost::alloc::string::String,
+    /// Why it is off.
+    #[prost(string, tag = "6")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "7")]
+    pub since_ms: u64,
+    /// What the last plan left in this stage, and why; the first ten.
+    #[prost(string, repeated, tag = "8")]
+    pub waiting: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Who paused it; empty: it is on, or it was turned off below level 4.
+    #[prost(string, tag = "9")]
+    pub owner: ::prost::alloc::string::String,
+    /// Log time at which it goes on by itself; 0: when somebody asks for it.
+    #[prost(uint64, tag = "10")]
+    pub until_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListCheckersRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    /// None: all.
+    #[prost(uint32, repeated, tag = "2")]
+    pub checker_ids: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListCheckersResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    #[prost(message, repeated, tag = "2")]
+    pub checkers: ::prost::alloc::vec::Vec<Checker>,
+    /// The checkers do not say what waits: this is the past, or the leader could not be asked.
+    #[prost(bool, tag = "3")]
+    pub waiting_unknown: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetCheckerRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(uint32, tag = "2")]
+    pub checker_id: u32,
+    #[prost(bool, tag = "3")]
+    pub active: bool,
+    /// At most 256 bytes.
+    #[prost(string, tag = "4")]
+    pub reason: ::prost::alloc::string::String,
+    /// Who wants it, at most 256 bytes; empty: the actor of the write.
+    #[prost(string, tag = "5")]
+    pub owner: ::prost::alloc::string::String,
+    /// Of a pause: after this it ends by itself; 1,000 to 366 days, 0: when somebody ends it. Needs level 4.
+    #[prost(uint64, tag = "6")]
+    pub duration_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetCheckerResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetBalanceStatusRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetBalanceStatusResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    #[prost(bool, tag = "2")]
+    pub active: bool,
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub since_ms: u64,
+    /// Nodes of a version so old that load is not evened out while they are here.
+    #[prost(uint64, repeated, tag = "5")]
+    pub held_by_nodes: ::prost::alloc::vec::Vec<u64>,
+    /// Who paused it; empty: nobody, or it was turned off below level 4.
+    #[prost(string, tag = "6")]
+    pub owner: ::prost::alloc::string::String,
+    /// Log time at which it goes on by itself; 0: when somebody asks for it.
+    #[prost(uint64, tag = "7")]
+    pub until_ms: u64,
+    /// What keeps it from moving anything although it is on, as the last plan found; told by the leader.
+    #[prost(string, repeated, tag = "8")]
+    pub waiting: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetBalanceRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(bool, tag = "2")]
+    pub active: bool,
+    /// As of SetChecker, also what follows.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub owner: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub duration_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetBalanceResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ItemState {
+    #[prost(uint64, tag = "1")]
+    pub collection_id: u64,
+    #[prost(uint64, tag = "2")]
+    pub replica_id: u64,
+    /// Of a channel; empty: a segment.
+    #[prost(string, tag = "3")]
+    pub channel: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub segment_id: u64,
+    #[prost(uint64, tag = "5")]
+    pub epoch: u64,
+    /// loading, serving, moving, leaving or lacking. In a list of tasks, serving means that the last
+    /// load elsewhere failed; last_failure says why.
+    #[prost(string, tag = "6")]
+    pub state: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "7")]
+    pub node_id: u64,
+    /// Where it goes; 0: nowhere.
+    #[prost(uint64, tag = "8")]
+    pub to_node_id: u64,
+    #[prost(string, tag = "9")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "10")]
+    pub since_ms: u64,
+    #[prost(uint32, tag = "11")]
+    pub attempts: u32,
+    #[prost(string, tag = "12")]
+    pub last_failure: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "13")]
+    pub retry_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetDistributionRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    #[prost(message, optional, tag = "2")]
+    pub node: ::core::option::Option<NodeRef>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetDistributionResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    #[prost(uint64, tag = "2")]
+    pub node_id: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub items: ::prost::alloc::vec::Vec<ItemState>,
+    /// 0: it never said.
+    #[prost(uint64, tag = "4")]
+    pub memory_bytes: u64,
+    /// By the items.
+    #[prost(uint64, tag = "5")]
+    pub used_bytes: u64,
+    #[prost(string, tag = "6")]
+    pub resource_group: ::prost::alloc::string::String,
+    /// What it uses beside them, as far as it said so.
+    #[prost(uint64, tag = "7")]
+    pub overhead_bytes: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckDistributionRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    #[prost(uint64, tag = "2")]
+    pub source_node_id: u64,
+    #[prost(uint64, tag = "3")]
+    pub target_node_id: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckDistributionResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransferSegmentsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(uint64, tag = "2")]
+    pub source_node_id: u64,
+    /// 0: to any node of the replica.
+    #[prost(uint64, tag = "3")]
+    pub target_node_id: u64,
+    #[prost(uint64, tag = "4")]
+    pub collection_id: u64,
+    /// None: all that the source serves of the collection.
+    #[prost(uint64, repeated, tag = "5")]
+    pub segment_ids: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransferSegmentsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+    #[prost(uint32, tag = "2")]
+    pub moved: u32,
+    /// Why others were not.
+    #[prost(string, repeated, tag = "3")]
+    pub refused: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransferChannelsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(uint64, tag = "2")]
+    pub source_node_id: u64,
+    #[prost(uint64, tag = "3")]
+    pub target_node_id: u64,
+    #[prost(uint64, tag = "4")]
+    pub collection_id: u64,
+    #[prost(string, repeated, tag = "5")]
+    pub channels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransferChannelsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+    #[prost(uint32, tag = "2")]
+    pub moved: u32,
+    #[prost(string, repeated, tag = "3")]
+    pub refused: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Segments and channels of a collection, at most 10,000 together and at least one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Items {
+    #[prost(message, optional, tag = "1")]
+    pub collection: ::core::option::Option<CollectionRef>,
+    /// 0: of every replica that may use the worker; to unpin: of every replica.
+    #[prost(uint64, tag = "2")]
+    pub replica_id: u64,
+    #[prost(uint64, repeated, tag = "3")]
+    pub segment_ids: ::prost::alloc::vec::Vec<u64>,
+    #[prost(string, repeated, tag = "4")]
+    pub channels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PinItemsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(message, optional, tag = "2")]
+    pub items: ::core::option::Option<Items>,
+    /// The worker that is to have them. The pin hangs on its name and outlives its session.
+    #[prost(message, optional, tag = "3")]
+    pub worker: ::core::option::Option<NodeRef>,
+    /// They stay there until the pin ends; else it ends once they are there.
+    #[prost(bool, tag = "4")]
+    pub stay: bool,
+    /// 1,000 to 366 days; 0: 24 hours for those that stay, else one.
+    #[prost(uint64, tag = "5")]
+    pub duration_ms: u64,
+    /// Who wants it, at most 256 bytes; empty: the actor of the write.
+    #[prost(string, tag = "6")]
+    pub owner: ::prost::alloc::string::String,
+    /// At most 256 bytes.
+    #[prost(string, tag = "7")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PinItemsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+    /// Log time at which the pins end.
+    #[prost(uint64, tag = "2")]
+    pub until_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnpinItemsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(message, optional, tag = "2")]
+    pub items: ::core::option::Option<Items>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnpinItemsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Pin {
+    #[prost(uint64, tag = "1")]
+    pub collection_id: u64,
+    #[prost(uint64, tag = "2")]
+    pub replica_id: u64,
+    /// Of a channel; empty: a segment.
+    #[prost(string, tag = "3")]
+    pub channel: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub segment_id: u64,
+    #[prost(string, tag = "5")]
+    pub worker: ::prost::alloc::string::String,
+    #[prost(bool, tag = "6")]
+    pub stay: bool,
+    #[prost(string, tag = "7")]
+    pub owner: ::prost::alloc::string::String,
+    #[prost(string, tag = "8")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "9")]
+    pub since_ms: u64,
+    #[prost(uint64, tag = "10")]
+    pub until_ms: u64,
+    /// Which node serves the item now; 0: none.
+    #[prost(uint64, tag = "11")]
+    pub node_id: u64,
+    /// Why the item cannot go there now; empty: it can, or it is there.
+    #[prost(string, tag = "12")]
+    pub waiting_for: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListPinsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    /// At most 1,000; 0: 200.
+    #[prost(uint32, tag = "2")]
+    pub page_size: u32,
+    #[prost(string, tag = "3")]
+    pub page_token: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListPinsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    #[prost(message, repeated, tag = "2")]
+    pub pins: ::prost::alloc::vec::Vec<Pin>,
+    #[prost(string, tag = "3")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListTasksRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    /// At most 10,000; 0: 1,000.
+    #[prost(uint32, tag = "2")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListTasksResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    #[prost(message, repeated, tag = "2")]
+    pub tasks: ::prost::alloc::vec::Vec<ItemState>,
+    #[prost(uint64, tag = "3")]
+    pub total: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetMetricsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    #[prost(string, tag = "2")]
+    pub metric_type: ::prost::alloc::string::String,
+    /// 0: all.
+    #[prost(uint64, tag = "3")]
+    pub collection_id: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetMetricsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    /// JSON.
+    #[prost(string, tag = "2")]
+    pub response: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckHealthRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckHealthResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    #[prost(bool, tag = "2")]
+    pub healthy: bool,
+    /// Empty while healthy.
+    #[prost(string, repeated, tag = "3")]
+    pub reasons: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListFindingsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListFindingsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    /// Gravest first. After 100 of one reason, a last one says how many more there are.
+    #[prost(message, repeated, tag = "2")]
+    pub findings: ::prost::alloc::vec::Vec<Finding>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Finding {
+    /// Stable, such as `member_away`.
+    #[prost(string, tag = "1")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(enumeration = "Severity", tag = "2")]
+    pub severity: i32,
+    /// For people: what is wrong, and what mends it.
+    #[prost(string, tag = "3")]
+    pub text: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub remedy: ::prost::alloc::string::String,
+}
+/// Workers that are not there.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AssumedNodes {
+    /// 1 to 100.
+    #[prost(uint32, tag = "1")]
+    pub count: u32,
+    #[prost(uint64, tag = "2")]
+    pub memory_bytes: u64,
+    #[prost(map = "string, string", tag = "3")]
+    pub labels:
+        ::std::collections::HashMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PlanBalanceRequest {
+    /// Not used where the plan is kept.
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    #[prost(message, repeated, tag = "2")]
+    pub drain: ::prost::alloc::vec::Vec<NodeRef>,
+    #[prost(message, repeated, tag = "3")]
+    pub lose: ::prost::alloc::vec::Vec<NodeRef>,
+    #[prost(message, repeated, tag = "4")]
+    pub add: ::prost::alloc::vec::Vec<AssumedNodes>,
+    #[prost(map = "string, string", tag = "5")]
+    pub settings:
+        ::std::collections::HashMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    /// What one node loads in a second; 0: 200 MiB.
+    #[prost(uint64, tag = "6")]
+    pub load_bytes_per_second: u64,
+    /// Keep it for an hour, so that it can be followed. Not possible with nodes that are lost or assumed.
+    #[prost(bool, tag = "7")]
+    pub keep: bool,
+    #[prost(message, optional, tag = "8")]
+    pub write: ::core::option::Option<WriteOptions>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlannedMove {
+    #[prost(uint64, tag = "1")]
+    pub collection_id: u64,
+    #[prost(uint64, tag = "2")]
+    pub replica_id: u64,
+    /// Of a channel; empty: a segment.
+    #[prost(string, tag = "3")]
+    pub channel: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub segment_id: u64,
+    /// Empty: served nowhere.
+    #[prost(string, tag = "5")]
+    pub from_node: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub to_node: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "7")]
+    pub bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlannedNode {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub before_bytes: u64,
+    #[prost(uint64, tag = "3")]
+    pub peak_bytes: u64,
+    #[prost(uint64, tag = "4")]
+    pub after_bytes: u64,
+    /// 0: it never said what it has.
+    #[prost(uint64, tag = "5")]
+    pub usable_bytes: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PlanBalanceResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    /// 32 hexadecimal digits; empty: not kept.
+    #[prost(string, tag = "2")]
+    pub plan: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub not_kept_because: ::prost::alloc::string::String,
+    /// The first 10,000.
+    #[prost(message, repeated, tag = "4")]
+    pub moves: ::prost::alloc::vec::Vec<PlannedMove>,
+    #[prost(uint64, tag = "5")]
+    pub moves_total: u64,
+    #[prost(uint64, tag = "6")]
+    pub bytes: u64,
+    /// Time that the loads take at the given speed.
+    #[prost(uint64, tag = "7")]
+    pub load_ms: u64,
+    /// The same with the time for which moved items rest.
+    #[prost(uint64, tag = "8")]
+    pub total_ms: u64,
+    #[prost(message, repeated, tag = "9")]
+    pub nodes: ::prost::alloc::vec::Vec<PlannedNode>,
+    /// What would be left undone, and why.
+    #[prost(string, repeated, tag = "10")]
+    pub left: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// False: it did not come to rest within six hours of log time.
+    #[prost(bool, tag = "11")]
+    pub rests: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FollowPlanRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(string, tag = "2")]
+    pub plan: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FollowPlanResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExplainItem {
+    #[prost(message, optional, tag = "1")]
+    pub collection: ::core::option::Option<CollectionRef>,
+    /// 0: the first replica.
+    #[prost(uint64, tag = "2")]
+    pub replica_id: u64,
+    /// Of a channel; empty: a segment.
+    #[prost(string, tag = "3")]
+    pub channel: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub segment_id: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExplainRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    /// 0: now.
+    #[prost(uint64, tag = "2")]
+    pub revision: u64,
+    #[prost(oneof = "explain_request::What", tags = "3, 4, 5, 6")]
+    pub what: ::core::option::Option<explain_request::What>,
+}
+/// Nested message and enum types in `ExplainRequest`.
+pub mod explain_request {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum What {
+        #[prost(message, tag = "3")]
+        Item(super::ExplainItem),
+        #[prost(message, tag = "4")]
+        Collection(super::CollectionRef),
+        #[prost(uint64, tag = "5")]
+        ReplicaId(u64),
+        #[prost(message, tag = "6")]
+        Node(super::NodeRef),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ItemCandidate {
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    #[prost(string, tag = "2")]
+    pub node_name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub used_bytes: u64,
+    /// 0: it never said what it has.
+    #[prost(uint64, tag = "4")]
+    pub usable_bytes: u64,
+    /// Items of the same replica.
+    #[prost(uint64, tag = "5")]
+    pub own_items: u64,
+    /// Thousandths of its share of the resource group.
+    #[prost(uint64, tag = "6")]
+    pub fullness: u64,
+    /// What a move there would gain beyond its price; only where has_gain is set.
+    #[prost(int64, tag = "7")]
+    pub gain: i64,
+    #[prost(bool, tag = "8")]
+    pub has_gain: bool,
+    /// Empty: it may have the item.
+    #[prost(string, tag = "9")]
+    pub refused_because: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExplainResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    /// Revision of the state that is explained.
+    #[prost(uint64, tag = "2")]
+    pub revision: u64,
+    /// The answer in one sentence.
+    #[prost(string, tag = "3")]
+    pub summary: ::prost::alloc::string::String,
+    /// The first thing that keeps it from changing; empty: nothing has to change.
+    #[prost(string, tag = "4")]
+    pub waits: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub unblocked_by: ::prost::alloc::string::String,
+    /// The decision and what led to it, newest first.
+    #[prost(message, repeated, tag = "6")]
+    pub because: ::prost::alloc::vec::Vec<ExplainStep>,
+    #[prost(message, repeated, tag = "7")]
+    pub candidates: ::prost::alloc::vec::Vec<ItemCandidate>,
+    /// Further facts, a line each.
+    #[prost(string, repeated, tag = "8")]
+    pub lines: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The collection that the summary names; 0: none.
+    #[prost(uint64, tag = "9")]
+    pub collection_id: u64,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Severity {
+    Unspecified = 0,
+    /// Everything works, with less in reserve than there should be. It counts as healthy.
+    Warning = 1,
+    /// Something does not work.
+    Unwell = 2,
+    /// Data cannot be trusted.
+    Damaged = 3,
+    /// Worth knowing; the group is healthy all the same.
+    Note = 4,
+}
+impl Severity {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SEVERITY_UNSPECIFIED",
+            Self::Warning => "SEVERITY_WARNING",
+            Self::Unwell => "SEVERITY_UNWELL",
+            Self::Damaged => "SEVERITY_DAMAGED",
+            Self::Note => "SEVERITY_NOTE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SEVERITY_UNSPECIFIED" => Some(Self::Unspecified),
+            "SEVERITY_WARNING" => Some(Self::Warning),
+            "SEVERITY_UNWELL" => Some(Self::Unwell),
+            "SEVERITY_DAMAGED" => Some(Self::Damaged),
+            "SEVERITY_NOTE" => Some(Self::Note),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod placement_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value
+    )]
+    use tonic::codegen::http::Uri;
+    use tonic::codegen::*;
+    /// Where things are, and the hands on it: checkers, moves, comparisons, reports by name.
+    #[derive(Debug, Clone)]
+    pub struct PlacementServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl PlacementServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> PlacementServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> PlacementServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                    http::Request<tonic::body::Body>,
+                    Response = http::Response<
+                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    >,
+                >,
+            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
+                Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            PlacementServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// The stages of the planner: on or off, what each did last and why it did nothing.
+        pub async fn list_checkers(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListCheckersRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListCheckersResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/ListCheckers");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "ListCheckers"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        pub async fn set_checker(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetCheckerRequest>,
+        ) -> std::result::Result<tonic::Response<super::SetCheckerResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/SetChecker");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "SetChecker"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Evening out load, of data channels too: on or off. Draining and repair go on.
+        pub async fn get_balance_status(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetBalanceStatusRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetBalanceStatusResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.PlacementService/GetBalanceStatus",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "GetBalanceStatus"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        pub async fn set_balance(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetBalanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::SetBalanceResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/SetBalance");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "SetBalance"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// What a query node serves, loads and has not released.
+        pub async fn get_distribution(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetDistributionRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetDistributionResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.PlacementService/GetDistribution",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "GetDistribution"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Whether the target node serves everything of some target that the source serves.
+        pub async fn check_distribution(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckDistributionRequest>,
+        ) -> std::result::Result<tonic::Response<super::CheckDistributionResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.PlacementService/CheckDistribution",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "CheckDistribution"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Moves segments by hand; waits for nothing.
+        pub async fn transfer_segments(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TransferSegmentsRequest>,
+        ) -> std::result::Result<tonic::Response<super::TransferSegmentsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.PlacementService/TransferSegments",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "TransferSegments"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Moves channels by hand; waits for nothing.
+        pub async fn transfer_channels(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TransferChannelsRequest>,
+        ) -> std::result::Result<tonic::Response<super::TransferChannelsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.PlacementService/TransferChannels",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "TransferChannels"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Items are to be on a worker, all or none, for a time. They are moved there as soon as that can be done without
+        /// taking them from readers. Needs level 4.
+        pub async fn pin_items(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PinItemsRequest>,
+        ) -> std::result::Result<tonic::Response<super::PinItemsResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/PinItems");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.PlacementService", "PinItems"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Items may be anywhere again.
+        pub async fn unpin_items(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UnpinItemsRequest>,
+        ) -> std::result::Result<tonic::Response<super::UnpinItemsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/UnpinItems");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "UnpinItems"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        pub async fn list_pins(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListPinsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListPinsResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/ListPins");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.PlacementService", "ListPins"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// What would come of drains, losses, more nodes or other settings: on a fork of the state, by any member. A plan
+        /// that is kept can be followed by its hash; only the leader keeps plans.
+        pub async fn plan_balance(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PlanBalanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::PlanBalanceResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/PlanBalance");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "PlanBalance"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Does exactly what a kept plan says, or says what changed since.
+        pub async fn follow_plan(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FollowPlanRequest>,
+        ) -> std::result::Result<tonic::Response<super::FollowPlanResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/FollowPlan");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "FollowPlan"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Why something is where it is, what keeps it from changing, and what would end that; also in the past.
+        pub async fn explain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExplainRequest>,
+        ) -> std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/Explain");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.PlacementService", "Explain"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Items that are being loaded, moved or released, and those that could not be: an item that is
+        /// served where it was, because its load elsewhere failed, is listed for ten minutes after that.
+        pub async fn list_tasks(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListTasksRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListTasksResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/ListTasks");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "ListTasks"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// A report as JSON text: system_info, tasks, distribution, targets, replicas, resource_groups, segments, channels.
+        pub async fn get_metrics(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetMetricsRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetMetricsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/GetMetrics");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "GetMetrics"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Whether the group of coordinators and what it serves are well, with reasons.
+        pub async fn check_health(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckHealthRequest>,
+        ) -> std::result::Result<tonic::Response<super::CheckHealthResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/CheckHealth");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "CheckHealth"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// The same verdict in full: with warnings, and with what mends each finding.
+        pub async fn list_findings(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListFindingsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListFindingsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/ListFindings");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.PlacementService", "ListFindings"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod placement_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with PlacementServiceServer.
+    #[async_trait]
+    pub trait PlacementService: std::marker::Send + std::marker::Sync + 'static {
+        /// The stages of the planner: on or off, what each did last and why it did nothing.
+        async fn list_checkers(
+            &self,
+            request: tonic::Request<super::ListCheckersRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListCheckersResponse>, tonic::Status>;
+        async fn set_checker(
+            &self,
+            request: tonic::Request<super::SetCheckerRequest>,
+        ) -> std::result::Result<tonic::Response<super::SetCheckerResponse>, tonic::Status>;
+        /// Evening out load, of data channels too: on or off. Draining and repair go on.
+        async fn get_balance_status(
+            &self,
+            request: tonic::Request<super::GetBalanceStatusRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetBalanceStatusResponse>, tonic::Status>;
+        async fn set_balance(
+            &self,
+            request: tonic::Request<super::SetBalanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::SetBalanceResponse>, tonic::Status>;
+        /// What a query node serves, loads and has not released.
+        async fn get_distribution(
+            &self,
+            request: tonic::Request<super::GetDistributionRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetDistributionResponse>, tonic::Status>;
+        /// Whether the target node serves everything of some target that the source serves.
+        async fn check_distribution(
+            &self,
+            request: tonic::Request<super::CheckDistributionRequest>,
+        ) -> std::result::Result<tonic::Response<super::CheckDistributionResponse>, tonic::Status>;
+        /// Moves segments by hand; waits for nothing.
+        async fn transfer_segments(
+            &self,
+            request: tonic::Request<super::TransferSegmentsRequest>,
+        ) -> std::result::Result<tonic::Response<super::TransferSegmentsResponse>, tonic::Status>;
+        /// Moves channels by hand; waits for nothing.
+        async fn transfer_channels(
+            &self,
+            request: tonic::Request<super::TransferChannelsRequest>,
+        ) -> std::result::Result<tonic::Response<super::TransferChannelsResponse>, tonic::Status>;
+        /// Items are to be on a worker, all or none, for a time. They are moved there as soon as that can be done without
+        /// taking them from readers. Needs level 4.
+        async fn pin_items(
+            &self,
+            request: tonic::Request<super::PinItemsRequest>,
+        ) -> std::result::Result<tonic::Response<super::PinItemsResponse>, tonic::Status>;
+        /// Items may be anywhere again.
+        async fn unpin_items(
+            &self,
+            request: tonic::Request<super::UnpinItemsRequest>,
+        ) -> std::result::Result<tonic::Response<super::UnpinItemsResponse>, tonic::Status>;
+        async fn list_pins(
+            &self,
+            request: tonic::Request<super::ListPinsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListPinsResponse>, tonic::Status>;
+        /// What would come of drains, losses, more nodes or other settings: on a fork of the state, by any member. A plan
+        /// that is kept can be followed by its hash; only the leader keeps plans.
+        async fn plan_balance(
+            &self,
+            request: tonic::Request<super::PlanBalanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::PlanBalanceResponse>, tonic::Status>;
+        /// Does exactly what a kept plan says, or says what changed since.
+        async fn follow_plan(
+            &self,
+            request: tonic::Request<super::FollowPlanRequest>,
+        ) -> std::result::Result<tonic::Response<super::FollowPlanResponse>, tonic::Status>;
+        /// Why something is where it is, what keeps it from changing, and what would end that; also in the past.
+        async fn explain(
+            &self,
+            request: tonic::Request<super::ExplainRequest>,
+        ) -> std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status>;
+        /// Items that are being loaded, moved or released, and those that could not be: an item that is
+        /// served where it was, because its load elsewhere failed, is listed for ten minutes after that.
+        async fn list_tasks(
+            &self,
+            request: tonic::Request<super::ListTasksRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListTasksResponse>, tonic::Status>;
+        /// A report as JSON text: system_info, tasks, distribution, targets, replicas, resource_groups, segments, channels.
+        async fn get_metrics(
+            &self,
+            request: tonic::Request<super::GetMetricsRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetMetricsResponse>, tonic::Status>;
+        /// Whether the group of coordinators and what it serves are well, with reasons.
+        async fn check_health(
+            &self,
+            request: tonic::Request<super::CheckHealthRequest>,
+        ) -> std::result::Result<tonic::Response<super::CheckHealthResponse>, tonic::Status>;
+        /// The same verdict in full: with warnings, and with what mends each finding.
+        async fn list_findings(
+            &self,
+            request: tonic::Request<super::ListFindingsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListFindingsResponse>, tonic::Status>;
+    }
+    /// Where things are, and the hands on it: checkers, moves, comparisons, reports by name.
+    #[derive(Debug)]
+    pub struct PlacementServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> PlacementServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for PlacementServiceServer<T>
+    where
+        T: PlacementService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/quorate.v1.PlacementService/ListCheckers" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListCheckersSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService>
+                        tonic::server::UnaryService<super::ListCheckersRequest>
+                        for ListCheckersSvc<T>
+                    {
+                        type Response = super::ListCheckersResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListCheckersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::list_checkers(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListCheckersSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/SetChecker" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetCheckerSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService> tonic::server::UnaryService<super::SetCheckerRequest>
+                        for SetCheckerSvc<T>
+                    {
+                        type Response = super::SetCheckerResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetCheckerRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::set_checker(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetCheckerSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/GetBalanceStatus" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetBalanceStatusSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService>
+                        tonic::server::UnaryService<super::GetBalanceStatusRequest>
+                        for GetBalanceStatusSvc<T>
+                    {
+                        type Response = super::GetBalanceStatusResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetBalanceStatusRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::get_balance_status(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetBalanceStatusSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/SetBalance" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetBalanceSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService> tonic::server::UnaryService<super::SetBalanceRequest>
+                        for SetBalanceSvc<T>
+                    {
+                        type Response = super::SetBalanceResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetBalanceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::set_balance(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetBalanceSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/GetDistribution" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetDistributionSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService>
+                        tonic::server::UnaryService<super::GetDistributionRequest>
+                        for GetDistributionSvc<T>
+                    {
+                        type Response = super::GetDistributionResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetDistributionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::get_distribution(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetDistributionSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/CheckDistribution" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckDistributionSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService>
+                        tonic::server::UnaryService<super::CheckDistributionRequest>
+                        for CheckDistributionSvc<T>
+                    {
+                        type Response = super::CheckDistributionResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckDistributionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::check_distribution(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckDistributionSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/TransferSegments" => {
+                    #[allow(non_camel_case_types)]
+                    struct TransferSegmentsSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService>
+                        tonic::server::UnaryService<super::TransferSegmentsRequest>
+                        for TransferSegmentsSvc<T>
+                    {
+                        type Response = super::TransferSegmentsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TransferSegmentsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::transfer_segments(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TransferSegmentsSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/TransferChannels" => {
+                    #[allow(non_camel_case_types)]
+                    struct TransferChannelsSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService>
+                        tonic::server::UnaryService<super::TransferChannelsRequest>
+                        for TransferChannelsSvc<T>
+                    {
+                        type Response = super::TransferChannelsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TransferChannelsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::transfer_channels(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TransferChannelsSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/PinItems" => {
+                    #[allow(non_camel_case_types)]
+                    struct PinItemsSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService> tonic::server::UnaryService<super::PinItemsRequest> for PinItemsSvc<T> {
+                        type Response = super::PinItemsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PinItemsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::pin_items(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PinItemsSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/UnpinItems" => {
+                    #[allow(non_camel_case_types)]
+                    struct UnpinItemsSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService> tonic::server::UnaryService<super::UnpinItemsRequest>
+                        for UnpinItemsSvc<T>
+                    {
+                        type Response = super::UnpinItemsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UnpinItemsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::unpin_items(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UnpinItemsSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/ListPins" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListPinsSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService> tonic::server::UnaryService<super::ListPinsRequest> for ListPinsSvc<T> {
+                        type Response = super::ListPinsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListPinsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::list_pins(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListPinsSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/PlanBalance" => {
+                    #[allow(non_camel_case_types)]
+                    struct PlanBalanceSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService> tonic::server::UnaryService<super::PlanBalanceRequest>
+                        for PlanBalanceSvc<T>
+                    {
+                        type Response = super::PlanBalanceResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PlanBalanceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::plan_balance(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PlanBalanceSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/FollowPlan" => {
+                    #[allow(non_camel_case_types)]
+                    struct FollowPlanSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService> tonic::server::UnaryService<super::FollowPlanRequest>
+                        for FollowPlanSvc<T>
+                    {
+                        type Response = super::FollowPlanResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FollowPlanRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::follow_plan(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FollowPlanSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/Explain" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExplainSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService> tonic::server::UnaryService<super::ExplainRequest> for ExplainSvc<T> {
+                        type Response = super::ExplainResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExplainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::explain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExplainSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/ListTasks" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListTasksSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService> tonic::server::UnaryService<super::ListTasksRequest> for ListTasksSvc<T> {
+                        type Response = super::ListTasksResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListTasksRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::list_tasks(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListTasksSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/GetMetrics" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetMetricsSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService> tonic::server::UnaryService<super::GetMetricsRequest>
+                        for GetMetricsSvc<T>
+                    {
+                        type Response = super::GetMetricsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetMetricsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::get_metrics(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetMetricsSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/CheckHealth" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckHealthSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService> tonic::server::UnaryService<super::CheckHealthRequest>
+                        for CheckHealthSvc<T>
+                    {
+                        type Response = super::CheckHealthResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckHealthRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::check_health(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckHealthSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.PlacementService/ListFindings" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListFindingsSvc<T: PlacementService>(pub Arc<T>);
+                    impl<T: PlacementService>
+                        tonic::server::UnaryService<super::ListFindingsRequest>
+                        for ListFindingsSvc<T>
+                    {
+                        type Response = super::ListFindingsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListFindingsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::list_findings(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListFindingsSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => Box::pin(async move {
+                    let mut response = http::Response::new(tonic::body::Body::default());
+                    let headers = response.headers_mut();
+                    headers.insert(
+                        tonic::Status::GRPC_STATUS,
+                        (tonic::Code::Unimplemented as i32).into(),
+                    );
+                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+                    Ok(response)
+                }),
+            }
+        }
+    }
+    impl<T> Clone for PlacementServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "quorate.v1.PlacementService";
+    impl<T> tonic::server::NamedService for PlacementServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListNodeItemsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    #[prost(message, optional, tag = "2")]
+    pub node: ::core::option::Option<NodeRef>,
+    /// Items to skip.
+    #[prost(uint32, tag = "3")]
+    pub offset: u32,
+    /// Items in the answer; 0: all.
+    #[prost(uint32, tag = "4")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListKeysRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub prefix: ::prost::bytes::Bytes,
+    /// At most 1,000; 0: 200.
+    #[prost(uint32, tag = "3")]
+    pub page_size: u32,
+    /// The largest rows, in place of the first by name.
+    #[prost(bool, tag = "4")]
+    pub by_size: bool,
+    /// Only rows whose path is greater.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub after: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyRow {
+    /// With the prefix. That of a folder ends with a slash.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub path: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "2")]
+    pub folder: bool,
+    #[prost(uint64, tag = "3")]
+    pub keys: u64,
+    /// As the quota counts them.
+    #[prost(uint64, tag = "4")]
+    pub bytes: u64,
+    /// The highest among its keys.
+    #[prost(int64, tag = "5")]
+    pub mod_revision: i64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListKeysResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    #[prost(message, repeated, tag = "2")]
+    pub rows: ::prost::alloc::vec::Vec<KeyRow>,
+    /// Rows that did not fit.
+    #[prost(uint64, tag = "3")]
+    pub more: u64,
+    /// Of all under the prefix.
+    #[prost(uint64, tag = "4")]
+    pub keys: u64,
+    #[prost(uint64, tag = "5")]
+    pub bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeKeyRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyVersion {
+    #[prost(int64, tag = "1")]
+    pub mod_revision: i64,
+    #[prost(bool, tag = "2")]
+    pub deleted: bool,
+    /// Cut after 64 KiB in the first version, and after 4 KiB in the others.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub value: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "4")]
+    pub value_bytes: u64,
+    #[prost(int64, tag = "5")]
+    pub create_revision: i64,
+    #[prost(int64, tag = "6")]
+    pub version: i64,
+    #[prost(int64, tag = "7")]
+    pub lease: i64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DescribeKeyResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    /// Newest first, at most 100. None: there is no such key, and no kept change of it.
+    #[prost(message, repeated, tag = "2")]
+    pub versions: ::prost::alloc::vec::Vec<KeyVersion>,
+    /// Whether older ones are kept.
+    #[prost(bool, tag = "3")]
+    pub more: bool,
+    /// Changes before this revision of the keys are compacted.
+    #[prost(int64, tag = "4")]
+    pub kept_from: i64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetRatesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    /// 0: five minutes.
+    #[prost(uint64, tag = "2")]
+    pub span_ms: u64,
+    /// 0: now.
+    #[prost(uint64, tag = "3")]
+    pub until_ms: u64,
+}
+/// What was counted in `span_ms` up to `at_ms`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RateSample {
+    #[prost(uint64, tag = "1")]
+    pub at_ms: u64,
+    #[prost(uint64, tag = "2")]
+    pub span_ms: u64,
+    /// Accepted commands of the whole group.
+    #[prost(uint64, tag = "3")]
+    pub writes: u64,
+    /// Linearizable reads at this member.
+    #[prost(uint64, tag = "4")]
+    pub reads: u64,
+    /// Of its log. One counts when it returns.
+    #[prost(uint64, tag = "5")]
+    pub syncs: u64,
+    #[prost(uint64, tag = "6")]
+    pub sync_total_us: u64,
+    #[prost(uint64, tag = "7")]
+    pub sync_max_us: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetRatesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    /// Oldest first, at most 180.
+    #[prost(message, repeated, tag = "2")]
+    pub samples: ::prost::alloc::vec::Vec<RateSample>,
+}
+/// Generated client implementations.
+pub mod browse_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value
+    )]
+    use tonic::codegen::http::Uri;
+    use tonic::codegen::*;
+    /// For people who look around: the keys as folders, a node's items, and the recent rates of a member.
+    #[derive(Debug, Clone)]
+    pub struct BrowseServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl BrowseServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> BrowseServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> BrowseServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                    http::Request<tonic::body::Body>,
+                    Response = http::Response<
+                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    >,
+                >,
+            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
+                Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            BrowseServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// What lies under a prefix, up to the next slash. Reads every key there.
+        pub async fn list_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListKeysRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListKeysResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.BrowseService/ListKeys");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.BrowseService", "ListKeys"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// The value of a key, and the changes that are not compacted yet.
+        pub async fn describe_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DescribeKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::DescribeKeyResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.BrowseService/DescribeKey");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.BrowseService", "DescribeKey"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Of the member that answers, for up to six hours since its start. Needs no quorum.
+        pub async fn get_rates(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetRatesRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetRatesResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.BrowseService/GetRates");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.BrowseService", "GetRates"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// A part of what GetDistribution answers.
+        pub async fn list_node_items(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListNodeItemsRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetDistributionResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.BrowseService/ListNodeItems");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.BrowseService", "ListNodeItems"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod browse_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with BrowseServiceServer.
+    #[async_trait]
+    pub trait BrowseService: std::marker::Send + std::marker::Sync + 'static {
+        /// What lies under a prefix, up to the next slash. Reads every key there.
+        async fn list_keys(
+            &self,
+            request: tonic::Request<super::ListKeysRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListKeysResponse>, tonic::Status>;
+        /// The value of a key, and the changes that are not compacted yet.
+        async fn describe_key(
+            &self,
+            request: tonic::Request<super::DescribeKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::DescribeKeyResponse>, tonic::Status>;
+        /// Of the member that answers, for up to six hours since its start. Needs no quorum.
+        async fn get_rates(
+            &self,
+            request: tonic::Request<super::GetRatesRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetRatesResponse>, tonic::Status>;
+        /// A part of what GetDistribution answers.
+        async fn list_node_items(
+            &self,
+            request: tonic::Request<super::ListNodeItemsRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetDistributionResponse>, tonic::Status>;
+    }
+    /// For people who look around: the keys as folders, a node's items, and the recent rates of a member.
+    #[derive(Debug)]
+    pub struct BrowseServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> BrowseServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for BrowseServiceServer<T>
+    where
+        T: BrowseService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/quorate.v1.BrowseService/ListKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListKeysSvc<T: BrowseService>(pub Arc<T>);
+                    impl<T: BrowseService> tonic::server::UnaryService<super::ListKeysRequest> for ListKeysSvc<T> {
+                        type Response = super::ListKeysResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BrowseService>::list_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListKeysSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.BrowseService/DescribeKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct DescribeKeySvc<T: BrowseService>(pub Arc<T>);
+                    impl<T: BrowseService> tonic::server::UnaryService<super::DescribeKeyRequest>
+                        for DescribeKeySvc<T>
+                    {
+                        type Response = super::DescribeKeyResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DescribeKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BrowseService>::describe_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DescribeKeySvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.BrowseService/GetRates" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetRatesSvc<T: BrowseService>(pub Arc<T>);
+                    impl<T: BrowseService> tonic::server::UnaryService<super::GetRatesRequest> for GetRatesSvc<T> {
+                        type Response = super::GetRatesResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetRatesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BrowseService>::get_rates(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetRatesSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.BrowseService/ListNodeItems" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListNodeItemsSvc<T: BrowseService>(pub Arc<T>);
+                    impl<T: BrowseService> tonic::server::UnaryService<super::ListNodeItemsRequest>
+                        for ListNodeItemsSvc<T>
+                    {
+                        type Response = super::GetDistributionResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListNodeItemsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BrowseService>::list_node_items(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListNodeItemsSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => Box::pin(async move {
+                    let mut response = http::Response::new(tonic::body::Body::default());
+                    let headers = response.headers_mut();
+                    headers.insert(
+                        tonic::Status::GRPC_STATUS,
+                        (tonic::Code::Unimplemented as i32).into(),
+                    );
+                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+                    Ok(response)
+                }),
+            }
+        }
+    }
+    impl<T> Clone for BrowseServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "quorate.v1.BrowseService";
+    impl<T> tonic::server::NamedService for BrowseServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EventRecord {
     #[prost(uint64, tag = "1")]
@@ -10419,2011 +12494,6 @@ pub mod milvus_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "quorate.v1.MilvusService";
     impl<T> tonic::server::NamedService for MilvusServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Checker {
-    #[prost(uint32, tag = "1")]
-    pub checker_id: u32,
-    #[prost(string, tag = "2")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(bool, tag = "3")]
-    pub active: bool,
-    /// False: there is none of this number.
-    #[prost(bool, tag = "4")]
-    pub found: bool,
-    #[prost(string, tag = "5")]
-    pub about: ::prost::alloc::string::String,
-    /// Why it is off.
-    #[prost(string, tag = "6")]
-    pub reason: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "7")]
-    pub since_ms: u64,
-    /// What the last plan left in this stage, and why; the first ten.
-    #[prost(string, repeated, tag = "8")]
-    pub waiting: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Who paused it; empty: it is on, or it was turned off below level 4.
-    #[prost(string, tag = "9")]
-    pub owner: ::prost::alloc::string::String,
-    /// Log time at which it goes on by itself; 0: when somebody asks for it.
-    #[prost(uint64, tag = "10")]
-    pub until_ms: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListCheckersRequest {
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-    /// None: all.
-    #[prost(uint32, repeated, tag = "2")]
-    pub checker_ids: ::prost::alloc::vec::Vec<u32>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListCheckersResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-    #[prost(message, repeated, tag = "2")]
-    pub checkers: ::prost::alloc::vec::Vec<Checker>,
-    /// The checkers do not say what waits: this is the past, or the leader could not be asked.
-    #[prost(bool, tag = "3")]
-    pub waiting_unknown: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetCheckerRequest {
-    #[prost(message, optional, tag = "1")]
-    pub write: ::core::option::Option<WriteOptions>,
-    #[prost(uint32, tag = "2")]
-    pub checker_id: u32,
-    #[prost(bool, tag = "3")]
-    pub active: bool,
-    /// At most 256 bytes.
-    #[prost(string, tag = "4")]
-    pub reason: ::prost::alloc::string::String,
-    /// Who wants it, at most 256 bytes; empty: the actor of the write.
-    #[prost(string, tag = "5")]
-    pub owner: ::prost::alloc::string::String,
-    /// Of a pause: after this it ends by itself; 1,000 to 366 days, 0: when somebody ends it. Needs level 4.
-    #[prost(uint64, tag = "6")]
-    pub duration_ms: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetCheckerResponse {
-    #[prost(message, optional, tag = "1")]
-    pub receipt: ::core::option::Option<WriteReceipt>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetBalanceStatusRequest {
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetBalanceStatusResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-    #[prost(bool, tag = "2")]
-    pub active: bool,
-    #[prost(string, tag = "3")]
-    pub reason: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "4")]
-    pub since_ms: u64,
-    /// Nodes of a version so old that load is not evened out while they are here.
-    #[prost(uint64, repeated, tag = "5")]
-    pub held_by_nodes: ::prost::alloc::vec::Vec<u64>,
-    /// Who paused it; empty: nobody, or it was turned off below level 4.
-    #[prost(string, tag = "6")]
-    pub owner: ::prost::alloc::string::String,
-    /// Log time at which it goes on by itself; 0: when somebody asks for it.
-    #[prost(uint64, tag = "7")]
-    pub until_ms: u64,
-    /// What keeps it from moving anything although it is on, as the last plan found; told by the leader.
-    #[prost(string, repeated, tag = "8")]
-    pub waiting: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetBalanceRequest {
-    #[prost(message, optional, tag = "1")]
-    pub write: ::core::option::Option<WriteOptions>,
-    #[prost(bool, tag = "2")]
-    pub active: bool,
-    /// As of SetChecker, also what follows.
-    #[prost(string, tag = "3")]
-    pub reason: ::prost::alloc::string::String,
-    #[prost(string, tag = "4")]
-    pub owner: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "5")]
-    pub duration_ms: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetBalanceResponse {
-    #[prost(message, optional, tag = "1")]
-    pub receipt: ::core::option::Option<WriteReceipt>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ItemState {
-    #[prost(uint64, tag = "1")]
-    pub collection_id: u64,
-    #[prost(uint64, tag = "2")]
-    pub replica_id: u64,
-    /// Of a channel; empty: a segment.
-    #[prost(string, tag = "3")]
-    pub channel: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "4")]
-    pub segment_id: u64,
-    #[prost(uint64, tag = "5")]
-    pub epoch: u64,
-    /// loading, serving, moving, leaving or lacking. In a list of tasks, serving means that the last
-    /// load elsewhere failed; last_failure says why.
-    #[prost(string, tag = "6")]
-    pub state: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "7")]
-    pub node_id: u64,
-    /// Where it goes; 0: nowhere.
-    #[prost(uint64, tag = "8")]
-    pub to_node_id: u64,
-    #[prost(string, tag = "9")]
-    pub cause: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "10")]
-    pub since_ms: u64,
-    #[prost(uint32, tag = "11")]
-    pub attempts: u32,
-    #[prost(string, tag = "12")]
-    pub last_failure: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "13")]
-    pub retry_ms: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetDistributionRequest {
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-    #[prost(message, optional, tag = "2")]
-    pub node: ::core::option::Option<NodeRef>,
-    /// Items to skip.
-    #[prost(uint32, tag = "3")]
-    pub offset: u32,
-    /// Items in the answer; 0: all.
-    #[prost(uint32, tag = "4")]
-    pub limit: u32,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetDistributionResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-    #[prost(uint64, tag = "2")]
-    pub node_id: u64,
-    #[prost(message, repeated, tag = "3")]
-    pub items: ::prost::alloc::vec::Vec<ItemState>,
-    /// 0: it never said.
-    #[prost(uint64, tag = "4")]
-    pub memory_bytes: u64,
-    /// By the items.
-    #[prost(uint64, tag = "5")]
-    pub used_bytes: u64,
-    #[prost(string, tag = "6")]
-    pub resource_group: ::prost::alloc::string::String,
-    /// What it uses beside them, as far as it said so.
-    #[prost(uint64, tag = "7")]
-    pub overhead_bytes: u64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CheckDistributionRequest {
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-    #[prost(uint64, tag = "2")]
-    pub source_node_id: u64,
-    #[prost(uint64, tag = "3")]
-    pub target_node_id: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CheckDistributionResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TransferSegmentsRequest {
-    #[prost(message, optional, tag = "1")]
-    pub write: ::core::option::Option<WriteOptions>,
-    #[prost(uint64, tag = "2")]
-    pub source_node_id: u64,
-    /// 0: to any node of the replica.
-    #[prost(uint64, tag = "3")]
-    pub target_node_id: u64,
-    #[prost(uint64, tag = "4")]
-    pub collection_id: u64,
-    /// None: all that the source serves of the collection.
-    #[prost(uint64, repeated, tag = "5")]
-    pub segment_ids: ::prost::alloc::vec::Vec<u64>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TransferSegmentsResponse {
-    #[prost(message, optional, tag = "1")]
-    pub receipt: ::core::option::Option<WriteReceipt>,
-    #[prost(uint32, tag = "2")]
-    pub moved: u32,
-    /// Why others were not.
-    #[prost(string, repeated, tag = "3")]
-    pub refused: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TransferChannelsRequest {
-    #[prost(message, optional, tag = "1")]
-    pub write: ::core::option::Option<WriteOptions>,
-    #[prost(uint64, tag = "2")]
-    pub source_node_id: u64,
-    #[prost(uint64, tag = "3")]
-    pub target_node_id: u64,
-    #[prost(uint64, tag = "4")]
-    pub collection_id: u64,
-    #[prost(string, repeated, tag = "5")]
-    pub channels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TransferChannelsResponse {
-    #[prost(message, optional, tag = "1")]
-    pub receipt: ::core::option::Option<WriteReceipt>,
-    #[prost(uint32, tag = "2")]
-    pub moved: u32,
-    #[prost(string, repeated, tag = "3")]
-    pub refused: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// Segments and channels of a collection, at most 10,000 together and at least one.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Items {
-    #[prost(message, optional, tag = "1")]
-    pub collection: ::core::option::Option<CollectionRef>,
-    /// 0: of every replica that may use the worker; to unpin: of every replica.
-    #[prost(uint64, tag = "2")]
-    pub replica_id: u64,
-    #[prost(uint64, repeated, tag = "3")]
-    pub segment_ids: ::prost::alloc::vec::Vec<u64>,
-    #[prost(string, repeated, tag = "4")]
-    pub channels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PinItemsRequest {
-    #[prost(message, optional, tag = "1")]
-    pub write: ::core::option::Option<WriteOptions>,
-    #[prost(message, optional, tag = "2")]
-    pub items: ::core::option::Option<Items>,
-    /// The worker that is to have them. The pin hangs on its name and outlives its session.
-    #[prost(message, optional, tag = "3")]
-    pub worker: ::core::option::Option<NodeRef>,
-    /// They stay there until the pin ends; else it ends once they are there.
-    #[prost(bool, tag = "4")]
-    pub stay: bool,
-    /// 1,000 to 366 days; 0: 24 hours for those that stay, else one.
-    #[prost(uint64, tag = "5")]
-    pub duration_ms: u64,
-    /// Who wants it, at most 256 bytes; empty: the actor of the write.
-    #[prost(string, tag = "6")]
-    pub owner: ::prost::alloc::string::String,
-    /// At most 256 bytes.
-    #[prost(string, tag = "7")]
-    pub reason: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PinItemsResponse {
-    #[prost(message, optional, tag = "1")]
-    pub receipt: ::core::option::Option<WriteReceipt>,
-    /// Log time at which the pins end.
-    #[prost(uint64, tag = "2")]
-    pub until_ms: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UnpinItemsRequest {
-    #[prost(message, optional, tag = "1")]
-    pub write: ::core::option::Option<WriteOptions>,
-    #[prost(message, optional, tag = "2")]
-    pub items: ::core::option::Option<Items>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UnpinItemsResponse {
-    #[prost(message, optional, tag = "1")]
-    pub receipt: ::core::option::Option<WriteReceipt>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Pin {
-    #[prost(uint64, tag = "1")]
-    pub collection_id: u64,
-    #[prost(uint64, tag = "2")]
-    pub replica_id: u64,
-    /// Of a channel; empty: a segment.
-    #[prost(string, tag = "3")]
-    pub channel: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "4")]
-    pub segment_id: u64,
-    #[prost(string, tag = "5")]
-    pub worker: ::prost::alloc::string::String,
-    #[prost(bool, tag = "6")]
-    pub stay: bool,
-    #[prost(string, tag = "7")]
-    pub owner: ::prost::alloc::string::String,
-    #[prost(string, tag = "8")]
-    pub reason: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "9")]
-    pub since_ms: u64,
-    #[prost(uint64, tag = "10")]
-    pub until_ms: u64,
-    /// Which node serves the item now; 0: none.
-    #[prost(uint64, tag = "11")]
-    pub node_id: u64,
-    /// Why the item cannot go there now; empty: it can, or it is there.
-    #[prost(string, tag = "12")]
-    pub waiting_for: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListPinsRequest {
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-    /// At most 1,000; 0: 200.
-    #[prost(uint32, tag = "2")]
-    pub page_size: u32,
-    #[prost(string, tag = "3")]
-    pub page_token: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListPinsResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-    #[prost(message, repeated, tag = "2")]
-    pub pins: ::prost::alloc::vec::Vec<Pin>,
-    #[prost(string, tag = "3")]
-    pub next_page_token: ::prost::alloc::string::String,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListTasksRequest {
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-    /// At most 10,000; 0: 1,000.
-    #[prost(uint32, tag = "2")]
-    pub limit: u32,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListTasksResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-    #[prost(message, repeated, tag = "2")]
-    pub tasks: ::prost::alloc::vec::Vec<ItemState>,
-    #[prost(uint64, tag = "3")]
-    pub total: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetMetricsRequest {
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-    #[prost(string, tag = "2")]
-    pub metric_type: ::prost::alloc::string::String,
-    /// 0: all.
-    #[prost(uint64, tag = "3")]
-    pub collection_id: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetMetricsResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-    /// JSON.
-    #[prost(string, tag = "2")]
-    pub response: ::prost::alloc::string::String,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CheckHealthRequest {
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CheckHealthResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-    #[prost(bool, tag = "2")]
-    pub healthy: bool,
-    /// Empty while healthy.
-    #[prost(string, repeated, tag = "3")]
-    pub reasons: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListFindingsRequest {
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListFindingsResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-    /// Gravest first. After 100 of one reason, a last one says how many more there are.
-    #[prost(message, repeated, tag = "2")]
-    pub findings: ::prost::alloc::vec::Vec<Finding>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Finding {
-    /// Stable, such as `member_away`.
-    #[prost(string, tag = "1")]
-    pub reason: ::prost::alloc::string::String,
-    #[prost(enumeration = "Severity", tag = "2")]
-    pub severity: i32,
-    /// For people: what is wrong, and what mends it.
-    #[prost(string, tag = "3")]
-    pub text: ::prost::alloc::string::String,
-    #[prost(string, tag = "4")]
-    pub remedy: ::prost::alloc::string::String,
-}
-/// Workers that are not there.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct AssumedNodes {
-    /// 1 to 100.
-    #[prost(uint32, tag = "1")]
-    pub count: u32,
-    #[prost(uint64, tag = "2")]
-    pub memory_bytes: u64,
-    #[prost(map = "string, string", tag = "3")]
-    pub labels:
-        ::std::collections::HashMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PlanBalanceRequest {
-    /// Not used where the plan is kept.
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-    #[prost(message, repeated, tag = "2")]
-    pub drain: ::prost::alloc::vec::Vec<NodeRef>,
-    #[prost(message, repeated, tag = "3")]
-    pub lose: ::prost::alloc::vec::Vec<NodeRef>,
-    #[prost(message, repeated, tag = "4")]
-    pub add: ::prost::alloc::vec::Vec<AssumedNodes>,
-    #[prost(map = "string, string", tag = "5")]
-    pub settings:
-        ::std::collections::HashMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
-    /// What one node loads in a second; 0: 200 MiB.
-    #[prost(uint64, tag = "6")]
-    pub load_bytes_per_second: u64,
-    /// Keep it for an hour, so that it can be followed. Not possible with nodes that are lost or assumed.
-    #[prost(bool, tag = "7")]
-    pub keep: bool,
-    #[prost(message, optional, tag = "8")]
-    pub write: ::core::option::Option<WriteOptions>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PlannedMove {
-    #[prost(uint64, tag = "1")]
-    pub collection_id: u64,
-    #[prost(uint64, tag = "2")]
-    pub replica_id: u64,
-    /// Of a channel; empty: a segment.
-    #[prost(string, tag = "3")]
-    pub channel: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "4")]
-    pub segment_id: u64,
-    /// Empty: served nowhere.
-    #[prost(string, tag = "5")]
-    pub from_node: ::prost::alloc::string::String,
-    #[prost(string, tag = "6")]
-    pub to_node: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "7")]
-    pub bytes: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PlannedNode {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "2")]
-    pub before_bytes: u64,
-    #[prost(uint64, tag = "3")]
-    pub peak_bytes: u64,
-    #[prost(uint64, tag = "4")]
-    pub after_bytes: u64,
-    /// 0: it never said what it has.
-    #[prost(uint64, tag = "5")]
-    pub usable_bytes: u64,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PlanBalanceResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-    /// 32 hexadecimal digits; empty: not kept.
-    #[prost(string, tag = "2")]
-    pub plan: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub not_kept_because: ::prost::alloc::string::String,
-    /// The first 10,000.
-    #[prost(message, repeated, tag = "4")]
-    pub moves: ::prost::alloc::vec::Vec<PlannedMove>,
-    #[prost(uint64, tag = "5")]
-    pub moves_total: u64,
-    #[prost(uint64, tag = "6")]
-    pub bytes: u64,
-    /// Time that the loads take at the given speed.
-    #[prost(uint64, tag = "7")]
-    pub load_ms: u64,
-    /// The same with the time for which moved items rest.
-    #[prost(uint64, tag = "8")]
-    pub total_ms: u64,
-    #[prost(message, repeated, tag = "9")]
-    pub nodes: ::prost::alloc::vec::Vec<PlannedNode>,
-    /// What would be left undone, and why.
-    #[prost(string, repeated, tag = "10")]
-    pub left: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// False: it did not come to rest within six hours of log time.
-    #[prost(bool, tag = "11")]
-    pub rests: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FollowPlanRequest {
-    #[prost(message, optional, tag = "1")]
-    pub write: ::core::option::Option<WriteOptions>,
-    #[prost(string, tag = "2")]
-    pub plan: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FollowPlanResponse {
-    #[prost(message, optional, tag = "1")]
-    pub receipt: ::core::option::Option<WriteReceipt>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExplainItem {
-    #[prost(message, optional, tag = "1")]
-    pub collection: ::core::option::Option<CollectionRef>,
-    /// 0: the first replica.
-    #[prost(uint64, tag = "2")]
-    pub replica_id: u64,
-    /// Of a channel; empty: a segment.
-    #[prost(string, tag = "3")]
-    pub channel: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "4")]
-    pub segment_id: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExplainRequest {
-    #[prost(message, optional, tag = "1")]
-    pub read: ::core::option::Option<ReadOptions>,
-    /// 0: now.
-    #[prost(uint64, tag = "2")]
-    pub revision: u64,
-    #[prost(oneof = "explain_request::What", tags = "3, 4, 5, 6")]
-    pub what: ::core::option::Option<explain_request::What>,
-}
-/// Nested message and enum types in `ExplainRequest`.
-pub mod explain_request {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum What {
-        #[prost(message, tag = "3")]
-        Item(super::ExplainItem),
-        #[prost(message, tag = "4")]
-        Collection(super::CollectionRef),
-        #[prost(uint64, tag = "5")]
-        ReplicaId(u64),
-        #[prost(message, tag = "6")]
-        Node(super::NodeRef),
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ItemCandidate {
-    #[prost(uint64, tag = "1")]
-    pub node_id: u64,
-    #[prost(string, tag = "2")]
-    pub node_name: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "3")]
-    pub used_bytes: u64,
-    /// 0: it never said what it has.
-    #[prost(uint64, tag = "4")]
-    pub usable_bytes: u64,
-    /// Items of the same replica.
-    #[prost(uint64, tag = "5")]
-    pub own_items: u64,
-    /// Thousandths of its share of the resource group.
-    #[prost(uint64, tag = "6")]
-    pub fullness: u64,
-    /// What a move there would gain beyond its price; only where has_gain is set.
-    #[prost(int64, tag = "7")]
-    pub gain: i64,
-    #[prost(bool, tag = "8")]
-    pub has_gain: bool,
-    /// Empty: it may have the item.
-    #[prost(string, tag = "9")]
-    pub refused_because: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ExplainResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ReadHeader>,
-    /// Revision of the state that is explained.
-    #[prost(uint64, tag = "2")]
-    pub revision: u64,
-    /// The answer in one sentence.
-    #[prost(string, tag = "3")]
-    pub summary: ::prost::alloc::string::String,
-    /// The first thing that keeps it from changing; empty: nothing has to change.
-    #[prost(string, tag = "4")]
-    pub waits: ::prost::alloc::string::String,
-    #[prost(string, tag = "5")]
-    pub unblocked_by: ::prost::alloc::string::String,
-    /// The decision and what led to it, newest first.
-    #[prost(message, repeated, tag = "6")]
-    pub because: ::prost::alloc::vec::Vec<ExplainStep>,
-    #[prost(message, repeated, tag = "7")]
-    pub candidates: ::prost::alloc::vec::Vec<ItemCandidate>,
-    /// Further facts, a line each.
-    #[prost(string, repeated, tag = "8")]
-    pub lines: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The collection that the summary names; 0: none.
-    #[prost(uint64, tag = "9")]
-    pub collection_id: u64,
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum Severity {
-    Unspecified = 0,
-    /// Everything works, with less in reserve than there should be. It counts as healthy.
-    Warning = 1,
-    /// Something does not work.
-    Unwell = 2,
-    /// Data cannot be trusted.
-    Damaged = 3,
-    /// Worth knowing; the group is healthy all the same.
-    Note = 4,
-}
-impl Severity {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "SEVERITY_UNSPECIFIED",
-            Self::Warning => "SEVERITY_WARNING",
-            Self::Unwell => "SEVERITY_UNWELL",
-            Self::Damaged => "SEVERITY_DAMAGED",
-            Self::Note => "SEVERITY_NOTE",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "SEVERITY_UNSPECIFIED" => Some(Self::Unspecified),
-            "SEVERITY_WARNING" => Some(Self::Warning),
-            "SEVERITY_UNWELL" => Some(Self::Unwell),
-            "SEVERITY_DAMAGED" => Some(Self::Damaged),
-            "SEVERITY_NOTE" => Some(Self::Note),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-pub mod placement_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value
-    )]
-    use tonic::codegen::http::Uri;
-    use tonic::codegen::*;
-    /// Where things are, and the hands on it: checkers, moves, comparisons, reports by name.
-    #[derive(Debug, Clone)]
-    pub struct PlacementServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl PlacementServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> PlacementServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> PlacementServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
-                >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            PlacementServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// The stages of the planner: on or off, what each did last and why it did nothing.
-        pub async fn list_checkers(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListCheckersRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListCheckersResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/ListCheckers");
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "ListCheckers"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        pub async fn set_checker(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SetCheckerRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetCheckerResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/SetChecker");
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "SetChecker"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// Evening out load, of data channels too: on or off. Draining and repair go on.
-        pub async fn get_balance_status(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetBalanceStatusRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetBalanceStatusResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.PlacementService/GetBalanceStatus",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "GetBalanceStatus"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        pub async fn set_balance(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SetBalanceRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetBalanceResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/SetBalance");
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "SetBalance"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// What a query node serves, loads and has not released.
-        pub async fn get_distribution(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetDistributionRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetDistributionResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.PlacementService/GetDistribution",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "GetDistribution"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// Whether the target node serves everything of some target that the source serves.
-        pub async fn check_distribution(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CheckDistributionRequest>,
-        ) -> std::result::Result<tonic::Response<super::CheckDistributionResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.PlacementService/CheckDistribution",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "CheckDistribution"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// Moves segments by hand; waits for nothing.
-        pub async fn transfer_segments(
-            &mut self,
-            request: impl tonic::IntoRequest<super::TransferSegmentsRequest>,
-        ) -> std::result::Result<tonic::Response<super::TransferSegmentsResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.PlacementService/TransferSegments",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "TransferSegments"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// Moves channels by hand; waits for nothing.
-        pub async fn transfer_channels(
-            &mut self,
-            request: impl tonic::IntoRequest<super::TransferChannelsRequest>,
-        ) -> std::result::Result<tonic::Response<super::TransferChannelsResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.PlacementService/TransferChannels",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "TransferChannels"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// Items are to be on a worker, all or none, for a time. They are moved there as soon as that can be done without
-        /// taking them from readers. Needs level 4.
-        pub async fn pin_items(
-            &mut self,
-            request: impl tonic::IntoRequest<super::PinItemsRequest>,
-        ) -> std::result::Result<tonic::Response<super::PinItemsResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/PinItems");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.PlacementService", "PinItems"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// Items may be anywhere again.
-        pub async fn unpin_items(
-            &mut self,
-            request: impl tonic::IntoRequest<super::UnpinItemsRequest>,
-        ) -> std::result::Result<tonic::Response<super::UnpinItemsResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/UnpinItems");
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "UnpinItems"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        pub async fn list_pins(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListPinsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListPinsResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/ListPins");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.PlacementService", "ListPins"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// What would come of drains, losses, more nodes or other settings: on a fork of the state, by any member. A plan
-        /// that is kept can be followed by its hash; only the leader keeps plans.
-        pub async fn plan_balance(
-            &mut self,
-            request: impl tonic::IntoRequest<super::PlanBalanceRequest>,
-        ) -> std::result::Result<tonic::Response<super::PlanBalanceResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/PlanBalance");
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "PlanBalance"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// Does exactly what a kept plan says, or says what changed since.
-        pub async fn follow_plan(
-            &mut self,
-            request: impl tonic::IntoRequest<super::FollowPlanRequest>,
-        ) -> std::result::Result<tonic::Response<super::FollowPlanResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/FollowPlan");
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "FollowPlan"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// Why something is where it is, what keeps it from changing, and what would end that; also in the past.
-        pub async fn explain(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ExplainRequest>,
-        ) -> std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/Explain");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.PlacementService", "Explain"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// Items that are being loaded, moved or released, and those that could not be: an item that is
-        /// served where it was, because its load elsewhere failed, is listed for ten minutes after that.
-        pub async fn list_tasks(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListTasksRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListTasksResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/ListTasks");
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "ListTasks"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// A report as JSON text: system_info, tasks, distribution, targets, replicas, resource_groups, segments, channels.
-        pub async fn get_metrics(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetMetricsRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetMetricsResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/GetMetrics");
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "GetMetrics"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// Whether the group of coordinators and what it serves are well, with reasons.
-        pub async fn check_health(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CheckHealthRequest>,
-        ) -> std::result::Result<tonic::Response<super::CheckHealthResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/CheckHealth");
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "CheckHealth"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-        /// The same verdict in full: with warnings, and with what mends each finding.
-        pub async fn list_findings(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListFindingsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListFindingsResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/quorate.v1.PlacementService/ListFindings");
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.PlacementService", "ListFindings"));
-            crate::erased::call(&mut self.inner, req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod placement_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with PlacementServiceServer.
-    #[async_trait]
-    pub trait PlacementService: std::marker::Send + std::marker::Sync + 'static {
-        /// The stages of the planner: on or off, what each did last and why it did nothing.
-        async fn list_checkers(
-            &self,
-            request: tonic::Request<super::ListCheckersRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListCheckersResponse>, tonic::Status>;
-        async fn set_checker(
-            &self,
-            request: tonic::Request<super::SetCheckerRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetCheckerResponse>, tonic::Status>;
-        /// Evening out load, of data channels too: on or off. Draining and repair go on.
-        async fn get_balance_status(
-            &self,
-            request: tonic::Request<super::GetBalanceStatusRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetBalanceStatusResponse>, tonic::Status>;
-        async fn set_balance(
-            &self,
-            request: tonic::Request<super::SetBalanceRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetBalanceResponse>, tonic::Status>;
-        /// What a query node serves, loads and has not released.
-        async fn get_distribution(
-            &self,
-            request: tonic::Request<super::GetDistributionRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetDistributionResponse>, tonic::Status>;
-        /// Whether the target node serves everything of some target that the source serves.
-        async fn check_distribution(
-            &self,
-            request: tonic::Request<super::CheckDistributionRequest>,
-        ) -> std::result::Result<tonic::Response<super::CheckDistributionResponse>, tonic::Status>;
-        /// Moves segments by hand; waits for nothing.
-        async fn transfer_segments(
-            &self,
-            request: tonic::Request<super::TransferSegmentsRequest>,
-        ) -> std::result::Result<tonic::Response<super::TransferSegmentsResponse>, tonic::Status>;
-        /// Moves channels by hand; waits for nothing.
-        async fn transfer_channels(
-            &self,
-            request: tonic::Request<super::TransferChannelsRequest>,
-        ) -> std::result::Result<tonic::Response<super::TransferChannelsResponse>, tonic::Status>;
-        /// Items are to be on a worker, all or none, for a time. They are moved there as soon as that can be done without
-        /// taking them from readers. Needs level 4.
-        async fn pin_items(
-            &self,
-            request: tonic::Request<super::PinItemsRequest>,
-        ) -> std::result::Result<tonic::Response<super::PinItemsResponse>, tonic::Status>;
-        /// Items may be anywhere again.
-        async fn unpin_items(
-            &self,
-            request: tonic::Request<super::UnpinItemsRequest>,
-        ) -> std::result::Result<tonic::Response<super::UnpinItemsResponse>, tonic::Status>;
-        async fn list_pins(
-            &self,
-            request: tonic::Request<super::ListPinsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListPinsResponse>, tonic::Status>;
-        /// What would come of drains, losses, more nodes or other settings: on a fork of the state, by any member. A plan
-        /// that is kept can be followed by its hash; only the leader keeps plans.
-        async fn plan_balance(
-            &self,
-            request: tonic::Request<super::PlanBalanceRequest>,
-        ) -> std::result::Result<tonic::Response<super::PlanBalanceResponse>, tonic::Status>;
-        /// Does exactly what a kept plan says, or says what changed since.
-        async fn follow_plan(
-            &self,
-            request: tonic::Request<super::FollowPlanRequest>,
-        ) -> std::result::Result<tonic::Response<super::FollowPlanResponse>, tonic::Status>;
-        /// Why something is where it is, what keeps it from changing, and what would end that; also in the past.
-        async fn explain(
-            &self,
-            request: tonic::Request<super::ExplainRequest>,
-        ) -> std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status>;
-        /// Items that are being loaded, moved or released, and those that could not be: an item that is
-        /// served where it was, because its load elsewhere failed, is listed for ten minutes after that.
-        async fn list_tasks(
-            &self,
-            request: tonic::Request<super::ListTasksRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListTasksResponse>, tonic::Status>;
-        /// A report as JSON text: system_info, tasks, distribution, targets, replicas, resource_groups, segments, channels.
-        async fn get_metrics(
-            &self,
-            request: tonic::Request<super::GetMetricsRequest>,
-        ) -> std::result::Result<tonic::Response<super::GetMetricsResponse>, tonic::Status>;
-        /// Whether the group of coordinators and what it serves are well, with reasons.
-        async fn check_health(
-            &self,
-            request: tonic::Request<super::CheckHealthRequest>,
-        ) -> std::result::Result<tonic::Response<super::CheckHealthResponse>, tonic::Status>;
-        /// The same verdict in full: with warnings, and with what mends each finding.
-        async fn list_findings(
-            &self,
-            request: tonic::Request<super::ListFindingsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListFindingsResponse>, tonic::Status>;
-    }
-    /// Where things are, and the hands on it: checkers, moves, comparisons, reports by name.
-    #[derive(Debug)]
-    pub struct PlacementServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> PlacementServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for PlacementServiceServer<T>
-    where
-        T: PlacementService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/quorate.v1.PlacementService/ListCheckers" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListCheckersSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService>
-                        tonic::server::UnaryService<super::ListCheckersRequest>
-                        for ListCheckersSvc<T>
-                    {
-                        type Response = super::ListCheckersResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListCheckersRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::list_checkers(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListCheckersSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/SetChecker" => {
-                    #[allow(non_camel_case_types)]
-                    struct SetCheckerSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService> tonic::server::UnaryService<super::SetCheckerRequest>
-                        for SetCheckerSvc<T>
-                    {
-                        type Response = super::SetCheckerResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SetCheckerRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::set_checker(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SetCheckerSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/GetBalanceStatus" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetBalanceStatusSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService>
-                        tonic::server::UnaryService<super::GetBalanceStatusRequest>
-                        for GetBalanceStatusSvc<T>
-                    {
-                        type Response = super::GetBalanceStatusResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetBalanceStatusRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::get_balance_status(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetBalanceStatusSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/SetBalance" => {
-                    #[allow(non_camel_case_types)]
-                    struct SetBalanceSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService> tonic::server::UnaryService<super::SetBalanceRequest>
-                        for SetBalanceSvc<T>
-                    {
-                        type Response = super::SetBalanceResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SetBalanceRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::set_balance(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SetBalanceSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/GetDistribution" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetDistributionSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService>
-                        tonic::server::UnaryService<super::GetDistributionRequest>
-                        for GetDistributionSvc<T>
-                    {
-                        type Response = super::GetDistributionResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetDistributionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::get_distribution(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetDistributionSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/CheckDistribution" => {
-                    #[allow(non_camel_case_types)]
-                    struct CheckDistributionSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService>
-                        tonic::server::UnaryService<super::CheckDistributionRequest>
-                        for CheckDistributionSvc<T>
-                    {
-                        type Response = super::CheckDistributionResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CheckDistributionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::check_distribution(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CheckDistributionSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/TransferSegments" => {
-                    #[allow(non_camel_case_types)]
-                    struct TransferSegmentsSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService>
-                        tonic::server::UnaryService<super::TransferSegmentsRequest>
-                        for TransferSegmentsSvc<T>
-                    {
-                        type Response = super::TransferSegmentsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::TransferSegmentsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::transfer_segments(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = TransferSegmentsSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/TransferChannels" => {
-                    #[allow(non_camel_case_types)]
-                    struct TransferChannelsSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService>
-                        tonic::server::UnaryService<super::TransferChannelsRequest>
-                        for TransferChannelsSvc<T>
-                    {
-                        type Response = super::TransferChannelsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::TransferChannelsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::transfer_channels(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = TransferChannelsSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/PinItems" => {
-                    #[allow(non_camel_case_types)]
-                    struct PinItemsSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService> tonic::server::UnaryService<super::PinItemsRequest> for PinItemsSvc<T> {
-                        type Response = super::PinItemsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PinItemsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::pin_items(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PinItemsSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/UnpinItems" => {
-                    #[allow(non_camel_case_types)]
-                    struct UnpinItemsSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService> tonic::server::UnaryService<super::UnpinItemsRequest>
-                        for UnpinItemsSvc<T>
-                    {
-                        type Response = super::UnpinItemsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::UnpinItemsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::unpin_items(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = UnpinItemsSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/ListPins" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListPinsSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService> tonic::server::UnaryService<super::ListPinsRequest> for ListPinsSvc<T> {
-                        type Response = super::ListPinsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListPinsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::list_pins(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListPinsSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/PlanBalance" => {
-                    #[allow(non_camel_case_types)]
-                    struct PlanBalanceSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService> tonic::server::UnaryService<super::PlanBalanceRequest>
-                        for PlanBalanceSvc<T>
-                    {
-                        type Response = super::PlanBalanceResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::PlanBalanceRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::plan_balance(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = PlanBalanceSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/FollowPlan" => {
-                    #[allow(non_camel_case_types)]
-                    struct FollowPlanSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService> tonic::server::UnaryService<super::FollowPlanRequest>
-                        for FollowPlanSvc<T>
-                    {
-                        type Response = super::FollowPlanResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::FollowPlanRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::follow_plan(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = FollowPlanSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/Explain" => {
-                    #[allow(non_camel_case_types)]
-                    struct ExplainSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService> tonic::server::UnaryService<super::ExplainRequest> for ExplainSvc<T> {
-                        type Response = super::ExplainResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ExplainRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::explain(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ExplainSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/ListTasks" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListTasksSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService> tonic::server::UnaryService<super::ListTasksRequest> for ListTasksSvc<T> {
-                        type Response = super::ListTasksResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListTasksRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::list_tasks(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListTasksSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/GetMetrics" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetMetricsSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService> tonic::server::UnaryService<super::GetMetricsRequest>
-                        for GetMetricsSvc<T>
-                    {
-                        type Response = super::GetMetricsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetMetricsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::get_metrics(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetMetricsSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/CheckHealth" => {
-                    #[allow(non_camel_case_types)]
-                    struct CheckHealthSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService> tonic::server::UnaryService<super::CheckHealthRequest>
-                        for CheckHealthSvc<T>
-                    {
-                        type Response = super::CheckHealthResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CheckHealthRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::check_health(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CheckHealthSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.PlacementService/ListFindings" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListFindingsSvc<T: PlacementService>(pub Arc<T>);
-                    impl<T: PlacementService>
-                        tonic::server::UnaryService<super::ListFindingsRequest>
-                        for ListFindingsSvc<T>
-                    {
-                        type Response = super::ListFindingsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListFindingsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as PlacementService>::list_findings(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListFindingsSvc(inner);
-                        let (method, codec) = crate::erased::serve(method);
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
-            }
-        }
-    }
-    impl<T> Clone for PlacementServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "quorate.v1.PlacementService";
-    impl<T> tonic::server::NamedService for PlacementServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

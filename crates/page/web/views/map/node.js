@@ -45,7 +45,7 @@ const ofCollection = (id, held) =>
 /** @type {(node: v1.Node) => Child} */
 const items = ({ node_id }) => {
   const offset = Number(digits("page"));
-  const answer = ask("GetDistribution", { read, node: { node_id }, offset, limit: PAGE + 1 });
+  const answer = ask("ListNodeItems", { read, node: { node_id }, offset, limit: PAGE + 1 });
   return when(answer, ({ items: all }) => [
     all.length === 0 && note(offset ? "It holds no more." : "It holds none."),
     [...Map.groupBy(all.slice(0, PAGE), (it) => it.collection_id)].map(([id, held]) =>
