@@ -29,8 +29,9 @@ const OURS: [(&str, &str); 19] = [
     ("quorate", "client server console migrate lab etcd-file input net"),
 ];
 
-/// Our packages that are not part of the program, with the same.
-const BESIDE: [(&str, Option<&str>); 10] = [
+/// Our packages that no crate of the program names, with the same.
+const BESIDE: [(&str, Option<&str>); 11] = [
+    ("base2histogram", Some("")),
     ("client", Some("client")),
     ("xtask", Some("")),
     ("build-features", Some("")),

@@ -1,0 +1,67 @@
+//! Takes the place of `base2histogram` under openraft, and records nothing. That crate builds 24
+//! MiB of tables on first use, and openraft uses it even without its feature `runtime-stats`, the
+//! only way to read the histograms. Quorate's metrics do not come from them.
+
+use std::fmt;
+use std::marker::PhantomData;
+
+/// Stays empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Histogram<T = ()>(PhantomData<T>);
+
+impl<T> Histogram<T> {
+    #[must_use]
+    pub const fn new() -> Self {
+        Self(PhantomData)
+    }
+
+    pub const fn record(&mut self, _value: u64) {}
+
+    pub const fn record_n(&mut self, _value: u64, _count: u64) {}
+
+    #[must_use]
+    pub fn percentile_stats(&self) -> PercentileStats {
+        PercentileStats::default()
+    }
+}
+
+/// Of no samples.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct PercentileStats {
+    pub samples: u64,
+    pub p0_1: u64,
+    pub p1: u64,
+    pub p5: u64,
+    pub p10: u64,
+    pub p50: u64,
+    pub p90: u64,
+    pub p99: u64,
+    pub p99_9: u64,
+}
+
+impl fmt::Display for PercentileStats {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("not recorded")
+    }
+}
+
+/// Draws nothing.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct AsciiChart;
+
+impl AsciiChart {
+    #[must_use]
+    pub const fn new() -> Self {
+        Self
+    }
+
+    #[must_use]
+    pub const fn add(self, _name: &str, _histogram: Histogram) -> Self {
+        self
+    }
+
+    #[must_use]
+    pub const fn detailed(&self) -> &'static str {
+        ""
+    }
+}
