@@ -62,6 +62,8 @@ pub(crate) enum Task {
 
 /// Tasks that may wait for the thread.
 pub(crate) const QUEUE: usize = 64;
+/// Each entry is judged by itself, so a follower that catches up could add up a lot of work.
+const QUICK_ENTRIES_MAX: usize = 4;
 const QUICK_BYTES_MAX: usize = 24 << 10;
 
 /// The machine and what surrounds it.
@@ -103,7 +105,8 @@ impl Applier {
             }
             Payload::Blank | Payload::Membership(_) => false,
         };
-        work.iter().map(|(entry, _)| entry_bytes(entry)).sum::<usize>() <= QUICK_BYTES_MAX
+        work.len() <= QUICK_ENTRIES_MAX
+            && work.iter().map(|(entry, _)| entry_bytes(entry)).sum::<usize>() <= QUICK_BYTES_MAX
             && work.iter().all(is_quick)
     }
 

@@ -1,6 +1,7 @@
 //! Linearizable reads: a quorum confirms that the leader still leads, and that round serves all
 //! readers who came before it began. Leases are never used: clocks may lie.
 
+pub(crate) mod heartbeats;
 pub(crate) mod quorum;
 
 use std::sync::{Arc, Weak};
@@ -93,10 +94,27 @@ async fn run(
 
 /// Confirms by a quorum that this member leads.
 async fn confirm(replica: &Replica) -> Answer {
-    let asked = async { Claim::of(replica).await?.confirmed(replica).await };
-    if let Ok(Some(index)) = timeout(HEARTBEATS_AFTER, asked).await {
+    let (me, heartbeats) = (replica.me.member, &replica.peers.heartbeats);
+    let began = heartbeats.ticket();
+    let claim = Claim::of(replica).await.ok_or(ReadError::NoLeader)?;
+    if let Ok(Some(index)) = timeout(HEARTBEATS_AFTER, claim.confirmed(replica)).await {
         return Ok(index);
     }
+    let is_quorum = |others| claim.is_quorum(&[others, vec![me]].concat());
+    // Beside appends no heartbeat is sent unasked, and one that waits for another is dropped.
+    let rounds = async {
+        loop {
+            let index = send_heartbeats(replica).await?;
+            if timeout(AGAIN, heartbeats.after(began, claim.term, is_quorum)).await.is_ok() {
+                return Ok(index);
+            }
+        }
+    };
+    timeout(CONFIRM_DEADLINE, rounds).await.unwrap_or(Err(ReadError::Timeout))
+}
+
+/// Returns the index that openraft would read at.
+async fn send_heartbeats(replica: &Replica) -> Answer {
     let raft = replica.raft().ok_or(ReadError::NoLeader)?;
     let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(CONFIRM_DEADLINE);
     match raft.get_read_log_id(option).await {
@@ -199,11 +217,10 @@ pub(crate) async fn leader_index(replica: &Replica) -> Answer {
 
 /// The same for one that has voted in no later term than `term` since its reads began.
 pub(crate) async fn index_for_follower(replica: &Replica, follower: u64, term: u64) -> Answer {
-    match Claim::of(replica).await {
-        Some(claim) if claim.term == term && claim.is_quorum(&[replica.me.member, follower]) => {
-            Ok(claim.committed)
-        }
-        Some(_) | None => leader_index(replica).await,
+    let confirms = |it: &Claim| it.term == term && it.is_quorum(&[replica.me.member, follower]);
+    match Claim::of(replica).await.filter(confirms).and_then(|claim| claim.committed) {
+        Some(index) => Ok(index),
+        None => leader_index(replica).await,
     }
 }
 

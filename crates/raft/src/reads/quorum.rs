@@ -10,6 +10,7 @@ use proto::raft::v1::exchange_request::Question;
 use proto::raft::v1::exchange_response::Reply;
 use tokio::sync::oneshot;
 
+use crate::log::record::Ballot;
 use crate::replica::Replica;
 use crate::status::Leadership;
 use crate::types::{StoredMembership, term_of, vote};
@@ -17,7 +18,8 @@ use crate::types::{StoredMembership, term_of, vote};
 /// What a leader would answer if a quorum confirmed it.
 pub(super) struct Claim {
     pub(super) term: u64,
-    pub(super) committed: u64,
+    /// None until it has committed an entry of its own term.
+    pub(super) committed: Option<u64>,
     members: Arc<StoredMembership>,
 }
 
@@ -33,15 +35,16 @@ pub(crate) fn term_under(replica: &Replica, leader: u64) -> Option<u64> {
 }
 
 impl Claim {
-    /// None unless this member leads, and has committed an entry of its own term. The core is
-    /// asked, since followers may hear of a commit before it shows anywhere else.
+    /// None unless this member leads. The core is asked, since followers may hear of a commit
+    /// before it shows anywhere else.
     pub(super) async fn of(replica: &Replica) -> Option<Self> {
-        let (me, (tell, told)) = (replica.me.member, oneshot::channel());
-        let asked = replica.raft().filter(|_| replica.leads())?.external_request(move |now| {
-            let Some(at) = now.local_committed() else { return };
-            let (term, members) = (term_of(at), Arc::clone(now.membership_state.effective()));
+        let (me, leads, (tell, told)) = (replica.me.member, replica.leads(), oneshot::channel());
+        let asked = replica.raft()?.external_request(move |now| {
+            let term = Ballot::of(now.vote_ref()).term;
             if now.server_state == ServerState::Leader && *now.vote_ref() == vote(term, me, true) {
-                let _gave_up = tell.send(Self { term, committed: at.index, members });
+                let own = now.local_committed().filter(|at| leads && term_of(at) == term);
+                let members = Arc::clone(now.membership_state.effective());
+                let _gave_up = tell.send(Self { term, committed: own.map(|at| at.index), members });
             }
         });
         asked.await.ok()?;
@@ -56,8 +59,8 @@ impl Claim {
     }
 
     /// Asks the other voters. None: too few can be asked this way, or follow.
-    pub(super) async fn confirmed(self, replica: &Replica) -> Option<u64> {
-        let mut agreed = vec![replica.me.member];
+    pub(super) async fn confirmed(&self, replica: &Replica) -> Option<u64> {
+        let (committed, mut agreed) = (self.committed?, vec![replica.me.member]);
         let others = self.members.voter_ids().filter(|voter| *voter != replica.me.member);
         let asked = others.filter_map(|voter| {
             let question = Question::FollowsInTerm(self.term);
@@ -70,6 +73,6 @@ impl Claim {
                 agreed.push(voter);
             }
         }
-        Some(self.committed)
+        Some(committed)
     }
 }

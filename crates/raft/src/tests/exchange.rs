@@ -12,6 +12,7 @@ use proto::raft::v1::exchange_response::Reply;
 
 use super::ask::{PATIENCE, SHORT, answering, echo, follower, never};
 use super::group::{Group, slow_timers, stays, wait_for};
+use crate::transport::peers::Purpose;
 use crate::types::vote;
 use crate::{AnswerError, AskError, Handle, Patience};
 
@@ -162,4 +163,39 @@ fn the_leader_knows_which_follower_is_watched() {
     wait_for("its first read to be forgotten", || (!is_waiting()).then_some(()));
     let _watcher = group.handle(watched).watcher();
     wait_for("the leader to hear of it", || is_waiting().then_some(()));
+}
+
+#[test]
+fn answers_to_appends_confirm_no_read() {
+    let group = Group::three(|options| {
+        slow_timers(options);
+        options.level.store(6, Ordering::Relaxed);
+    });
+    group.caught_up();
+    let members = group.members();
+    group.block(group.leader(), |it| async move {
+        members.iter().for_each(|to| it.replica.peers.break_connection(to, Purpose::Control));
+    });
+    let (runtime, handle) = group.node(group.leader()).running.as_ref().unwrap();
+    let handle: Handle = handle.clone();
+    let read = runtime.spawn(async move { crate::reads::leader_index(&handle.replica).await });
+    while !read.is_finished() {
+        group.propose(1);
+    }
+    assert!(group.block(group.leader(), |_| read).unwrap().is_err());
+}
+
+#[test]
+fn a_connection_does_not_depend_on_the_runtime_of_its_first_caller() {
+    let group = Group::three(slow_timers);
+    let (handle, to) = (group.handle(1), group.member(2));
+    let stuck = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let entered = stuck.enter();
+    let mut client = handle.replica.peers.client(&to, Purpose::Snapshot).unwrap();
+    drop(entered);
+    let answered = group.block(1, |_| async move {
+        let probe = client.probe(proto::raft::v1::ProbeRequest::default());
+        tokio::time::timeout(Duration::from_secs(10), probe).await.is_ok()
+    });
+    assert!(answered);
 }

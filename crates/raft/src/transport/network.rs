@@ -18,6 +18,7 @@ use proto::raft::v1 as pb;
 use tokio::task::JoinHandle;
 use tonic::{Code, Status};
 
+use crate::log::record::Ballot;
 use crate::member::Member;
 use crate::member_status::MemberStatus;
 use crate::membership::probing::EXTENDED_LEVEL;
@@ -131,8 +132,13 @@ impl Link {
         let message =
             pb::AppendRequest { header, record: wire::encode_append(request), is_news: false };
         let (peers, to) = (Arc::clone(&self.peers), self.target());
+        let (term, ticket) = (Ballot::of(&request.vote).term, peers.heartbeats.ticket());
         let call = self.under_way.insert(host::spawn(async move {
             let answer = peers.call(to.member, STREAM_STALL, client.heartbeat(message)).await;
+            let result = answer.as_ref().map(|it| wire::decode_append_result(&it.record));
+            if let Ok(Ok(Ok(_) | Err(StreamAppendError::Conflict(_)))) = result {
+                peers.heartbeats.note_accepted(to.member, term, ticket);
+            }
             peers.answered(&to, answer)
         }));
         let answer = call.await;

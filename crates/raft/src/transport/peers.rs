@@ -14,12 +14,14 @@ use proto::raft::v1::{
     LeaderDoubt, LogEnd, PeerHeader, ProbeRequest, ProbeResponse, Prober, WitnessRequest,
     WitnessResponse,
 };
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
 use crate::log::data_dir::DataDir;
 use crate::member::{ClusterId, Member};
+use crate::reads::heartbeats::Heartbeats;
 use crate::space::followers::Followers;
 use crate::succession::fence::Successor;
 use crate::transport::exchange::client::{Exchange, Pending};
@@ -56,6 +58,9 @@ pub(crate) struct Peers {
     me: u64,
     dir: Arc<DataDir>,
     dial: Dial,
+    /// Raft's own. A connection stays on the runtime that made it, and callers have another.
+    runtime: Option<Handle>,
+    pub(crate) heartbeats: Heartbeats,
     pub(crate) faults: Faults,
     pub(crate) askers: Askers,
     pub(crate) followers: Followers,
@@ -75,6 +80,8 @@ impl Peers {
             me: dir.member(),
             dir,
             dial: Box::new(host::channel),
+            runtime: Handle::try_current().ok(),
+            heartbeats: Heartbeats::default(),
             faults,
             askers: Askers::default(),
             followers: Followers::default(),
@@ -136,6 +143,7 @@ impl Peers {
         let channel = match channels.get(&key) {
             Some(channel) => channel.clone(),
             None => {
+                let _entered = self.runtime.as_ref().map(Handle::enter);
                 let channel = (self.dial)(&endpoint(&to.peer_address)?);
                 channels.insert(key, channel.clone());
                 channel
@@ -144,6 +152,13 @@ impl Peers {
         Ok(RaftServiceClient::new(channel)
             .max_decoding_message_size(MESSAGE_MAX)
             .max_encoding_message_size(MESSAGE_MAX))
+    }
+
+    /// From now on calls of this purpose fail, while the others arrive.
+    #[cfg(test)]
+    pub(crate) fn break_connection(&self, to: &Member, purpose: Purpose) {
+        let nowhere = (self.dial)(&endpoint("127.0.0.1:0").unwrap());
+        self.channels.lock().insert((to.peer_address.clone(), purpose), nowhere);
     }
 
     /// Puts a question on the stream to a member. None: it is not open, and is being opened.
@@ -158,6 +173,7 @@ impl Peers {
             }
             Some(_) | None => {
                 let client = self.connect(to, Purpose::Exchange).ok()?;
+                let _entered = self.runtime.as_ref().map(Handle::enter);
                 let opened = Exchange::open(client, self.header(to.member));
                 exchanges.insert(to.member, (to.peer_address.clone(), opened));
                 None
