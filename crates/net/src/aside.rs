@@ -16,8 +16,15 @@ pub fn set(runtime: Handle) {
 
 /// Runs a task there, with all that it spawns. Dropping this cancels it.
 pub fn run(task: impl Future<Output = ()> + Send + 'static) -> BoxFuture<'static, ()> {
+    call(task).map(drop).boxed()
+}
+
+/// The same with its result. None: the process is exiting, or the task panicked.
+pub fn call<T: Send + 'static>(
+    task: impl Future<Output = T> + Send + 'static,
+) -> BoxFuture<'static, Option<T>> {
     match RUNTIME.get() {
-        Some(runtime) => AbortOnDropHandle::new(runtime.spawn(task.boxed())).map(drop).boxed(),
-        None => task.boxed(),
+        Some(it) => AbortOnDropHandle::new(it.spawn(task.boxed())).map(Result::ok).boxed(),
+        None => task.map(Some).boxed(),
     }
 }

@@ -65,7 +65,10 @@ impl Door for MilvusDoor {
             let why = "the leader does not take the place of a Milvus query coordinator";
             return Some(Err(Failed::not_ready(why)));
         };
-        let answer = leader.answer(asked.clone()).await;
+        // It came by Raft's port, and its work grows with the collection.
+        let asked = asked.clone();
+        let answer = net::aside::call(async move { leader.answer(asked).await }).await;
+        let Some(answer) = answer else { return Some(Err(Failed::no_outcome())) };
         Some(Ok((forwarded.core.views.now().index, Answer::Milvus(answer))))
     }
 
