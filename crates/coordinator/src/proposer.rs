@@ -2,6 +2,7 @@
 //! commit: what comes while an entry is in flight goes into the next one.
 //! It is the only way into the log, so the level is checked here; fences are in the commands.
 
+mod crowd;
 mod growth;
 mod weight;
 
@@ -17,6 +18,7 @@ use state::outcome::Outcome;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use self::crowd::{Answered, Crowd};
 use crate::clock::Clock;
 use crate::limits;
 use crate::machine::Outcomes;
@@ -184,11 +186,15 @@ async fn run(
     counters: Arc<Counters>,
 ) {
     let (mut in_flight, mut batching) = (FuturesUnordered::new(), net::Batching::default());
+    let mut crowd = None;
     loop {
         let mut batch = Batch::default();
         tokio::select! {
             biased;
-            Some(()) = in_flight.next(), if !in_flight.is_empty() => continue,
+            Some(answered) = in_flight.next(), if !in_flight.is_empty() => {
+                crowd = Crowd::after(answered, waiting.len());
+                continue;
+            }
             next = waiting.recv(), if in_flight.len() < limits::ENTRIES_IN_FLIGHT_MAX => {
                 let Some(first) = next else { break };
                 batch.add(first);
@@ -200,8 +206,17 @@ async fn run(
         }
         batch.fill(&mut waiting);
         if batch.bytes < LARGE_BYTES && !in_flight.is_empty() {
-            let _late = tokio::time::timeout(FOLLOW_AFTER, in_flight.next()).await;
+            let answered = tokio::time::timeout(FOLLOW_AFTER, in_flight.next()).await;
             batch.fill(&mut waiting);
+            crowd = answered.ok().flatten().and_then(|it| Crowd::after(it, batch.waiters.len()));
+        }
+        if let Some(crowd) = crowd.take().filter(|_| in_flight.is_empty()) {
+            while batch.bytes < LARGE_BYTES
+                && let Some(next) = crowd.next(batch.waiters.len(), &mut waiting).await
+            {
+                batch.add(next);
+                batch.fill(&mut waiting);
+            }
         }
         batching.note(batch.waiters.len() > 1);
         let commands = u64::try_from(batch.requests.len()).unwrap_or(u64::MAX);
@@ -212,7 +227,12 @@ async fn run(
     while in_flight.next().await.is_some() {}
 }
 
-async fn propose(entry: Batch, log: raft::ProposeHandle, stamp_ms: u64, counters: Arc<Counters>) {
+async fn propose(
+    entry: Batch,
+    log: raft::ProposeHandle,
+    stamp_ms: u64,
+    counters: Arc<Counters>,
+) -> Answered {
     let body = Bytes::from(state::codec::encode_batch(&entry.requests));
     drop(entry.requests);
     let begun = Instant::now();
@@ -224,10 +244,11 @@ async fn propose(entry: Batch, log: raft::ProposeHandle, stamp_ms: u64, counters
                 // A waiter that gave up is no fault.
                 let _ = done.send(Err(error.clone()));
             }
-            return;
+            return Answered::default();
         }
     };
-    counters.commit_times.observe(begun.elapsed());
+    let answered = Answered { writers: entry.waiters.len(), took: begun.elapsed() };
+    counters.commit_times.observe(answered.took);
     let outcomes = committed.reply.0.downcast_ref::<Outcomes>();
     let mut rest = outcomes.map_or(&[][..], |outcomes| &outcomes.0);
     let mut position = 0;
@@ -237,4 +258,5 @@ async fn propose(entry: Batch, log: raft::ProposeHandle, stamp_ms: u64, counters
         let _ = done.send(Ok(Done { index: committed.index, position, outcomes: mine.to_vec() }));
         position += count;
     }
+    answered
 }
