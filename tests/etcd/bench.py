@@ -27,7 +27,8 @@ def run(options: argparse.Namespace, _: Processes, data: Path, found: dict[str, 
     require(not folder.exists(), "its directory stays behind")
     require(report["etcd_version"] == found["etcd version"], "it names another etcd")
     require(min(report["floor"].values()) > 0, f"the floor is {report['floor']}")
-    rows = {it["row"]: it for it in report["ratios"]}
+    require(all(it["at"] == "leader" for it in report["ratios"]), "`ratios` is ambiguous")
+    rows = {it["row"]: it for it in report["ratios"] + report["ratios_elsewhere"]}
     found["rows"] = " ".join(rows)
     require(options.all or rows.keys() == ROWS.keys(), "other rows than were asked for")
     for store in ("quorate", "etcd"):

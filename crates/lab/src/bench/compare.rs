@@ -20,7 +20,7 @@ pub(super) use self::store::settle;
 use self::table::{Comparison, Long, Pair, Ratio, Turn};
 use super::closed_loop::{self, Shape};
 use super::etcd::cluster::Cluster;
-use super::etcd::{self, Access, events, leases};
+use super::etcd::{self, Access, At, events, leases};
 use super::report::{Measured, Quiet, float};
 use super::usage::Meter;
 use super::{Bench, acks, load, programs, quiet, spawn};
@@ -58,7 +58,10 @@ pub(super) async fn run(
     let mut contest = Contest { arguments, global, output, etcd_program, running: Vec::new() };
     let ended = tokio::select! {
         ended = Box::pin(contest.run(version)) => ended,
-        stopped = stop::requested(false) => stopped,
+        stopped = stop::requested(false) => {
+            output.note("interrupted before the comparison was complete");
+            stopped
+        }
     };
     // A member that has exited explains whatever else failed.
     let ended = contest.stop().await.and(ended);
@@ -85,6 +88,7 @@ impl Contest<'_> {
         if let Some((at, acks)) = acks {
             found.ratios.splice(at..at, self.rounds(&[acks]).await?);
         }
+        found.ratios_elsewhere = found.ratios.extract_if(.., |it| it.at != At::Leader).collect();
         for row in rows.into_iter().filter(|row| row.load().is_none()) {
             let _shown = Progress::spinner(self.output, &format!("measuring {}", row.name()));
             match row {

@@ -10,12 +10,20 @@ use crate::bench::etcd::At;
 use crate::bench::rates::Rates;
 use crate::bench::report::{Measured, Quiet, float};
 
+const LEGEND: &str = "\
+Rows name the call and its clients, which ask the leader unless the row says otherwise.
+Ratios are medians of the rounds, with the least and the most. Higher is better for rates, and for
+operations per CPU second; lower is better for times and memory.";
+
 /// Everything one comparison found; none: that row was not asked for.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Comparison {
     pub(super) etcd_version: String,
     pub(super) floor: Floor,
+    /// At the leader. Scripts find these by kind and clients, which the others would repeat.
     pub(super) ratios: Vec<Ratio>,
+    /// At a follower, or at all members.
+    pub(super) ratios_elsewhere: Vec<Ratio>,
     pub(super) long: Option<Pair<Long>>,
     pub(super) quiet: Option<Pair<Quiet>>,
     pub(super) idle: Option<Pair<Memory>>,
@@ -48,7 +56,7 @@ pub(super) struct Ratio {
     row: String,
     kind: &'static str,
     clients: u32,
-    at: At,
+    pub(super) at: At,
     operations_per_second: Pair<f64>,
     /// Quorate's rate divided by etcd's of the same round: median, least, most.
     ratio: f64,
@@ -99,7 +107,11 @@ impl Ratio {
 
     fn row(&self) -> [String; 7] {
         [
-            self.row.clone(),
+            match self.row.as_str() {
+                "commits" | "acks" => format!("{} (etcd: puts)", self.row),
+                "watch" => format!("watch (put to {})", self.clients),
+                row => row.to_owned(),
+            },
             self.operations_per_second.cell(0),
             format!("{:.2} ({:.2} to {:.2})", self.ratio, self.ratio_min, self.ratio_max),
             self.p99_us.map(|us| us / 1e3).cell(2),
@@ -136,15 +148,17 @@ impl Pair<f64> {
 
 /// For people.
 pub(super) fn text(comparison: &Comparison) -> String {
-    let Comparison { etcd_version, floor, ratios, long, .. } = comparison;
+    let Comparison { etcd_version, floor, ratios, ratios_elsewhere, long, .. } = comparison;
+    let ratios: Vec<&Ratio> = ratios.iter().chain(ratios_elsewhere).collect();
     let mut parts = vec![format!("All pairs and ratios are Quorate / etcd {etcd_version}.")];
     let rounds = || ratios.iter().flat_map(|ratio| &ratio.rounds);
     if !ratios.is_empty() {
-        let head = ["row", "ops/s", "ratio", "p99 ms", "ratio", "cpu us/op", "ops/cpu ratio"];
-        parts.push(table(head).add_rows(ratios.iter().map(Ratio::row)).to_string());
+        let head = ["row", "ops/s", "ratio", "p99 ms", "p99 ratio", "cpu us/op", "ops/cpu ratio"];
+        parts.push(table(head).add_rows(ratios.iter().map(|it| it.row())).to_string());
+        parts.push(LEGEND.to_owned());
         let taken = rounds().map(|it| it.map(|turn| turn.other_store_cpu_percent.unwrap_or(0.0)));
         let most = Pair::fold(taken, f64::max).cell(1);
-        parts.push(format!("lost to the waiting store in a turn: at most {most} % of a core"));
+        parts.push(format!("during a turn the other store used at most {most} % of a core"));
     }
     let once = measured_once(comparison);
     if !once.is_empty() {
@@ -154,7 +168,7 @@ pub(super) fn text(comparison: &Comparison) -> String {
     parts.push(format!(
         "this machine: one sync {sync_us:.0} us, one loopback round trip {round_trip_us:.0} us\n\
          a write needs {write_at_leader_us:.0} us at the leader (a sync, 2 round trips) and \
-         {write_at_follower_us:.0} us at a follower (a sync, 3)"
+         {write_at_follower_us:.0} us at a follower (a sync, 3 round trips)"
     ));
     let errors = rounds().map(|pair| pair.map(|turn| float(turn.measured.errors)));
     let errors = errors.chain(long.iter().map(|pair| pair.map(|long| float(long.puts.errors))));
