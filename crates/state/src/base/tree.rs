@@ -270,7 +270,13 @@ impl<T: Record> Subtree<T> {
                 merge(children, at);
                 merge(children, at.saturating_sub(1));
                 if before != last || children.len() != width {
-                    *bounds = bounds_of(children);
+                    // At most two children were cut into. To ask the others is a cache miss each.
+                    let gone = width.saturating_sub(children.len());
+                    let lower = bounds.iter().take(at.saturating_sub(1)).cloned();
+                    let cut = children.iter().take(at.saturating_add(2)).skip(at.max(1));
+                    let upper = bounds.iter().skip(at.saturating_add(gone)).skip(1).cloned();
+                    let all = lower.chain(cut.filter_map(|child| child.node.first())).chain(upper);
+                    *bounds = with_room(WIDTH, all).into();
                 }
             }
         }

@@ -130,6 +130,23 @@ impl ChangeIndex {
         start..self.count_before(|key, _| keys.reaches(key)).max(start)
     }
 
+    /// Removes what is older than `oldest` from these positions; returns the one that follows.
+    pub(super) fn sweep(&mut self, positions: Range<usize>, oldest: KeyRevision) -> usize {
+        let (mut runs, mut next) = (Vec::new(), positions.start);
+        for indexed in self.0.range(positions) {
+            match runs.last_mut() {
+                _ if indexed.revision >= oldest => next = next.saturating_add(1),
+                Some(Range { start, end }) if *start == next => {
+                    *end = usize::saturating_add(*end, 1)
+                }
+                Some(_) | None => runs.push(next..next.saturating_add(1)),
+            }
+        }
+        // Each run is counted as if those before it were gone.
+        runs.into_iter().for_each(|run| self.0.remove(run));
+        if next < self.0.len() { next } else { 0 }
+    }
+
     /// Where this change is, or belongs.
     pub(super) fn position(&self, key: &Octets, at: ChangeId) -> usize {
         self.count_before(|other, then| (other, then) < (key, at))

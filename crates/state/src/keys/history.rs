@@ -3,15 +3,21 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use super::changes::{ChangeIndex, ChangeLog, Indexed, Logged};
 use super::record::{Change, ChangeId, Entry, KeyRevision};
 use super::tables::size;
 use crate::digest::{Sum, Table};
 use crate::octets::Octets;
+use crate::tree::Iter;
 
 /// What a change takes in memory beyond [`size`]: it is in two trees.
 pub(crate) const INDEXED_BYTES: u64 = 256;
+/// For so many bytes that are forgotten, one record of the index is swept. A round then takes no
+/// longer than forgetting a tenth of a lean history, which bounds what stays in memory meanwhile.
+const BYTES_PER_SWEPT: u64 = 32;
+const SWEPT_MIN: usize = 256;
 
 /// A change in the lean format: what the key held before, and whether it exists afterwards. What it
 /// holds then is in its next change, or in the key space.
@@ -21,7 +27,11 @@ type LeanRef<'a> = ((&'a Octets, ChangeId), (&'a Option<Arc<Entry>>, bool));
 #[derive(Debug, Clone, Default)]
 pub(super) struct History {
     pub(super) log: ChangeLog,
+    /// It may still have changes that the log has forgotten, and not the same on every member: to
+    /// search for each of them cost a fifth of a put.
     pub(super) index: ChangeIndex,
+    /// Where the next sweep begins, and over how many records it is to go.
+    sweep: (usize, usize),
     pub(super) bytes: u64,
     /// Whether each value is stored, hashed and counted once; it follows from the level.
     pub(super) is_lean: bool,
@@ -31,7 +41,7 @@ impl History {
     /// `changes` are in order.
     pub(super) fn of(changes: Vec<(ChangeId, Change)>, is_lean: bool) -> Self {
         let log = changes.into_iter().map(|(at, change)| (at, Arc::new(change))).collect();
-        Self { index: ChangeIndex::of(&log), log, bytes: 0, is_lean }.counted()
+        Self { index: ChangeIndex::of(&log), log, is_lean, ..Self::default() }.counted()
     }
 
     /// Both lists ascend by key.
@@ -54,11 +64,12 @@ impl History {
         });
         let index = ChangeIndex(indexed.collect());
         in_order.sort_by_key(|(at, _)| *at);
-        Self { index, log: in_order.into_iter().collect(), bytes: 0, is_lean: true }.counted()
+        let log = in_order.into_iter().collect();
+        Self { index, log, is_lean: true, ..Self::default() }.counted()
     }
 
     pub(super) fn counted(self) -> Self {
-        let sizes = self.index.0.iter().map(|indexed| self.size(&indexed.change));
+        let sizes = self.by_key().map(|indexed| self.size(&indexed.change));
         Self { bytes: sizes.fold(0, u64::saturating_add), ..self }
     }
 
@@ -90,28 +101,56 @@ impl History {
     }
 
     pub(super) fn forget_before(&mut self, sum: &mut Sum, revision: KeyRevision) {
-        let count = self.log.position(revision);
-        // Beyond this share one pass over the index is cheaper than a search for each.
-        let is_bulk = count > self.log.0.len() / 8;
-        for logged @ (at, change) in self.log.0.range(0..count) {
+        let (count, bytes) = (self.log.position(revision), self.bytes);
+        for logged @ (_, change) in self.log.0.range(0..count) {
             self.take(sum, logged);
             self.bytes = self.bytes.saturating_sub(self.size(&change.value));
-            if !is_bulk {
-                let position = self.index.position(&change.value.key, *at);
-                self.index.0.remove(position..position.saturating_add(1));
-            }
         }
-        if is_bulk {
-            let kept = self.index.0.iter().filter(|it| it.at().revision >= revision);
-            self.index.0 = kept.cloned().collect();
-        }
+        // Beyond this share it is cheaper to build the index anew.
+        let is_bulk = count > self.log.0.len() / 8;
         self.log.0.remove(0..count);
+        let more = usize::try_from(bytes.saturating_sub(self.bytes) / BYTES_PER_SWEPT);
+        let (start, due) = (self.sweep.0, self.sweep.1.saturating_add(more.unwrap_or(usize::MAX)));
+        self.sweep = if is_bulk {
+            self.index.0 = self.by_key().cloned().collect();
+            (0, 0)
+        } else if due >= self.index.0.len() {
+            (self.index.sweep(0..due, self.oldest()), 0)
+        } else if due >= SWEPT_MIN {
+            let end = start.saturating_add(due);
+            let rest = end.saturating_sub(self.index.0.len());
+            (self.index.sweep(start..end, self.oldest()), rest)
+        } else {
+            (start, due)
+        };
+    }
+
+    fn oldest(&self) -> KeyRevision {
+        self.log.iter().next().map_or(KeyRevision(i64::MAX), |(at, _)| at.revision)
+    }
+
+    /// The changes of the log, by key.
+    pub(super) fn by_key(&self) -> Iter<'_, Indexed> {
+        self.indexed(0..self.index.0.len(), KeyRevision(0))
+    }
+
+    /// Those of them at these positions of the index, from a revision on.
+    pub(super) fn indexed(&self, positions: Range<usize>, since: KeyRevision) -> Iter<'_, Indexed> {
+        self.index.0.marked(positions, [since.max(self.oldest()).0.saturating_sub(1), i64::MIN])
     }
 
     /// Lets go of what the oldest write has replaced or deleted, which nobody can read any more.
     pub(super) fn forget_replaced(&mut self, sum: &mut Sum, oldest: KeyRevision) {
         let write = self.log.only(oldest);
         self.forget_before(sum, oldest.next());
+        // They come back under the same names.
+        for (at, change) in write.iter() {
+            let start = self.index.position(&change.key, *at);
+            let positions = start..start.saturating_add(1);
+            if self.index.0.range(positions.clone()).any(|it| it.at() == *at) {
+                self.index.0.remove(positions);
+            }
+        }
         for (position, (at, change)) in write.iter().enumerate() {
             // A key may change twice in one write, and the first result is stored with the second.
             let before = change.before.clone().filter(|entry| entry.modified == oldest);
@@ -141,7 +180,7 @@ impl History {
 
     /// None until it is lean.
     pub(super) fn lean_records(&self) -> impl Iterator<Item = LeanRef<'_>> {
-        self.index.0.iter().take_while(|_| self.is_lean).map(|it| lean(it.at(), &it.change))
+        self.by_key().take_while(|_| self.is_lean).map(|it| lean(it.at(), &it.change))
     }
 }
 

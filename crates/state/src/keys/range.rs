@@ -50,8 +50,7 @@ impl Keys {
     /// The changes of these keys from a revision on; none: there are more than `max`.
     #[must_use]
     pub fn changes_of(&self, keys: &KeyRange, since: KeyRevision, max: usize) -> Option<ChangeLog> {
-        let index = &self.history.index;
-        let found = index.0.marked(index.positions(keys), [since.0.saturating_sub(1), i64::MIN]);
+        let found = self.history.indexed(self.history.index.positions(keys), since);
         let mut found: Vec<&Indexed> = found.take(max.saturating_add(1)).collect();
         (found.len() <= max).then(|| {
             found.sort_by_key(|it| it.at());

@@ -65,7 +65,7 @@ impl Keys {
         let history = &self.history;
         self.derived == self.derived_of_records()
             && history.bytes == history.clone().counted().bytes
-            && history.index.0.iter().eq(ChangeIndex::of(&history.log).0.iter())
+            && history.by_key().eq(ChangeIndex::of(&history.log).0.iter())
     }
 
     fn derived_of_records(&self) -> Derived {

@@ -176,7 +176,7 @@ impl Keys {
     pub fn history_of(&self, key: &[u8]) -> impl DoubleEndedIterator<Item = (ChangeId, &Change)> {
         let index = &self.history.index;
         let positions = index.positions(&super::command::KeyRange::one(key));
-        index.0.range(positions).map(|it| (it.at(), &*it.change))
+        self.history.indexed(positions, KeyRevision(0)).map(|it| (it.at(), &*it.change))
     }
 
     /// All changes that are kept.

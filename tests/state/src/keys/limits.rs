@@ -243,3 +243,38 @@ fn only_little_work_is_called_quick() {
     accept(&mut state, 0, set("etcd_history_max_bytes", 1 << 20));
     assert!(!is_quick(&state, 0, &[small("k")]), "it pushes the large value out");
 }
+
+#[test]
+fn what_the_history_has_forgotten_is_never_seen_and_soon_freed() {
+    for keys in [1, 50, 1_500, 100_000] {
+        let mut state = raised(state());
+        accept(&mut state, 0, set("etcd_history_max_bytes", 1 << 20));
+        let (mut drawn, mut written) = (keys, Vec::new());
+        for step in 1..=9_000 {
+            drawn = drawn * 48_271 % 2_147_483_647_usize;
+            let name = (drawn % keys).to_string();
+            let bytes = if drawn.is_multiple_of(499) { 20_000 } else { 9 };
+            accept(&mut state, 0, put(&name, vec![1; bytes]));
+            let (at, change) = state.keys().changes().iter().next_back().unwrap();
+            written.push((name.clone(), at.revision, std::sync::Arc::downgrade(change)));
+            if step % 900 == 0 {
+                let revision = KeyRevision(state.keys().kept_from().0 + 3);
+                accept(&mut state, 0, Command::Keys(KeysCommand::Compact { revision }));
+            }
+            if step % 150 == 0 {
+                let (now, kept) = (state.keys(), state.keys().kept_from());
+                let own = || written.iter().filter(|it| it.0 == name).map(|it| it.1);
+                let listed = now.history_of(name.as_bytes()).map(|(at, _)| at.revision);
+                assert!(listed.eq(own().filter(|at| *at >= kept)));
+                let (keys, revision) = (KeyRange::one(name.as_bytes()), kept.0.max(1));
+                let then = now.range(&RangeQuery { keys, revision, ..RangeQuery::default() });
+                let modified = then.unwrap().pairs.first().map(|pair| pair.entry.modified);
+                assert_eq!(modified, own().rfind(|at| at.0 <= revision));
+                let alive = written.iter().filter(|it| it.2.strong_count() > 0).count();
+                assert!(alive * 100 <= now.history_size().0 * 115, "{alive} at {step}");
+                assert_eq!(check(&state), []);
+            }
+        }
+        assert!(state.keys().kept_from().0 > 5_000);
+    }
+}
