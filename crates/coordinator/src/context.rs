@@ -210,7 +210,8 @@ impl Core {
     /// Whether this member can serve reads, and take writes.
     #[must_use]
     pub fn readiness(&self) -> Readiness {
-        readiness(&self.raft, self.quorum_fresh)
+        let Readiness { ready, writable } = readiness(&self.raft, self.quorum_fresh);
+        Readiness { ready: ready && !self.views.now().state.awaits_first_level(), writable }
     }
 
     /// The leadership of this member, if it is open for writes now.

@@ -142,7 +142,7 @@ fn number(cluster: &raft::ClusterId) -> u64 {
 
 fn check_level(state: &State) -> Result<(), Status> {
     // A member that has applied nothing yet does not know the level of its group.
-    if state.leader().term.0 == 0 {
+    if state.leader().term.0 == 0 || state.awaits_first_level() {
         return Err(errors::no_leader());
     }
     if state.level() < level::KEYS { Err(errors::level_too_low(state.level())) } else { Ok(()) }

@@ -53,6 +53,12 @@ pub(crate) const SHORT_COOLDOWN: u32 = 2;
 pub const KNOWN: u32 = 7;
 
 impl State {
+    /// Whether its first leader has yet to raise it to the level of its members.
+    #[must_use]
+    pub fn awaits_first_level(&self) -> bool {
+        self.level() == FIRST && self.is_untouched()
+    }
+
     /// Whether no worker ever registered, no channel was ever announced and no key written.
     #[must_use]
     pub fn is_untouched(&self) -> bool {
