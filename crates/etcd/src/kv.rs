@@ -91,8 +91,8 @@ impl Etcd {
     }
 }
 
-async fn stream(mut out: Outgoing, header: Header, mut scan: Scan) -> Result<(), Status> {
-    scan.narrow();
+async fn stream(mut out: Outgoing, header: Header, scan: Scan) -> Result<(), Status> {
+    let scan = out.pace.narrow(scan).await?;
     let query = scan.query();
     if query.sort_by != Field::Key || query.order == Some(Order::Descending) {
         return Err(Status::unimplemented("RangeStream does not support custom sort orders"));

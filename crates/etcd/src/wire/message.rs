@@ -159,8 +159,7 @@ impl Message {
     pub(super) async fn write(mut self, out: &mut Outgoing) -> Result<(), Status> {
         for piece in self.pieces.iter_mut().filter(|_| self.bytes > SMALL_BYTES) {
             if let Piece::Scan(scan) = piece {
-                out.pace.step(64).await;
-                scan.narrow();
+                **scan = Box::pin(out.pace.narrow(Scan::clone(scan))).await?;
             }
         }
         out.buffer
@@ -212,7 +211,7 @@ impl Walk<'_> {
                 self.found(KVS, found, keys_only).await?;
             }
         } else {
-            let bytes = scan.cost().min(scan.limit()) * size_of::<Pair>();
+            let bytes = scan.keys_max().min(scan.limit()) * size_of::<Pair>();
             let _held = self.out.budget.beside_chunks(Purpose::Sorting, bytes).await;
             let own = scan.clone();
             let sorted = self.out.pace.whole(scan.cost(), move || own.collect()).await?;

@@ -182,6 +182,8 @@ impl AsRef<[u8]> for Chunk {
 impl From<Answer> for Response<Body> {
     fn from(answer: Answer) -> Self {
         let mut response = Self::new(Body::new(answer));
+        // With the date that the server adds; the default has room for twice as many.
+        *response.headers_mut() = HeaderMap::with_capacity(2);
         let grpc = HeaderValue::from_static("application/grpc");
         response.headers_mut().insert(header::CONTENT_TYPE, grpc);
         response

@@ -4,6 +4,7 @@
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
+use state::keys::Scan;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::Status;
 
@@ -64,6 +65,16 @@ impl Pace {
             let _turn = Box::pin(self.turns.sliced.acquire()).await;
             tokio::task::yield_now().await;
         }
+    }
+
+    /// See [`Scan::narrow`].
+    pub(crate) async fn narrow(&mut self, mut scan: Scan) -> Result<Scan, Status> {
+        let records = scan.narrow_cost().saturating_add(64);
+        let narrow = move || {
+            scan.narrow();
+            scan
+        };
+        self.whole(records, narrow).await
     }
 
     /// Work that cannot be sliced; it gets a thread of its own if it is long.

@@ -14,10 +14,12 @@ const WIDTH: usize = 24;
 /// What is appended to splits here, and neighbours that have no more together are merged.
 const FILL: usize = WIDTH - SPARE;
 /// A node's memory grows by room for so many, so that a half-empty node wastes little.
-const SPARE: usize = 4;
+const SPARE: usize = 3;
 
 /// Two revisions of a record; a subtree knows an upper bound of each.
 pub(crate) type Marks = [i64; 2];
+/// Below all others.
+const ANY: Marks = [i64::MIN; 2];
 
 pub(crate) trait Record: Clone {
     type Key: Clone + Debug;
@@ -34,6 +36,17 @@ impl<K: Clone + Debug, V: Clone> Record for (K, V) {
 
     fn key(&self) -> K {
         self.0.clone()
+    }
+}
+
+/// A record that can lend its key.
+pub(crate) trait Keyed: Record {
+    fn key_ref(&self) -> &Self::Key;
+}
+
+impl<K: Clone + Debug, V: Clone> Keyed for (K, V) {
+    fn key_ref(&self) -> &K {
+        &self.0
     }
 }
 
@@ -82,16 +95,16 @@ impl<T: Record> FromIterator<T> for Tree<T> {
     }
 }
 
-impl<K: Clone + Debug, V: Clone> Tree<(K, V)> {
+impl<T: Keyed> Tree<T> {
     /// How many records lie before a point in the order of the keys, and the last of them.
-    pub(crate) fn seek(&self, is_before: impl Fn(&K) -> bool) -> (usize, Option<&(K, V)>) {
-        self.seek_by(&is_before, |(key, _)| is_before(key))
+    pub(crate) fn seek(&self, is_before: impl Fn(&T::Key) -> bool) -> (usize, Option<&T>) {
+        self.seek_by(&is_before, |it| is_before(it.key_ref()))
     }
 
     /// The same without the count.
-    pub(crate) fn last_before(&self, is_before: impl Fn(&K) -> bool) -> Option<&(K, V)> {
+    pub(crate) fn last_before(&self, is_before: impl Fn(&T::Key) -> bool) -> Option<&T> {
         let leaf = self.descend(&is_before, |_| {});
-        leaf.get(leaf.partition_point(|(key, _)| is_before(key)).checked_sub(1)?)
+        leaf.get(leaf.partition_point(|it| is_before(it.key_ref())).checked_sub(1)?)
     }
 }
 
@@ -137,11 +150,15 @@ impl<T: Record> Tree<T> {
     }
 
     pub(crate) fn range(&self, positions: Range<usize>) -> Iter<'_, T> {
-        self.marked(positions, [i64::MIN; 2])
+        self.marked(positions, ANY)
     }
 
     /// Only the records both of whose marks are above these.
     pub(crate) fn marked(&self, rest: Range<usize>, above: Marks) -> Iter<'_, T> {
+        if let Some(Node::Leaf(all)) = self.0.as_ref().map(|root| &*root.node) {
+            let front = all.get(rest.start..rest.end.min(all.len())).unwrap_or_default().iter();
+            return Iter { root: self.0.as_ref(), rest: 0..0, above, front, back: [].iter() };
+        }
         Iter { root: self.0.as_ref(), rest, above, front: [].iter(), back: [].iter() }
     }
 
@@ -155,10 +172,11 @@ impl<T: Record> Tree<T> {
         }
     }
 
-    /// The new record has the key and the marks of the old one, which is returned.
+    /// The new record has the key of the old one, which is returned.
     pub(crate) fn replace(&mut self, mut position: usize, record: T) -> Option<T> {
         let mut subtree = self.0.as_mut()?;
         loop {
+            subtree.marks = highest(subtree.marks, record.marks());
             match Arc::make_mut(&mut subtree.node) {
                 Node::Leaf(records) => {
                     return Some(mem::replace(records.get_mut(position)?, record));
@@ -317,7 +335,7 @@ impl<'a, T: Record> Iterator for Iter<'a, T> {
     type Item = &'a T;
 
     fn next(&mut self) -> Option<&'a T> {
-        let is_wanted = |record: &&T| is_above(record.marks(), self.above);
+        let is_wanted = |record: &&T| self.above == ANY || is_above(record.marks(), self.above);
         loop {
             if let Some(record) = self.front.find(is_wanted) {
                 return Some(record);
@@ -332,7 +350,7 @@ impl<'a, T: Record> Iterator for Iter<'a, T> {
 
 impl<'a, T: Record> DoubleEndedIterator for Iter<'a, T> {
     fn next_back(&mut self) -> Option<&'a T> {
-        let is_wanted = |record: &&T| is_above(record.marks(), self.above);
+        let is_wanted = |record: &&T| self.above == ANY || is_above(record.marks(), self.above);
         loop {
             if let Some(record) = self.back.rfind(is_wanted) {
                 return Some(record);
@@ -368,13 +386,15 @@ fn locate<T: Record>(children: &[Subtree<T>], position: &mut usize) -> usize {
 }
 
 fn insert_or_split<U>(parts: &mut Vec<U>, at: usize, part: U) -> Option<Vec<U>> {
-    let split = if at >= FILL { FILL } else { WIDTH / 2 };
+    // Ascending inserts before a later key then go on at the end of a node, and fill it.
+    let split = at.clamp(WIDTH / 2, FILL);
     let mut right = (parts.len() >= WIDTH).then(|| parts.split_off(split));
     if right.is_some() {
         // Allocators keep the whole block when they are asked to shrink it by half or less.
         *parts = with_room(split, parts.drain(..));
     }
-    let (into, at) = right.as_mut().zip(at.checked_sub(split)).unwrap_or((parts, at));
+    let within_right = at.checked_sub(FILL);
+    let (into, at) = right.as_mut().zip(within_right).unwrap_or((parts, at));
     if into.len() == into.capacity() {
         into.reserve_exact(SPARE.min(WIDTH.saturating_sub(into.len())));
     }

@@ -6,10 +6,13 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use super::command::KeyRange;
-use super::record::{Change, ChangeId, KeyRevision};
+use super::record::{Change, ChangeId, Entry, KeyRevision};
 use crate::digest::Hashed;
 use crate::octets::Octets;
-use crate::tree::{Marks, Record, Tree};
+use crate::tree::{Iter, Marks, Record, Tree};
+
+/// Of a key that is overwritten again and again, one version in so many is indexed.
+pub(super) const INDEXED_EVERY: u8 = 16;
 
 pub(super) type Logged = (ChangeId, Hashed<Arc<Change>>);
 
@@ -17,7 +20,7 @@ pub(super) type Logged = (ChangeId, Hashed<Arc<Change>>);
 #[derive(Debug, Clone, Default)]
 pub struct ChangeLog(pub(super) Tree<Logged>);
 
-/// The same changes by key, and then in order.
+/// Those of them for which [`is_indexed`] holds, by key and then in order.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ChangeIndex(pub(super) Tree<Indexed>);
 
@@ -56,6 +59,15 @@ impl Indexed {
     }
 }
 
+/// To index every put took a quarter of apply's time. One that overwrites a key at the start of its
+/// write can do without: the entry that it made names its revision, by which the log finds it.
+pub(super) fn is_indexed(at: ChangeId, change: &Change) -> bool {
+    let (Some(before), Some(after)) = (&change.before, &change.after) else { return true };
+    at.order > 0
+        || before.modified >= at.revision
+        || after.version.cast_unsigned().is_multiple_of(INDEXED_EVERY.into())
+}
+
 /// From changes that are in order.
 impl FromIterator<(ChangeId, Arc<Change>)> for ChangeLog {
     fn from_iter<I: IntoIterator<Item = (ChangeId, Arc<Change>)>>(changes: I) -> Self {
@@ -83,6 +95,27 @@ impl ChangeLog {
         revision: KeyRevision,
     ) -> impl DoubleEndedIterator<Item = (&ChangeId, &Arc<Change>)> {
         self.range(self.position(revision)..self.0.len())
+    }
+
+    /// The puts that led to this entry of a key since its last indexed change, newest first.
+    pub(super) fn unindexed<'a>(
+        &'a self,
+        key: &Octets,
+        mut entry: Option<&'a Arc<Entry>>,
+        since: KeyRevision,
+    ) -> impl Iterator<Item = (ChangeId, &'a Arc<Change>)> {
+        core::iter::from_fn(move || {
+            let made = entry.take().filter(|it| it.modified >= since)?;
+            let wanted = ChangeId { revision: made.modified, order: 0 };
+            let (at, Hashed { value: change, .. }) = self.0.last_before(|at| *at <= wanted)?;
+            let has_made_it = *at == wanted
+                && change.key == *key
+                && change.after.as_ref().is_some_and(|after| after.version == made.version);
+            (has_made_it && !is_indexed(wanted, change)).then(|| {
+                entry = change.before.as_ref();
+                (wanted, change)
+            })
+        })
     }
 
     pub(crate) fn last(&self, count: usize) -> impl Iterator<Item = (ChangeId, Arc<Change>)> {
@@ -120,7 +153,8 @@ impl ChangeLog {
 impl ChangeIndex {
     pub(super) fn of(log: &ChangeLog) -> Self {
         let index = |(at, change): (&ChangeId, &Arc<Change>)| Indexed::new(*at, Arc::clone(change));
-        let mut all: Vec<Indexed> = log.iter().map(index).collect();
+        let mut all: Vec<Indexed> =
+            log.iter().filter(|(at, it)| is_indexed(**at, it)).map(index).collect();
         all.sort_by(|one, other| (&one.change.key, one.at()).cmp(&(&other.change.key, other.at())));
         Self(all.into_iter().collect())
     }
@@ -128,6 +162,11 @@ impl ChangeIndex {
     pub(super) fn positions(&self, keys: &KeyRange) -> Range<usize> {
         let start = self.count_before(|key, _| *key < keys.key);
         start..self.count_before(|key, _| keys.reaches(key)).max(start)
+    }
+
+    /// Those at these positions from a revision on.
+    pub(super) fn since(&self, positions: Range<usize>, since: KeyRevision) -> Iter<'_, Indexed> {
+        self.0.marked(positions, [since.0.saturating_sub(1), i64::MIN])
     }
 
     /// Removes what is older than `oldest` from these positions; returns the one that follows.
@@ -156,7 +195,7 @@ impl ChangeIndex {
         self.0.seek_by(|(key, at)| is_before(key, *at), |it| is_before(&it.change.key, it.at())).0
     }
 
-    /// The first change of a key after a revision.
+    /// The first indexed change of a key after a revision.
     pub(super) fn first_after(&self, key: &Octets, revision: KeyRevision) -> Option<&Change> {
         let start = self.position(key, ChangeId { revision: revision.next(), order: 0 });
         let found = self.0.range(start..self.0.len()).next()?;

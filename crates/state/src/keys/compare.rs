@@ -7,7 +7,7 @@ use core::ops::Range;
 
 use super::command::{Compare, Operand, Relation, Transaction};
 use super::record::Entry;
-use super::tables::Keys;
+use super::tables::{Keys, Present};
 
 /// Version, creation, last change, lease and value.
 const FIELDS: usize = 5;
@@ -85,9 +85,9 @@ impl<'a> Survey<'a> {
         if fields.is_empty() {
             return;
         }
-        for (_, entry) in keys.entries.range(stretch) {
+        for Present(_, entry) in keys.entries.range(stretch) {
             for (field, extremes) in &mut fields {
-                let found = measure(&entry.value, *field);
+                let found = measure(entry, *field);
                 let [least, most] = extremes.get_or_insert([found; 2]);
                 (*least, *most) = (found.min(*least), found.max(*most));
                 if let Some(stretches) = self.unwanted.get_mut(&(*field, found)) {

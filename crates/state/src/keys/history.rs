@@ -3,20 +3,21 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::ops::Range;
 
-use super::changes::{ChangeIndex, ChangeLog, Indexed, Logged};
+use super::changes::{ChangeIndex, ChangeLog, Indexed, Logged, is_indexed};
 use super::record::{Change, ChangeId, Entry, KeyRevision};
 use super::tables::size;
 use crate::digest::{Sum, Table};
 use crate::octets::Octets;
 use crate::tree::Iter;
 
-/// What a change takes in memory beyond [`size`]: it is in two trees.
+/// What a change takes in memory beyond [`size`]: it may be in two trees.
 pub(crate) const INDEXED_BYTES: u64 = 256;
-/// For so many bytes that are forgotten, one record of the index is swept. A round then takes no
+/// For so many indexed bytes that are forgotten, one record is swept. A round then takes no
 /// longer than forgetting a tenth of a lean history, which bounds what stays in memory meanwhile.
 const BYTES_PER_SWEPT: u64 = 32;
+/// Such a change counts even if it is not indexed: the one before it may be, and holds its value.
+const LARGE_BYTES: u64 = 1_024;
 const SWEPT_MIN: usize = 256;
 
 /// A change in the lean format: what the key held before, and whether it exists afterwards. What it
@@ -62,14 +63,14 @@ impl History {
             in_order.push((at, Arc::clone(&change)));
             Some(Indexed::new(at, change))
         });
-        let index = ChangeIndex(indexed.collect());
+        let index = ChangeIndex(indexed.filter(|it| is_indexed(it.at(), &it.change)).collect());
         in_order.sort_by_key(|(at, _)| *at);
         let log = in_order.into_iter().collect();
         Self { index, log, is_lean: true, ..Self::default() }.counted()
     }
 
     pub(super) fn counted(self) -> Self {
-        let sizes = self.by_key().map(|indexed| self.size(&indexed.change));
+        let sizes = self.log.iter().map(|(_, change)| self.size(change));
         Self { bytes: sizes.fold(0, u64::saturating_add), ..self }
     }
 
@@ -97,22 +98,28 @@ impl History {
             sum.add_hashed(Table::KeyChanges, at, Arc::clone(&change))
         };
         self.log.0.insert(position, (at, hashed));
-        self.index.0.insert(self.index.position(&change.key, at), Indexed::new(at, change));
+        if is_indexed(at, &change) {
+            self.index.0.insert(self.index.position(&change.key, at), Indexed::new(at, change));
+        }
     }
 
     pub(super) fn forget_before(&mut self, sum: &mut Sum, revision: KeyRevision) {
-        let (count, bytes) = (self.log.position(revision), self.bytes);
-        for logged @ (_, change) in self.log.0.range(0..count) {
+        let (count, mut indexed_bytes) = (self.log.position(revision), 0_u64);
+        for logged @ (at, change) in self.log.0.range(0..count) {
             self.take(sum, logged);
-            self.bytes = self.bytes.saturating_sub(self.size(&change.value));
+            let bytes = self.size(&change.value);
+            self.bytes = self.bytes.saturating_sub(bytes);
+            if is_indexed(*at, &change.value) || bytes > LARGE_BYTES {
+                indexed_bytes = indexed_bytes.saturating_add(bytes);
+            }
         }
         // Beyond this share it is cheaper to build the index anew.
         let is_bulk = count > self.log.0.len() / 8;
         self.log.0.remove(0..count);
-        let more = usize::try_from(bytes.saturating_sub(self.bytes) / BYTES_PER_SWEPT);
+        let more = usize::try_from(indexed_bytes / BYTES_PER_SWEPT);
         let (start, due) = (self.sweep.0, self.sweep.1.saturating_add(more.unwrap_or(usize::MAX)));
         self.sweep = if is_bulk {
-            self.index.0 = self.by_key().cloned().collect();
+            self.index.0 = self.indexed().cloned().collect();
             (0, 0)
         } else if due >= self.index.0.len() {
             (self.index.sweep(0..due, self.oldest()), 0)
@@ -125,18 +132,28 @@ impl History {
         };
     }
 
-    fn oldest(&self) -> KeyRevision {
+    pub(super) fn oldest(&self) -> KeyRevision {
         self.log.iter().next().map_or(KeyRevision(i64::MAX), |(at, _)| at.revision)
     }
 
-    /// The changes of the log, by key.
-    pub(super) fn by_key(&self) -> Iter<'_, Indexed> {
-        self.indexed(0..self.index.0.len(), KeyRevision(0))
+    /// All changes by key, and then in order.
+    pub(super) fn by_key(&self) -> impl Iterator<Item = (ChangeId, &Change)> {
+        let others = self.log.iter().filter(|(at, change)| !is_indexed(**at, change));
+        let mut others = Vec::from_iter(others.map(|(at, it)| (&*it.key, at.revision, &**it)));
+        others.sort_by_key(|(key, ..)| *key);
+        let others =
+            others.into_iter().map(|(_, revision, it)| (ChangeId { revision, order: 0 }, it));
+        let (mut others, mut indexed) = (others.peekable(), self.indexed().peekable());
+        core::iter::from_fn(move || {
+            let next = indexed.peek().map(|it| (&it.change.key, it.at()));
+            let earlier = others.next_if(|(at, it)| next.is_none_or(|next| (&it.key, *at) < next));
+            earlier.or_else(|| indexed.next().map(|it| (it.at(), &*it.change)))
+        })
     }
 
-    /// Those of them at these positions of the index, from a revision on.
-    pub(super) fn indexed(&self, positions: Range<usize>, since: KeyRevision) -> Iter<'_, Indexed> {
-        self.index.0.marked(positions, [since.max(self.oldest()).0.saturating_sub(1), i64::MIN])
+    /// What the index has of the log.
+    pub(super) fn indexed(&self) -> Iter<'_, Indexed> {
+        self.index.since(0..self.index.0.len(), self.oldest())
     }
 
     /// Lets go of what the oldest write has replaced or deleted, which nobody can read any more.
@@ -180,7 +197,13 @@ impl History {
 
     /// None until it is lean.
     pub(super) fn lean_records(&self) -> impl Iterator<Item = LeanRef<'_>> {
-        self.by_key().take_while(|_| self.is_lean).map(|it| lean(it.at(), &it.change))
+        self.log.iter().take_while(|_| self.is_lean).map(|(at, change)| lean(*at, change))
+    }
+
+    /// The same in the order of a snapshot.
+    pub(super) fn lean_by_key(&self) -> impl Iterator<Item = LeanRef<'_>> {
+        let sorted = self.is_lean.then(|| self.by_key());
+        sorted.into_iter().flatten().map(|(at, change)| lean(at, change))
     }
 }
 

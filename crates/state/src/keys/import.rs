@@ -154,7 +154,7 @@ impl Keys {
     /// The greatest key.
     #[must_use]
     pub fn last_key(&self) -> Option<&Octets> {
-        self.entries.last_before(|_| true).map(|(key, _)| key)
+        self.entries.last_before(|_| true).map(|last| &last.0)
     }
 }
 

@@ -65,7 +65,7 @@ fn leases_of_keys_exist(state: &State, out: &mut Vec<String>) {
 fn the_last_change_is_what_there_is(state: &State, out: &mut Vec<String>) {
     let keys = state.keys();
     let mut entries = keys.entries().peekable();
-    let mut changes = keys.history.by_key().map(|it| &it.change).peekable();
+    let mut changes = keys.history.by_key().map(|(_, change)| change).peekable();
     while let Some(change) = changes.next() {
         let key = &change.key;
         if let Some(next) = changes.peek().filter(|next| next.key == *key) {

@@ -19,6 +19,7 @@ mod invariants;
 mod lease;
 pub mod milvus;
 mod noting;
+mod past;
 mod protobuf;
 mod quota;
 mod range;

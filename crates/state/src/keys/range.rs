@@ -7,11 +7,11 @@ use core::iter;
 use core::ops::Range;
 
 use super::answer::{Pair, RangeAnswer};
-use super::changes::{ChangeIndex, ChangeLog, Indexed};
+use super::changes::{ChangeIndex, ChangeLog, INDEXED_EVERY, Indexed};
 use super::command::{Field, KeyRange, Order, RangeQuery};
-use super::record::{Entry, KeyRevision};
+use super::record::{Change, ChangeId, Entry, KeyRevision};
 use super::reject::KeysRejection;
-use super::tables::{Entries, Keys};
+use super::tables::{Entries, Keys, Present};
 use crate::octets::Octets;
 use crate::tree::Iter;
 
@@ -25,7 +25,8 @@ pub struct Scan {
     revision: KeyRevision,
     entries: Entries,
     positions: Range<usize>,
-    /// Empty for a read of the present.
+    /// Empty for a read of the present, as is the index.
+    log: ChangeLog,
     index: ChangeIndex,
     index_positions: Range<usize>,
     later_changes: usize,
@@ -45,17 +46,6 @@ impl Keys {
     pub fn scan(&self, query: &RangeQuery) -> Result<Scan, KeysRejection> {
         self.check_range(query)?;
         Ok(self.scan_checked(query))
-    }
-
-    /// The changes of these keys from a revision on; none: there are more than `max`.
-    #[must_use]
-    pub fn changes_of(&self, keys: &KeyRange, since: KeyRevision, max: usize) -> Option<ChangeLog> {
-        let found = self.history.indexed(self.history.index.positions(keys), since);
-        let mut found: Vec<&Indexed> = found.take(max.saturating_add(1)).collect();
-        (found.len() <= max).then(|| {
-            found.sort_by_key(|it| it.at());
-            found.into_iter().map(|it| (it.at(), Arc::clone(&it.change))).collect()
-        })
     }
 
     /// How many of these keys there are.
@@ -80,9 +70,8 @@ impl Keys {
     }
 
     pub(super) fn scan_checked(&self, query: &RangeQuery) -> Scan {
-        let (index, later_changes) = if query.revision > 0 {
-            let later = self.history.log.count_since(KeyRevision(query.revision).next());
-            (self.history.index.clone(), later)
+        let (index, log) = if query.revision > 0 && query.revision < self.revision().0 {
+            (self.history.index.clone(), self.history.log.clone())
         } else {
             Default::default()
         };
@@ -93,19 +82,20 @@ impl Keys {
             positions: self.positions(&query.keys),
             index_positions: index.positions(&query.keys),
             index,
-            later_changes,
+            later_changes: log.count_since(KeyRevision(query.revision).next()),
+            log,
         }
     }
 
     /// Keys of a range, ascending.
     pub(super) fn of_range(&self, keys: &KeyRange) -> impl Iterator<Item = Found<'_>> {
-        self.entries.range(self.positions(keys)).map(|(key, entry)| (key, &entry.value))
+        self.entries.range(self.positions(keys)).map(Present::found)
     }
 
     pub(super) fn positions(&self, keys: &KeyRange) -> Range<usize> {
         if keys.is_one() {
             let (end, last) = self.entries.seek(|key| *key <= keys.key);
-            return end.saturating_sub(last.is_some_and(|(key, _)| *key == keys.key).into())..end;
+            return end.saturating_sub(last.is_some_and(|it| it.0 == keys.key).into())..end;
         }
         let start = self.entries.seek(|key| *key < keys.key).0;
         start..self.entries.seek(|key| keys.reaches(key)).0.max(start)
@@ -134,22 +124,33 @@ impl Scan {
     /// How many records [`Self::collect`] looks at, at most.
     #[must_use]
     pub fn cost(&self) -> usize {
+        let walked = self.keys_max().saturating_mul(INDEXED_EVERY.into()).min(self.later_changes);
+        self.keys_max().saturating_add(walked)
+    }
+
+    /// How many of those are keys.
+    #[must_use]
+    pub fn keys_max(&self) -> usize {
+        if self.query.keys.is_one() {
+            1
+        } else {
+            self.positions.len().min(self.wanted()).saturating_add(self.count_cost())
+        }
+    }
+
+    /// After how many keys the answer is known.
+    fn wanted(&self) -> usize {
         let query = &self.query;
-        let wanted = match query.sort_by {
+        match query.sort_by {
             _ if query.count_only => 0,
             Field::Key if query.modified == (0, 0) && query.created == (0, 0) => self.limit(),
             Field::Key | Field::Version | Field::Created | Field::Modified | Field::Value => {
                 usize::MAX
             }
-        };
-        if query.keys.is_one() {
-            1
-        } else {
-            self.positions.len().min(wanted).saturating_add(self.count_cost())
         }
     }
 
-    /// The same for [`Self::count`].
+    /// How many records [`Self::count`] looks at, at most.
     #[must_use]
     pub fn count_cost(&self) -> usize {
         self.index_positions.len().min(self.later_changes)
@@ -159,7 +160,7 @@ impl Scan {
     #[must_use]
     pub fn count(&self) -> usize {
         if self.query.keys.is_one() && self.later_changes > 0 {
-            return self.keys().flatten().count();
+            return self.keys(|_, _| {}).flatten().count();
         }
         let growth: isize = self.created_or_deleted().map(|it| isize::from(it.growth)).sum();
         self.positions.len().saturating_sub_signed(growth)
@@ -171,7 +172,9 @@ impl Scan {
         let passes = |(_, entry): &Found<'_>| {
             within(entry.modified, self.query.modified) && within(entry.created, self.query.created)
         };
-        self.keys().take_while(|_| !self.query.count_only).map(move |found| found.filter(passes))
+        self.keys(|_, _| {})
+            .take_while(|_| !self.query.count_only)
+            .map(move |found| found.filter(passes))
     }
 
     /// The whole answer.
@@ -196,11 +199,44 @@ impl Scan {
         RangeAnswer { revision: self.revision, pairs, more, count: self.count(), keys_only }
     }
 
-    /// Lets go of all keys outside its range, before it waits for a client.
+    /// Lets go of all keys outside its range, before it waits for a client. Afterwards
+    /// [`Self::steps`] is right only up to the first key beyond the limit.
     pub fn narrow(&mut self) {
         self.entries = self.entries.slice(self.positions.clone());
         self.index.0 = self.index.0.slice(self.index_positions.clone());
         (self.positions, self.index_positions) = (0..self.entries.len(), 0..self.index.0.len());
+        let written = [self.query.revision, i64::MIN];
+        let is_changed = self.later_changes > 0
+            && (self.index.0.marked(self.index_positions.clone(), written).next().is_some()
+                || self.entries.marked(self.positions.clone(), written).next().is_some());
+        let mut needed = Vec::new();
+        if is_changed {
+            let found = self.keys(|at, change| needed.push((at, Arc::clone(change)))).flatten();
+            found.take(self.wanted().saturating_add(1)).for_each(drop);
+        }
+        needed.sort_by_key(|(at, _)| *at);
+        self.log = needed.into_iter().collect();
+    }
+
+    /// How many records [`Self::narrow`] looks at, beside a few.
+    #[must_use]
+    pub fn narrow_cost(&self) -> usize {
+        if self.later_changes > 0 { self.cost() } else { 0 }
+    }
+
+    /// Of a key that has changed since the revision. `present` counts if no change is indexed.
+    fn held_then<'a>(
+        &'a self,
+        key: &Octets,
+        present: Option<&'a Arc<Entry>>,
+        mut walked: impl FnMut(ChangeId, &Arc<Change>),
+    ) -> Option<&'a Arc<Entry>> {
+        let wanted = KeyRevision(self.query.revision);
+        let later = self.index.first_after(key, wanted).map_or(present, |it| it.before.as_ref());
+        self.log.unindexed(key, later, wanted.next()).fold(later, |_, (at, change)| {
+            walked(at, change);
+            change.before.as_ref()
+        })
     }
 
     fn created_or_deleted(&self) -> Iter<'_, Indexed> {
@@ -208,7 +244,10 @@ impl Scan {
     }
 
     /// Whatever existed at the revision either exists now, or has been deleted since.
-    fn keys(&self) -> impl Iterator<Item = Option<Found<'_>>> {
+    fn keys(
+        &self,
+        mut walked: impl FnMut(ChangeId, &Arc<Change>),
+    ) -> impl Iterator<Item = Option<Found<'_>>> {
         let (query, wanted) = (&self.query, KeyRevision(self.query.revision));
         let descends = query.sort_by == Field::Key && query.order == Some(Order::Descending);
         let mut present = directed(self.entries.range(self.positions.clone()), descends).peekable();
@@ -217,14 +256,14 @@ impl Scan {
         let all = iter::from_fn(move || {
             let other = changed.peek().map(|it| &it.change.key);
             let is_first = |key: &Octets| other.is_none_or(|other| (key < other) != descends);
-            let (key, entry) = match present.next_if(|(key, _)| is_first(key)) {
-                Some((key, entry)) => (key, Some(&entry.value)),
+            let (key, entry) = match present.next_if(|it| is_first(&it.0)) {
+                Some(Present(key, entry)) => (key, Some(entry)),
                 None => (&changed.next()?.change.key, None),
             };
             let entry = match entry {
                 Some(entry) if wanted.0 <= 0 || entry.modified <= wanted => Some(entry),
                 _ if last.replace(key) == Some(key) => None,
-                _ => self.index.first_after(key, wanted).and_then(|change| change.before.as_ref()),
+                _ => self.held_then(key, entry, &mut walked),
             };
             Some(entry.map(|entry| (key, entry)))
         });

@@ -21,6 +21,10 @@ const AGED_STEP: usize = 8;
 /// The same for the first in a period, so that a quiet group gets its memory back too.
 const AGED_FIRST_STEP: usize = 4_096;
 
+/// A full history makes so much room at once, so that most puts need not trim it. Not one that is
+/// as small as those of released versions, which trim exactly.
+const ROOM_BYTES: u64 = 16 * 1024;
+
 /// The rules at one moment.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Retention {
@@ -50,8 +54,9 @@ impl Retention {
             return None;
         }
         let (young, least) = (self.first_young(keys), changes.saturating_sub(step));
+        let rules = if bytes > self.max_bytes { self.with_room() } else { self };
         keys.trimmed_while(|oldest, changes, bytes| {
-            self.drops(oldest < young && changes > least, changes, bytes)
+            rules.drops(oldest < young && changes > least, changes, bytes)
         })
     }
 
@@ -64,13 +69,18 @@ impl Retention {
     ) -> impl Iterator<Item = u64> {
         let young = Self { now_ms: self.now_ms.max(now.0), ..self }.first_young(keys);
         let going = keys.oldest_while(move |oldest, changes, bytes| {
-            self.drops(
+            self.with_room().drops(
                 oldest < young,
                 changes.saturating_add(more),
                 bytes.saturating_add(more_bytes),
             )
         });
         going.map(|(_, bytes)| bytes)
+    }
+
+    const fn with_room(self) -> Self {
+        let room = if self.max_bytes > limits::KEY_HISTORY_BYTES_MAX { ROOM_BYTES } else { 0 };
+        Self { max_bytes: self.max_bytes.saturating_sub(room), ..self }
     }
 
     const fn drops(self, is_old: bool, changes: usize, bytes: u64) -> bool {

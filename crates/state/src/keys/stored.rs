@@ -10,7 +10,7 @@ use super::diary::{Note, NoteId};
 use super::history::{History, LeanChange};
 use super::range::Found;
 use super::record::{Change, ChangeId, Entry, Lease, LeaseId};
-use super::tables::{Counter, Derived, Keys};
+use super::tables::{Counter, Derived, Keys, Present};
 use crate::codec::CodecError;
 use crate::digest::{Sum, Table};
 use crate::level;
@@ -47,7 +47,7 @@ impl Keys {
             History::of_lean(records.lean_changes, &records.entries)
         };
         let mut keys = Self {
-            entries: records.entries.into_iter().map(|(key, entry)| (key, entry.into())).collect(),
+            entries: records.entries.into_iter().map(|(key, entry)| Present(key, entry)).collect(),
             history,
             leases: crate::maps::from_sorted(records.leases),
             counters: FromSorted::from_sorted(
@@ -65,7 +65,7 @@ impl Keys {
         let history = &self.history;
         self.derived == self.derived_of_records()
             && history.bytes == history.clone().counted().bytes
-            && history.by_key().eq(ChangeIndex::of(&history.log).0.iter())
+            && history.indexed().eq(ChangeIndex::of(&history.log).0.iter())
     }
 
     fn derived_of_records(&self) -> Derived {
@@ -80,7 +80,7 @@ impl Keys {
     }
 
     pub(super) fn entries(&self) -> impl Iterator<Item = Found<'_>> {
-        self.entries.iter().map(|(key, entry)| (key, &entry.value))
+        self.entries.iter().map(Present::found)
     }
 
     fn counters(&self) -> impl Iterator<Item = (Counter, u64)> {
@@ -117,7 +117,7 @@ impl Keys {
 
     /// Sections ascend by kind, and these are behind the users.
     pub(crate) fn write_last<E>(&self, out: &mut Out<'_, E>, sum: &mut Sum) -> Result<u64, E> {
-        snapshot::table(out, LEAN_CHANGES, sum, Table::KeyChanges, self.history.lean_records())?;
+        snapshot::table(out, LEAN_CHANGES, sum, Table::KeyChanges, self.history.lean_by_key())?;
         snapshot::table(out, NOTES, sum, Table::Notes, self.notes.iter())
     }
 

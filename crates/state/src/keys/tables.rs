@@ -17,7 +17,7 @@ use super::record::{Change, ChangeId, Entry, KeyRevision, Lease, LeaseId};
 use crate::DenseMap;
 use crate::digest::{Hashed, Sum, Table};
 use crate::octets::Octets;
-use crate::tree::Tree;
+use crate::tree::{Keyed, Marks, Record, Tree};
 
 /// What one record takes beside its bytes, about.
 const RECORD_BYTES: usize = 128;
@@ -49,7 +49,35 @@ pub enum Counter {
     Disconnected(LeaseId),
 }
 
-pub(super) type Entries = Tree<(Octets, Hashed<Arc<Entry>>)>;
+pub(super) type Entries = Tree<Present>;
+
+/// A key that exists. Its hash is not kept: that would take two thirds more memory here.
+#[derive(Debug, Clone)]
+pub(super) struct Present(pub(super) Octets, pub(super) Arc<Entry>);
+
+impl Present {
+    pub(super) const fn found(&self) -> (&Octets, &Arc<Entry>) {
+        (&self.0, &self.1)
+    }
+}
+
+impl Record for Present {
+    type Key = Octets;
+
+    fn key(&self) -> Octets {
+        self.0.clone()
+    }
+
+    fn marks(&self) -> Marks {
+        [self.1.modified.0, 0]
+    }
+}
+
+impl Keyed for Present {
+    fn key_ref(&self) -> &Octets {
+        &self.0
+    }
+}
 
 /// All records of the key space and what is derived from them.
 #[derive(Debug, Clone, Default)]
@@ -119,8 +147,8 @@ impl Keys {
     /// What a key holds.
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<&Arc<Entry>> {
-        let (found, entry) = self.entries.last_before(|other| **other <= *key)?;
-        (**found == *key).then_some(&entry.value)
+        let Present(found, entry) = self.entries.last_before(|other| **other <= *key)?;
+        (**found == *key).then_some(entry)
     }
 
     /// How many keys there are.
@@ -161,7 +189,7 @@ impl Keys {
         first: &[u8],
     ) -> impl Iterator<Item = (&'a Octets, &'a Arc<Entry>)> + use<'a> {
         let start = self.entries.seek(|key| **key < *first).0;
-        self.entries.range(start..self.len()).map(|(key, entry)| (key, &entry.value))
+        self.entries.range(start..self.len()).map(Present::found)
     }
 
     /// What writes after this revision did, in order.
@@ -170,13 +198,6 @@ impl Keys {
         revision: KeyRevision,
     ) -> impl DoubleEndedIterator<Item = (&ChangeId, &Arc<Change>)> {
         self.history.log.since(revision.next())
-    }
-
-    /// The kept changes of one key, in order.
-    pub fn history_of(&self, key: &[u8]) -> impl DoubleEndedIterator<Item = (ChangeId, &Change)> {
-        let index = &self.history.index;
-        let positions = index.positions(&super::command::KeyRange::one(key));
-        self.history.indexed(positions, KeyRevision(0)).map(|it| (it.at(), &*it.change))
     }
 
     /// All changes that are kept.
@@ -246,14 +267,15 @@ impl Keys {
         make: impl FnOnce(Option<&Entry>) -> Entry,
     ) -> Change {
         let (behind, last) = self.entries.seek(|other| other <= key);
-        let old = last.filter(|(other, _)| other == key);
-        let key = old.map_or(key, |(shared, _)| shared).clone();
-        let entry = Arc::new(make(old.map(|(_, old)| &*old.value)));
-        let new = (key.clone(), sum.add_hashed(Table::KeyEntries, &key, Arc::clone(&entry)));
-        let before = if let Some((_, old)) = old {
-            sum.take_hashed(Table::KeyEntries, &key, old);
-            self.derived.entry(&key, &old.value, false);
-            self.entries.replace(behind.saturating_sub(1), new).map(|(_, old)| old.value)
+        let old = last.filter(|Present(other, _)| other == key);
+        let key = old.map_or(key, |Present(shared, _)| shared).clone();
+        let entry = Arc::new(make(old.map(|Present(_, old)| &**old)));
+        sum.add(Table::KeyEntries, &(&key, &entry));
+        let new = Present(key.clone(), Arc::clone(&entry));
+        let before = if let Some(Present(_, old)) = old {
+            sum.take(Table::KeyEntries, &(&key, old));
+            self.derived.entry(&key, old, false);
+            self.entries.replace(behind.saturating_sub(1), new).map(|Present(_, old)| old)
         } else {
             self.entries.insert(behind, new);
             None
@@ -268,10 +290,10 @@ impl Keys {
         while let Some(rest @ [first, ..]) = keys.get(changes.len()..) {
             let start = self.entries.seek(|key| key < first).0;
             let (run, mut end) = (self.entries.range(start..self.len()).zip(rest), start);
-            for ((key, old), _) in run.take_while(|((key, _), wanted)| key == *wanted) {
-                sum.take_hashed(Table::KeyEntries, key, old);
-                self.derived.entry(key, &old.value, false);
-                let before = Some(Arc::clone(&old.value));
+            for (Present(key, old), _) in run.take_while(|(it, wanted)| it.0 == **wanted) {
+                sum.take(Table::KeyEntries, &(key, old));
+                self.derived.entry(key, old, false);
+                let before = Some(Arc::clone(old));
                 changes.push(Change { key: key.clone(), before, after: None });
                 end = end.saturating_add(1);
             }

@@ -278,3 +278,32 @@ fn what_the_history_has_forgotten_is_never_seen_and_soon_freed() {
         assert!(state.keys().kept_from().0 > 5_000);
     }
 }
+
+#[test]
+fn a_waiting_read_of_the_past_keeps_no_changes_of_other_keys() {
+    let (mut state, mut others) = (raised(state()), Vec::new());
+    for _ in 0..2_000 {
+        accept(&mut state, 0, put("read", vec![1]));
+        accept(&mut state, 0, put("other", vec![1]));
+        others.push(std::sync::Arc::downgrade(state.keys().get(b"other").unwrap()));
+    }
+    let query = RangeQuery { keys: KeyRange::one(b"read"), revision: 6, ..RangeQuery::default() };
+    let mut scan = state.keys().scan(&query).unwrap();
+    scan.narrow();
+    drop(state);
+    assert_eq!(scan.collect().pairs[0].entry.version, 3);
+    assert!(others.iter().all(|it| it.strong_count() == 0));
+}
+
+#[test]
+fn a_large_value_is_freed_when_the_put_that_replaced_it_is_forgotten() {
+    let mut state = raised(state());
+    accept(&mut state, 0, put("z", vec![1; 1 << 20]));
+    let large = std::sync::Arc::downgrade(state.keys().get(b"z").unwrap());
+    accept(&mut state, 0, put("z", vec![1]));
+    for number in 0..2_000 {
+        accept(&mut state, 0, put(&number.to_string(), vec![1]));
+    }
+    accept(&mut state, 0, Command::Keys(KeysCommand::Compact { revision: KeyRevision(5) }));
+    assert_eq!(large.strong_count(), 0);
+}

@@ -334,6 +334,60 @@ fn it_does_so_with_thousands_of_keys_and_after_every_restore() {
     assert_eq!((check(&state), &present(state.keys())), (vec![], model.now()));
 }
 
+/// Most puts that come by themselves are in no index.
+#[test]
+fn it_does_so_for_keys_that_are_overwritten_again_and_again() {
+    for (count, level) in [(1, level::WHOLE_ETCD), (7, level::KEYS), (90, level::WHOLE_ETCD)] {
+        let (mut state, mut dice) = (State::new(1), Dice::new(count));
+        accept(&mut state, 0, Command::SetLevel { level });
+        let mut model = Model(Vec::from([All::new()]));
+        let key = |number: u64| Octets::from(format!("{number:02}").into_bytes());
+        for round in 1..3_000 {
+            let first = dice.below(count);
+            let put = |at| {
+                Operation::Put(Put { key: key(at), value: Some(key(round)), ..Put::default() })
+            };
+            let open =
+                Operation::Delete { keys: KeyRange { key: key(first), end: vec![0].into() } };
+            let success = match dice.below(200) {
+                0 if level > level::KEYS => vec![put(first), open],
+                1 if level > level::KEYS => vec![open, put(first)],
+                0..5 => vec![Operation::Delete { keys: KeyRange::one(&key(first)) }],
+                5..15 => vec![put(first + 1), put(first)],
+                _ => vec![put(first)],
+            };
+            let transaction = Transaction { parts: vec![Part { success, ..Part::default() }] };
+            model.transact(&transaction);
+            apply(&mut state, 0, Command::Keys(KeysCommand::Transact(transaction)));
+            if !dice.once_in(6) {
+                continue;
+            }
+            let (keys, one) = (state.keys(), key(dice.below(count)));
+            let kept = Vec::from_iter(keys.kept_from().0.max(1)..=keys.revision().0);
+            let revision = KeyRevision(dice.pick(&kept).unwrap());
+            for range in [KeyRange::one(&one), KeyRange { key: one.clone(), end: key(80) }] {
+                let other = query(keys.revision(), &mut dice);
+                let query = RangeQuery { keys: range.clone(), revision: revision.0, ..other };
+                let mut scan = keys.scan(&query).unwrap();
+                assert_eq!(scan.collect(), model.read(&query), "{query:?}");
+                scan.narrow();
+                assert_eq!(scan.collect(), model.read(&query), "{query:?}");
+                let walked = keys.changes().since(revision).filter(|it| range.contains(&it.1.key));
+                assert!(walked.eq(keys.changes_of(&range, revision, usize::MAX).unwrap().iter()));
+            }
+            let walked = keys.changes().iter().rev().filter(|it| it.1.key == one);
+            assert!(walked.map(|it| *it.0).eq(keys.history_of(&one).rev().map(|it| it.0)));
+            if round > 2_000 && dice.once_in(20) {
+                apply(&mut state, 0, Command::Keys(KeysCommand::Compact { revision }));
+                assert_eq!(check(&state), []);
+            }
+            if dice.once_in(60) {
+                state = restore(&sections(&state)).unwrap();
+            }
+        }
+    }
+}
+
 /// Numbers of leases that clients choose and those that the state chooses do not meet.
 #[test]
 fn a_chosen_number_is_no_other_lease() {
