@@ -62,10 +62,7 @@ pub async fn ask(
     Timeouts { leader, answer, applied }: Timeouts,
 ) -> Result<Answer, Error> {
     let (asked, patience) = (Asked { call: Some(call), actor }, raft::Patience { leader, answer });
-    let answered = match here(core, &asked, answer).await {
-        Some(answered) => answered?,
-        None => Box::pin(encoded(core, asked, patience)).await?,
-    };
+    let answered = encoded(core, asked, patience).await?;
     // It is committed: a member that lags answers late rather than with an error.
     let _ = core.views.at_index(answered.index, applied).await;
     match answered.answer.ok_or_else(unreadable)? {
@@ -79,18 +76,6 @@ pub async fn ask(
 /// Whether it is a transaction, whose answer is small from level 7.
 const fn is_transaction(asked: &Asked) -> bool {
     matches!(asked.call, Some(Call::Transaction(_) | Call::FollowedTransaction(_)))
-}
-
-/// The leader does not encode a transaction for itself. None: nothing was done.
-async fn here(core: &Core, asked: &Asked, wait: Duration) -> Option<Result<Answered, AskError>> {
-    let term = core.leading().filter(|_| is_transaction(asked))?;
-    Some(match tokio::time::timeout(wait, answer_in(core, term, asked)).await {
-        Ok(Ok(answered)) => Ok(answered),
-        Ok(Err(AnswerError::NotReady(_))) => return None,
-        Ok(Err(AnswerError::Refused(detail))) => Err(AskError::Refused(detail)),
-        Ok(Err(AnswerError::Unknown(detail))) => Err(AskError::Unknown(detail)),
-        Err(_) => Err(AskError::Unknown(String::from("no answer in time"))),
-    })
 }
 
 async fn encoded(
@@ -226,15 +211,7 @@ pub(crate) fn answerer(core: Arc<Core>) -> raft::Answerer {
 async fn answer(core: &Core, asked: Bytes) -> Result<Answered, AnswerError> {
     let asked = Asked::decode(asked).map_err(|_| unknown_call())?;
     let term = core.leader_term().await.map_err(|why| AnswerError::NotReady(why.to_string()))?;
-    answer_in(core, term, &asked).await
-}
-
-async fn answer_in(
-    core: &Core,
-    term: Arc<LeaderTerm>,
-    asked: &Asked,
-) -> Result<Answered, AnswerError> {
-    let (call, actor) = (asked.call.as_ref().ok_or_else(unknown_call)?, asked.actor.clone());
+    let (call, actor) = (asked.call.as_ref().ok_or_else(unknown_call)?, asked.actor);
     let (index, answer) = match (Forwarded { core, term, actor }).carry_out(call).await {
         Ok(answered) => answered,
         Err(Failed::Refused(status)) => {

@@ -109,7 +109,19 @@ impl Proposer {
     /// [`ProposeError::Overloaded`] when too many wait; else what the raft crate says. After
     /// [`ProposeError::Unknown`] the commands may still take effect.
     pub async fn write(&self, requests: Vec<Request>) -> Result<Done, ProposeError> {
-        let done = tokio::time::timeout(limits::WRITE_WAIT_MAX, self.submit(requests)).await;
+        self.write_within(limits::WRITE_WAIT_MAX, requests).await
+    }
+
+    /// The same with another time limit.
+    ///
+    /// # Errors
+    /// See [`Self::write`].
+    pub async fn write_within(
+        &self,
+        wait: Duration,
+        requests: Vec<Request>,
+    ) -> Result<Done, ProposeError> {
+        let done = tokio::time::timeout(wait, self.submit(requests)).await;
         done.unwrap_or(Err(ProposeError::Unknown))
     }
 

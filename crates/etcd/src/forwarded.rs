@@ -2,8 +2,8 @@
 //! answers it.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use coordinator::Core;
@@ -18,10 +18,11 @@ use proto::etcdserverpb as pb;
 use proto::members::Position;
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
+use raft::{AskError, ProposeError};
 use state::command::{Command, Request};
 use state::ids::Text;
 use state::keys::KeysAnswer;
-use state::keys::command::KeysCommand;
+use state::keys::command::{KeysCommand, Transaction};
 use state::keys::record::{KeyRevision, LeaseId};
 use state::octets::Octets;
 use state::outcome::Outcome;
@@ -43,17 +44,54 @@ const WORTH_BYTES: usize = 1 << 20;
 
 /// Has the leader answer a call of the current caller, who waits about as long as with etcd.
 pub(crate) async fn ask(core: &Core, call: Call) -> Result<Answer, Status> {
-    let (asked, term) = (tokio::time::Instant::now(), core.views.now().term);
+    let unanswered = unanswered(core);
     let answer = forward::ask(core, caller::name().unwrap_or_default(), call, forward::USUAL).await;
     answer.map_err(|error| match error {
-        forward::Error::Unanswered(raft::AskError::Unknown(_))
+        forward::Error::Unanswered(error) => unanswered(error),
+        forward::Error::Refused(status) => status,
+    })
+}
+
+/// The leader proposes its own clients' transactions without that detour. None: nothing was done,
+/// because this member does not lead.
+pub(crate) async fn propose(
+    core: &Core,
+    transaction: Transaction,
+) -> Option<Result<Outcome, Status>> {
+    core.leading()?;
+    let (unanswered, actor) = (unanswered(core), actor(&caller::name().unwrap_or_default()));
+    let command = Command::Keys(KeysCommand::Transact(transaction));
+    let requests = vec![Request { actor, retry: None, command }];
+    Some(match core.proposer.write_within(forward::USUAL.answer, requests).await {
+        Ok(mut done) => done.outcomes.pop().ok_or_else(errors::timed_out),
+        Err(ProposeError::NotLeader { .. }) => return None,
+        Err(error @ (ProposeError::Unknown | ProposeError::Stopped)) => {
+            Err(unanswered(AskError::Unknown(error.to_string())))
+        }
+        Err(
+            error @ (ProposeError::Overloaded
+            | ProposeError::DiskLow
+            | ProposeError::TooLarge { .. }),
+        ) => Err(errors::proposed(&error)),
+    })
+}
+
+/// Words the failure of a call that begins now.
+fn unanswered(core: &Core) -> impl FnOnce(AskError) -> Status {
+    let (asked, term) = (tokio::time::Instant::now(), core.views.now().term);
+    move |error| match error {
+        AskError::Unknown(_)
             if asked.elapsed() >= forward::USUAL.answer && core.raft.place().term == term =>
         {
             errors::timed_out()
         }
-        forward::Error::Unanswered(error) => errors::asked(&error),
-        forward::Error::Refused(status) => status,
-    })
+        error => errors::asked(&error),
+    }
+}
+
+fn actor(name: &str) -> Text {
+    static UNKNOWN: LazyLock<Text> = LazyLock::new(|| Text::cut("etcd"));
+    if name.is_empty() { UNKNOWN.clone() } else { Text::cut(name) }
 }
 
 /// What the etcd service adds to the core.
@@ -206,8 +244,7 @@ pub(crate) async fn write(
     forwarded: &Forwarded<'_>,
     command: KeysCommand,
 ) -> Result<(Position, Outcome), Failed> {
-    let actor = Text::cut(if forwarded.actor.is_empty() { "etcd" } else { &forwarded.actor });
-    forwarded.write(actor, Command::Keys(command), errors::proposed).await
+    forwarded.write(actor(&forwarded.actor), Command::Keys(command), errors::proposed).await
 }
 
 /// Below level 7 the history always has the values that the last write deleted. On a full disk no

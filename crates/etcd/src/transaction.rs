@@ -23,9 +23,9 @@ use tokio::sync::broadcast::{self, error::RecvError};
 use tonic::Status;
 use tonic::codegen::http::Extensions;
 
-use crate::forwarded::ask;
+use crate::forwarded::{ask, propose};
 use crate::wire::Message;
-use crate::{Etcd, errors, request, response};
+use crate::{Etcd, errors, request, response, sizes};
 
 /// To compare a key costs the group about as much as to write so many bytes.
 const COMPARED_BYTES: usize = 16;
@@ -81,18 +81,29 @@ impl Etcd {
     }
 
     async fn carry_out(&self, asked: &pb::TxnRequest) -> Result<Done, Status> {
-        let transaction = request::checked(asked, &self.core.views.now().state)?;
+        let state = self.core.views.now().state;
+        let transaction = request::checked(asked, &state)?;
         if transaction.only_reads() {
-            return self.read(transaction, request::is_serializable(asked)).await.map(Done::Here);
+            drop(state);
+            let read = self.read(transaction, request::is_serializable(asked));
+            return Box::pin(read).await.map(Done::Here);
         }
-        let compared = compared(&transaction, &self.core.views.now().state);
+        let (compared, bytes_max) = (compared(&transaction, &state), sizes::request_bytes(&state));
+        drop(state);
         self.require(state::access::UserRole::Worker)?;
         self.admit_milvus(&transaction).await?;
-        drop(transaction);
-        if asked.encoded_len() > crate::sizes::request_bytes(&self.core.views.now().state) {
+        let bytes = asked.encoded_len();
+        if bytes > bytes_max {
             return Err(errors::too_large());
         }
-        let _turn = self.turns.for_write(asked.encoded_len() + compared * COMPARED_BYTES).await;
+        let _turn = self.turns.for_write(bytes + compared * COMPARED_BYTES).await;
+        match propose(&self.core, transaction).await {
+            Some(outcome) => outcome.map(Done::Here),
+            None => Box::pin(self.forward(asked)).await,
+        }
+    }
+
+    async fn forward(&self, asked: &pb::TxnRequest) -> Result<Done, Status> {
         let follows = request::steps(asked).any(request::returns_keys)
             && self.core.views.now().state.level() >= level::WHOLE_ETCD;
         let call = if follows { Call::FollowedTransaction } else { Call::Transaction };
