@@ -23,6 +23,8 @@ pub const ESTABLISH_AGAIN: Duration = Duration::from_millis(100);
 pub const HISTORY_RECORDS_MAX: usize = 32_768;
 /// What they may take in memory, in bytes, about: one record can hold ten thousand moves.
 pub const HISTORY_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// The same for records about keys, once they are in the files.
+pub const HISTORY_FILED_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Size at which an event file is closed and the next one begun, in bytes.
 pub const HISTORY_FILE_BYTES_MAX: u64 = 8 * 1024 * 1024;
 /// Event files kept.

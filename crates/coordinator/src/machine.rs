@@ -1,6 +1,7 @@
 //! The state as a machine of the raft crate: decode, apply, publish.
 //! No rule of the domain and no IO lives here. Called by the raft crate's applier only.
 
+use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -11,7 +12,6 @@ use raft::{
 };
 use state::command::{Command, Request};
 use state::epoch::{Term, Timestamp};
-use state::event::EventRecord;
 use state::keys::command::KeysCommand;
 use state::outcome::Outcome;
 use state::snapshot::DigestMismatch;
@@ -32,6 +32,8 @@ pub struct StateMachine {
     unpublished: Vec<(u64, Arc<Outcomes>)>,
     /// Whether all of their commands were transactions on keys.
     is_keys_only: bool,
+    /// The last body that was judged quick or not, and its commands: it is applied next.
+    judged: RefCell<Option<(Vec<u8>, Vec<Request>)>>,
     publisher: Publisher,
     history: Arc<History>,
     level: Arc<AtomicU32>,
@@ -45,6 +47,7 @@ impl StateMachine {
             state,
             unpublished: Vec::new(),
             is_keys_only: true,
+            judged: RefCell::default(),
             publisher,
             history,
             level: Arc::default(),
@@ -68,19 +71,19 @@ impl StateMachine {
         self.publisher.announce(Applied { entries, key_revision: self.state.keys().revision() });
     }
 
-    fn run(&mut self, index: u64, context: &Context, batch: &[Request]) -> Vec<Outcome> {
+    fn run(&mut self, index: u64, context: &Context, batch: Vec<Request>) -> Vec<Outcome> {
         let mut outcomes = Vec::with_capacity(batch.len());
         for request in batch {
             self.is_keys_only &= matches!(request.command, Command::Keys(KeysCommand::Transact(_)));
             let before = ends_sessions(&request.command).then(|| self.state.clone());
-            let outcome = self.state.apply(context, request);
-            if let Outcome::Accepted(receipt) = &outcome {
+            let mut outcome = self.state.apply(context, &request);
+            if let Outcome::Accepted(receipt) = &mut outcome {
                 if let Some(before) = before {
                     self.history.ended.note(&before, &receipt.record);
                 }
                 self.history.ended.note_rival(&receipt.record);
-                let record = EventRecord::for_readers(Arc::clone(&receipt.record));
-                self.history.push(index, record);
+                Arc::make_mut(&mut receipt.record).strip_for_readers();
+                self.history.push(index, Arc::clone(&receipt.record));
             }
             outcomes.push(outcome);
         }
@@ -125,11 +128,15 @@ const fn ends_sessions(command: &Command) -> bool {
 
 impl Machine for StateMachine {
     fn apply(&mut self, meta: &EntryMeta, body: &[u8]) -> Result<Reply, Fault> {
-        let (context, batch) = decode(meta, body)?;
+        let (context, batch) = match self.judged.get_mut().take_if(|(bytes, _)| bytes == body) {
+            Some((_, batch)) => (context_of(meta), batch),
+            None => decode(meta, body)?,
+        };
+        let count = batch.len();
         // Apply is total; should it panic all the same, every member would at this index.
-        let run = AssertUnwindSafe(|| self.run(meta.index, &context, &batch));
+        let run = AssertUnwindSafe(|| self.run(meta.index, &context, batch));
         let outcomes = catch_unwind(run).map_err(|_| {
-            let detail = format!("while applying {} commands", batch.len());
+            let detail = format!("while applying {count} commands");
             Fault::Panicked { index: meta.index, detail }
         })?;
         let outcomes = Arc::new(Outcomes(outcomes));
@@ -138,8 +145,10 @@ impl Machine for StateMachine {
     }
 
     fn is_quick(&self, stamp_ms: u64, body: &[u8]) -> bool {
-        let batch = state::codec::decode_batch(body);
-        batch.is_ok_and(|batch| self.state.is_quick(Timestamp(stamp_ms), &batch))
+        let Ok(batch) = state::codec::decode_batch(body) else { return false };
+        let is_quick = self.state.is_quick(Timestamp(stamp_ms), &batch);
+        self.judged.replace(Some((body.to_vec(), batch)));
+        is_quick
     }
 
     fn applied(&mut self, index: u64, term: u64) {
@@ -184,7 +193,11 @@ impl Machine for StateMachine {
 pub(crate) fn decode(meta: &EntryMeta, body: &[u8]) -> Result<(Context, Vec<Request>), Fault> {
     let batch = state::codec::decode_batch(body)
         .map_err(|error| Fault::Entry { index: meta.index, detail: error.to_string() })?;
-    Ok((Context { term: Term(meta.term), now: Timestamp(meta.stamp_ms) }, batch))
+    Ok((context_of(meta), batch))
+}
+
+const fn context_of(meta: &EntryMeta) -> Context {
+    Context { term: Term(meta.term), now: Timestamp(meta.stamp_ms) }
 }
 
 /// Reads a whole state, section by section.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
 use state::epoch::Revision;
-use state::event::EventRecord;
+use state::event::{Event, EventRecord};
 
 use crate::history::ended::EndedSessions;
 use crate::limits;
@@ -83,6 +83,23 @@ impl History {
             let Some(first) = ring.records.pop_front() else { break };
             ring.bytes = ring.bytes.saturating_sub(first.record.size_about());
         }
+    }
+
+    /// The files have everything up to here. Some readers look only in memory, but not for keys.
+    pub fn filed(&self, revision: Revision) {
+        let is_spare = |it: &mut Recorded| {
+            let is_keys = |event: &Event| matches!(event, Event::Keys(_));
+            it.record.revision < revision && it.record.events.iter().all(is_keys)
+        };
+        // Locked for each, so that apply does not wait for all.
+        let next = || {
+            let mut ring = self.ring();
+            let is_long = ring.bytes > limits::HISTORY_FILED_BYTES_MAX;
+            let first = ring.records.pop_front_if(|it| is_long && is_spare(it))?;
+            ring.bytes = ring.bytes.saturating_sub(first.record.size_about());
+            Some(first)
+        };
+        std::iter::from_fn(next).for_each(drop);
     }
 
     /// The state was replaced by a snapshot at this revision: what came before is not here.

@@ -70,8 +70,9 @@ async fn write(
         }
     };
     let last = records.last()?.record.revision;
-    let files = Arc::clone(files);
-    let done = net::host::spawn_blocking(move || files.append(&records)).await.ok()?;
+    let (files, history) = (Arc::clone(files), Arc::clone(history));
+    let append = move || files.append(&records).map(|()| history.filed(last));
+    let done = net::host::spawn_blocking(append).await.ok()?;
     match done {
         Ok(()) => Some(last),
         Err(error) => {

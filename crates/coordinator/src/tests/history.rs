@@ -218,3 +218,19 @@ fn the_ring_is_bounded_by_bytes_too() {
     assert_eq!(last, Revision(count));
     assert!(kept < count && kept * u64::try_from(each).unwrap() <= 64 * 1024 * 1024, "{kept}");
 }
+
+#[test]
+fn only_records_about_keys_leave_the_ring_early_and_only_once_they_are_filed() {
+    let (history, other) = (History::default(), EventRecord::clone(&records(1)[0]));
+    let root = vec![0; 1 << 20].into();
+    let event = state::keys::KeysEvent::MilvusBegan { root, unasked_at: None };
+    let keys = EventRecord { events: vec![state::event::Event::Keys(event)], ..other.clone() };
+    for index in 1..=20 {
+        let record = if index == 9 { other.clone() } else { keys.clone() };
+        history.push(index, Arc::new(EventRecord { revision: Revision(index), ..record }));
+    }
+    for (filed, oldest) in [(0, 1), (5, 5), (20, 9)] {
+        history.filed(Revision(filed));
+        assert_eq!(history.bounds().1, Some(Revision(oldest)));
+    }
+}

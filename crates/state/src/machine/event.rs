@@ -182,22 +182,14 @@ pub struct EventRecord {
 }
 
 impl EventRecord {
-    /// The same for those who keep it for readers: without what keys of the key space hold.
-    #[must_use]
-    pub fn for_readers(record: Arc<Self>) -> Arc<Self> {
-        if !record.events.iter().any(|event| matches!(event, Event::Keys(_))) {
-            return record;
+    /// For those who keep it for readers: takes out what keys of the key space hold.
+    pub fn strip_for_readers(&mut self) {
+        for event in &mut self.events {
+            if let Event::Keys(event) = event {
+                *event = event.for_readers();
+            }
         }
-        let shown = |event: &Event| match event {
-            Event::Keys(event) => Event::Keys(event.for_readers()),
-            other => other.clone(),
-        };
-        Arc::new(Self {
-            events: record.events.iter().map(shown).collect(),
-            caused_by: record.caused_by.clone(),
-            actor: record.actor.clone(),
-            ..*record
-        })
+        self.events.shrink_to_fit();
     }
 
     /// What it takes in memory, in bytes, about: for those who keep many.

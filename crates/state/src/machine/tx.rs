@@ -96,6 +96,8 @@ impl<'a> Tx<'a> {
     pub(crate) fn emit(&mut self, event: Event) {
         if self.events.is_empty() {
             self.state.begin(self.revision);
+            // Most commands have one, and its record is kept for long.
+            self.events.reserve_exact(1);
         }
         self.state.evolve(&event);
         self.events.push(event);
