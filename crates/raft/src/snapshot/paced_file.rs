@@ -29,6 +29,10 @@ impl Pace {
         self.changed.notify_all();
     }
 
+    pub(crate) fn is_slow(&self) -> bool {
+        *self.is_slow.lock()
+    }
+
     fn rest(&self) {
         self.changed.wait_while_for(&mut self.is_slow.lock(), |is_slow| *is_slow, REST);
     }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::log::record::{self, HEADER, Kind, RecordError, decode_small, encode_small};
 use crate::machine::{RestoreError, SectionReader, SectionWriter, SnapshotError, SnapshotJob};
+use crate::space::removal;
 use crate::status::SnapshotInfo;
 use crate::transport::wire::MetaRecord;
 
@@ -49,7 +50,7 @@ pub(crate) struct SnapshotFile {
 impl SnapshotFile {
     /// Opens a file and compares every checksum in it.
     pub(crate) fn open(path: &Path) -> Result<Self, RestoreError> {
-        let file = Arc::new(File::open(path)?);
+        let file = Arc::new(removal::open_protected(path)?);
         let mut sections = Sections::new(Arc::clone(&file))?;
         while sections.stored()?.is_some() {}
         let head = sections.head.clone();

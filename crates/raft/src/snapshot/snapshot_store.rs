@@ -12,6 +12,7 @@ use crate::error::StartError;
 use crate::machine::{SnapshotError, SnapshotJob};
 use crate::snapshot::paced_file::{Pace, PacedFile};
 use crate::snapshot::snapshot_file::{self, SnapshotFile};
+use crate::space::removal;
 use crate::status::SnapshotInfo;
 use crate::transport::wire::MetaRecord;
 
@@ -131,14 +132,28 @@ impl SnapshotStore {
                 *newest = Some(file.clone());
             }
         }
-        self.prune(&file.info, KEPT)?;
+        self.free_slowly(self.prune(&file.info, KEPT)?);
         Ok(file)
+    }
+
+    /// Whatever fails here, the room is free once the files are closed.
+    fn free_slowly(&self, old: Vec<Option<File>>) {
+        if old.is_empty() || !self.pace.is_slow() || net::host::is_simulated() {
+            return;
+        }
+        let (dir, pace) = (self.dir.clone(), Arc::clone(&self.pace));
+        let _detached =
+            std::thread::Builder::new().name("raft-snap-free".into()).spawn(move || {
+                // After a crash, no name may come back with half of its file.
+                File::open(dir)?.sync_all()?;
+                old.iter().flatten().try_for_each(|file| removal::shrink(file, || pace.is_slow()))
+            });
     }
 
     /// Gives up the snapshot before the newest, for its room. False: there was none.
     pub(crate) fn remove_older(&self) -> bool {
         let Some(newest) = self.newest() else { return false };
-        self.prune(&newest.info, 1).unwrap_or_else(|error| {
+        self.prune(&newest.info, 1).map(|old| !old.is_empty()).unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot remove the older snapshot");
             false
         })
@@ -151,16 +166,13 @@ impl SnapshotStore {
         files.filter_map(|file| Some(file.metadata().ok()?.len())).sum()
     }
 
-    fn prune(&self, newest: &SnapshotInfo, kept: usize) -> io::Result<bool> {
+    fn prune(&self, newest: &SnapshotInfo, kept: usize) -> io::Result<Vec<Option<File>>> {
         let _names = self.names.lock();
         let mut paths = names(&self.dir)?;
         paths.retain(|(place, _)| *place <= (newest.index, newest.term));
         paths.sort_by_key(|(place, _)| std::cmp::Reverse(*place));
         *self.indexes.lock() = paths.iter().take(kept).map(|(place, _)| place.0).collect();
-        for (_, path) in paths.iter().skip(kept) {
-            fs::remove_file(path)?;
-        }
-        Ok(paths.len() > kept)
+        paths.iter().skip(kept).map(|(_, path)| removal::unlink(path)).collect()
     }
 }
 

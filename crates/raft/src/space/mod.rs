@@ -3,5 +3,6 @@
 
 pub(crate) mod disk;
 pub(crate) mod followers;
+pub(crate) mod removal;
 pub(crate) mod retention;
 pub(crate) mod throttle;

@@ -21,6 +21,10 @@ const BUSY: Duration = Duration::from_millis(500);
 const BUSY_SHARE: u64 = 2;
 const QUIET_SHARE: u64 = 16;
 const SNAPSHOT_BYTES_PER_ENTRY: u64 = 4_096;
+/// For so long after a snapshot, the next waits for twice its bytes, up to so many times the least
+/// interval. Many writes would otherwise leave no pause between them.
+const RECENT: Duration = Duration::from_secs(20);
+const RECENT_INTERVALS: u64 = 4;
 /// In place of the options while the disk is low.
 const LOW_SNAPSHOT_EVERY_BYTES: u64 = 8 << 20;
 const LOW_KEEP_LOG_BYTES: u64 = 4 << 20;
@@ -56,7 +60,7 @@ async fn run(replica: &Arc<Replica>) -> Option<()> {
         let has_room = low.is_none() && headroom.is_none();
         replica.snapshots.yield_to_log(has_room && quiet_since.elapsed() < BUSY);
         let is_quiet = quiet_since.elapsed() >= options.snapshot_quiet;
-        let mut due_bytes = due_bytes(replica, low.is_some(), is_quiet);
+        let mut due_bytes = due_bytes(replica, low.is_some(), is_quiet, asked_at.elapsed());
         if replica.disk.is_full() && asked_at.elapsed() >= options.snapshot_quiet {
             // A delete of a few bytes may have made the state much smaller.
             due_bytes = 1;
@@ -80,17 +84,22 @@ async fn run(replica: &Arc<Replica>) -> Option<()> {
 }
 
 /// By how much the log has to grow before the next snapshot.
-fn due_bytes(replica: &Replica, is_low: bool, is_quiet: bool) -> u64 {
+fn due_bytes(replica: &Replica, is_low: bool, is_quiet: bool, since: Duration) -> u64 {
     let options = &replica.options;
     if is_low {
         let low = if is_quiet { options.snapshot_quiet_bytes } else { LOW_SNAPSHOT_EVERY_BYTES };
         return low.min(options.snapshot_every_bytes);
     }
     let newest = replica.snapshots.newest().map_or(0, |file| file.info.bytes);
-    let (busy, share) =
-        (options.snapshot_every_bytes.max(newest / BUSY_SHARE), newest / QUIET_SHARE);
+    let busy = busy_bytes(options.snapshot_every_bytes, newest, since < RECENT && !is_quiet);
+    let share = newest / QUIET_SHARE;
     // So that a restart of a group at rest replays little.
     if is_quiet { busy.min(options.snapshot_quiet_bytes.max(share)) } else { busy }
+}
+
+fn busy_bytes(least: u64, snapshot: u64, is_recent: bool) -> u64 {
+    let longer = snapshot.saturating_mul(2).min(least.saturating_mul(RECENT_INTERVALS));
+    least.max(if is_recent { longer } else { 0 }).max(snapshot / BUSY_SHARE)
 }
 
 fn has_enough_entries(replica: &Replica) -> bool {
@@ -122,8 +131,8 @@ async fn usage(replica: &Arc<Replica>) -> Option<Usage> {
 fn headroom(replica: &Replica, low: Option<Usage>) -> Option<u64> {
     let (options, newest) = (&replica.options, replica.snapshots.newest());
     let (index, bytes) = newest.map_or((0, 0), |file| (file.info.index, file.info.bytes));
-    let bound = options.log_bound_bytes.max(options.snapshot_every_bytes.saturating_mul(4));
-    let bound = bound.max(bytes.saturating_mul(2));
+    let interval = busy_bytes(options.snapshot_every_bytes, bytes, true);
+    let bound = options.log_bound_bytes.max(interval.saturating_mul(4));
     let uncovered = replica.log.bytes_after(index);
     // On a low disk these bytes count twice: they may make the next snapshot that much larger.
     let headroom = bound.min(low.map_or(u64::MAX, Usage::headroom)).saturating_sub(uncovered);
