@@ -1,6 +1,7 @@
 //! The binary `quorate`: parses the command line, runs one command, ends with its exit code.
 //! What each command does is in the file of its noun; no rule of the domain lives here.
 
+mod allocator;
 mod args;
 mod cert;
 mod change;
@@ -57,11 +58,6 @@ use console::{Failure, Output};
 use lab::{bench, dev, query_bench};
 
 use args::{Arguments, Command};
-
-/// Requests are made on one thread and dropped on another, which the C library's allocator is slow
-/// at.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     let arguments = match args::parse() {

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use net::heap;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::args::Command;
@@ -21,9 +22,16 @@ pub(crate) fn start(command: &Command) -> io::Result<Runtimes> {
         // The other half of the processors is left to the servers that it measures.
         main.worker_threads(half);
     } else if let Command::Serve(_) | Command::Standalone(_) = command {
+        crate::allocator::tune_for_a_member();
+        main.on_thread_park(heap::on_idle);
         #[cfg(target_os = "linux")]
         let huge_pages = server::huge_pages::defer();
-        let callers = Builder::new_multi_thread().thread_name("callers").enable_all().build()?;
+        let callers = Builder::new_multi_thread()
+            .thread_name("callers")
+            .on_thread_park(heap::on_idle)
+            .enable_all()
+            .build()?;
+        (0..callers.metrics().num_workers()).for_each(|_| drop(callers.spawn(heap::follow())));
         #[cfg(target_os = "linux")]
         callers.spawn(huge_pages);
         net::aside::set(callers.handle().clone());

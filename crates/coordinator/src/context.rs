@@ -192,6 +192,8 @@ impl Core {
         tasks.spawn(stop.clone().run_until_cancelled_owned(audit).map(drop).boxed());
         let expiry = expiry::log(Arc::clone(gate));
         tasks.spawn(stop.clone().run_until_cancelled_owned(expiry).map(drop).boxed());
+        let release = crate::memory::release_when_quiet(views.clone());
+        tasks.spawn(stop.clone().run_until_cancelled_owned(release).map(drop).boxed());
         core
     }
 

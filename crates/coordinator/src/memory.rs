@@ -2,6 +2,25 @@
 
 use std::fs::read_to_string;
 use std::path::Path;
+use std::time::Duration;
+
+use crate::view::Views;
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// A member that applies more commands between two looks will need its memory again.
+const QUIET_COMMANDS_MAX: u64 = 100;
+
+/// Gives freed memory back whenever little is written. Never ends.
+pub(crate) async fn release_when_quiet(views: Views) {
+    let applied = || views.now().state.revision().count();
+    loop {
+        let before = applied();
+        tokio::time::sleep(LOOK_EVERY).await;
+        if applied().saturating_sub(before) <= QUIET_COMMANDS_MAX {
+            let _exiting = net::host::spawn_blocking(net::heap::release).await;
+        }
+    }
+}
 
 /// What the machine has, or the lowest limit of the control groups around this process.
 pub fn limit_bytes() -> Option<u64> {

@@ -103,6 +103,7 @@ pub fn spawn_thread(name: &str, task: impl Future<Output = ()> + Send + 'static)
         return Ok(());
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+    runtime.spawn(crate::heap::follow());
     std::thread::Builder::new().name(name.into()).spawn(move || runtime.block_on(task))?;
     Ok(())
 }

@@ -9,6 +9,7 @@ mod coalesce;
 mod connection_limit;
 mod dialer;
 mod ending;
+pub mod heap;
 pub mod host;
 mod remote;
 mod shared;

@@ -133,6 +133,8 @@ impl StateMachine {
         let snapshots = Arc::clone(&self.snapshots);
         let write = move || snapshots.write(&cluster, MetaRecord::of(&meta), job);
         let written = background::run("raft-snapshot", write).await;
+        // It had large buffers, and the last reference to an old state.
+        drop(host::spawn_blocking(net::heap::release));
         written.unwrap_or_else(|error| Err(SnapshotError::Encode(error.to_string())))
     }
 }

@@ -6,7 +6,7 @@ use crate::event::Event;
 use crate::ids::ChannelName;
 use crate::{State, Witness};
 
-pub use crate::codec::checksum::crc32c;
+pub use crate::codec::crc32c;
 pub use crate::digest::Sum;
 pub use crate::index::Index;
 pub use crate::invariants::check_records;

@@ -59,7 +59,16 @@ impl Cache {
     /// The backend holds everything before `next`: what is over the budget may go.
     pub(crate) fn written(&mut self, next: u64) {
         self.unwritten = self.unwritten.max(next);
-        while self.bytes > self.budget && self.first().is_some_and(|first| first < self.unwritten) {
+        self.trim(self.budget);
+    }
+
+    /// Writes have paused, so few entries will be asked for.
+    pub(crate) fn rest(&mut self) {
+        self.trim(self.budget / 16);
+    }
+
+    fn trim(&mut self, bytes: usize) {
+        while self.bytes > bytes && self.first().is_some_and(|first| first < self.unwritten) {
             self.drop_first();
         }
     }

@@ -262,6 +262,7 @@ impl Writer {
     }
 
     fn settle(&mut self) -> Result<(), LogError> {
+        self.inner.lock().cache.rest();
         if self.inner.lock().committed_dirty {
             self.save_committed()?;
             self.sync()?;

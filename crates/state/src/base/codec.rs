@@ -15,7 +15,6 @@ use crate::command::Request;
 use crate::epoch::Revision;
 use crate::event::EventRecord;
 use crate::limits;
-use checksum::crc32c;
 
 /// Version of every encoding in this module; raised when a type it covers changes.
 pub const FORMAT: u16 = 1;
@@ -239,69 +238,9 @@ pub fn decode_record(bytes: &[u8]) -> Result<EventRecord, CodecError> {
     decode(Kind::Record, bytes)
 }
 
-/// CRC-32C (Castagnoli), eight bytes at a time by tables: every log entry and every section of a
-/// snapshot goes through here.
-pub(crate) mod checksum {
-    const POLYNOMIAL: u32 = 0x82f6_3b78;
-
-    /// The first table advances by one byte; each next one by a zero byte more.
-    static TABLES: [[u32; 256]; 8] = tables();
-
-    #[expect(
-        clippy::indexing_slicing,
-        clippy::as_conversions,
-        clippy::cast_possible_truncation,
-        clippy::arithmetic_side_effects,
-        reason = "evaluated by the compiler; indexes and casts stay below 256"
-    )]
-    const fn tables() -> [[u32; 256]; 8] {
-        let mut tables = [[0; 256]; 8];
-        let mut index = 0;
-        while index < 256 {
-            let mut value = index as u32;
-            let mut bit = 0;
-            while bit < 8 {
-                value = if value & 1 == 1 { (value >> 1) ^ POLYNOMIAL } else { value >> 1 };
-                bit += 1;
-            }
-            tables[0][index] = value;
-            index += 1;
-        }
-        let mut table = 1;
-        while table < 8 {
-            let mut index = 0;
-            while index < 256 {
-                let before = tables[table - 1][index];
-                tables[table][index] = (before >> 8) ^ tables[0][(before & 0xff) as usize];
-                index += 1;
-            }
-            table += 1;
-        }
-        tables
-    }
-
-    /// The checksum of the parts as if they were one.
-    pub fn crc32c(parts: &[&[u8]]) -> u32 {
-        !parts.iter().fold(u32::MAX, |crc, part| {
-            let (eights, rest) = part.as_chunks::<8>();
-            rest.iter().fold(eights.iter().fold(crc, eight), one)
-        })
-    }
-
-    fn of(table: &[u32; 256], byte: u8) -> u32 {
-        table.get(usize::from(byte)).copied().unwrap_or_default()
-    }
-
-    fn one(crc: u32, byte: &u8) -> u32 {
-        let [low, ..] = crc.to_le_bytes();
-        let [table, ..] = &TABLES;
-        (crc >> 8) ^ of(table, low ^ byte)
-    }
-
-    fn eight(crc: u32, bytes: &[u8; 8]) -> u32 {
-        let ([c0, c1, c2, c3], [b0, b1, b2, b3, b4, b5, b6, b7]) = (crc.to_le_bytes(), *bytes);
-        let [t0, t1, t2, t3, t4, t5, t6, t7] = &TABLES;
-        let first = of(t7, c0 ^ b0) ^ of(t6, c1 ^ b1) ^ of(t5, c2 ^ b2) ^ of(t4, c3 ^ b3);
-        first ^ of(t3, b4) ^ of(t2, b5) ^ of(t1, b6) ^ of(t0, b7)
-    }
+/// CRC-32C (Castagnoli) of the parts as if they were one.
+#[doc(hidden)]
+#[must_use]
+pub fn crc32c(parts: &[&[u8]]) -> u32 {
+    parts.iter().fold(0, |crc, part| crc32c::crc32c_append(crc, part))
 }
