@@ -21,6 +21,9 @@ use net::host;
 /// The mark follows the log by at most this while entries come in.
 const MARK_EVERY: Duration = Duration::from_millis(100);
 const LOOK_FOR_ROOM: Duration = Duration::from_millis(100);
+const FREE_PARTS: u64 = 8;
+/// A part that takes this long is followed by a pause.
+const SLOW_FREE: Duration = Duration::from_millis(3);
 const BATCH_OPS: usize = 512;
 const BATCH_BYTES: usize = 8 << 20;
 /// Writes that may wait for the thread.
@@ -327,13 +330,23 @@ pub(crate) fn spawn_cleaner(
 ) -> io::Result<mpsc::Sender<u64>> {
     let (sender, mut receiver) = mpsc::channel::<u64>(16);
     host::spawn_thread("raft-log-free", async move {
+        let mut done = 0;
         while let Some(index) = receiver.recv().await {
-            let freed = catch_unwind(AssertUnwindSafe(|| backend.free(index)))
-                .unwrap_or_else(|panic| Err(LogError::Panicked(panic_text(panic.as_ref()))));
-            if let Err(error) = freed {
-                failed(error.to_string());
-                return;
+            // In parts, since syncs wait while a disk discards a file.
+            let part = index.saturating_sub(done) / FREE_PARTS;
+            for left in (0..FREE_PARTS).rev().filter(|left| part > 0 || *left == 0) {
+                let begun = Instant::now();
+                let freed = catch_unwind(AssertUnwindSafe(|| backend.free(index - left * part)))
+                    .unwrap_or_else(|panic| Err(LogError::Panicked(panic_text(panic.as_ref()))));
+                if let Err(error) = freed {
+                    failed(error.to_string());
+                    return;
+                }
+                if begun.elapsed() >= SLOW_FREE && receiver.is_empty() && !receiver.is_closed() {
+                    tokio::time::sleep(SLOW_FREE * 10).await;
+                }
             }
+            done = index;
         }
     })?;
     Ok(sender)

@@ -33,8 +33,9 @@ impl Pace {
         *self.is_slow.lock()
     }
 
-    fn rest(&self) {
-        self.changed.wait_while_for(&mut self.is_slow.lock(), |is_slow| *is_slow, REST);
+    /// False: it was cut short, or there was none.
+    pub(crate) fn rest(&self) -> bool {
+        self.changed.wait_while_for(&mut self.is_slow.lock(), |is_slow| *is_slow, REST).timed_out()
     }
 }
 

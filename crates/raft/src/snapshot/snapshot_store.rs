@@ -146,7 +146,7 @@ impl SnapshotStore {
             std::thread::Builder::new().name("raft-snap-free".into()).spawn(move || {
                 // After a crash, no name may come back with half of its file.
                 File::open(dir)?.sync_all()?;
-                old.iter().flatten().try_for_each(|file| removal::shrink(file, || pace.is_slow()))
+                old.iter().flatten().try_for_each(|file| removal::shrink(file, || pace.rest()))
             });
     }
 

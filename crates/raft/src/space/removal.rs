@@ -5,21 +5,8 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 const STEP_BYTES: u64 = 4 << 20;
-/// A step is followed by a pause of so many times its length.
-const PAUSE_FACTOR: u32 = 4;
-const PAUSE_MAX: Duration = Duration::from_millis(50);
-
-/// Takes one step, and then leaves the disk to others.
-#[expect(clippy::disallowed_methods, reason = "it runs on a thread that is there to block")]
-pub(crate) fn step(free: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-    let begun = Instant::now();
-    free()?;
-    std::thread::sleep(begun.elapsed().saturating_mul(PAUSE_FACTOR).min(PAUSE_MAX));
-    Ok(())
-}
 
 /// Opens a file that [`shrink`] then leaves whole.
 pub(crate) fn open_protected(path: &Path) -> io::Result<File> {
@@ -35,16 +22,17 @@ pub(crate) fn unlink(path: &Path) -> io::Result<Option<File>> {
     fs::remove_file(path).map(|()| file)
 }
 
-/// Frees the room step by step while `has_time`, unless the file has a reader or another name.
-pub(crate) fn shrink(file: &File, has_time: impl Fn() -> bool) -> io::Result<()> {
+/// Frees the room in steps, unless the file has a reader or another name. `rest` pauses before
+/// each; false: there is no time for that.
+pub(crate) fn shrink(file: &File, rest: impl Fn() -> bool) -> io::Result<()> {
     let metadata = file.metadata()?;
     if metadata.nlink() > 0 || file.try_lock().is_err() {
         return Ok(());
     }
     let mut bytes = metadata.len();
-    while bytes > STEP_BYTES && has_time() {
+    while bytes > STEP_BYTES && rest() {
         bytes -= STEP_BYTES;
-        step(|| file.set_len(bytes))?;
+        file.set_len(bytes)?;
     }
     Ok(())
 }

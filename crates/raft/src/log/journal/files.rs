@@ -74,7 +74,7 @@ impl Folder for Directory {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        crate::space::removal::step(|| fs::remove_file(self.path.join(name)))
+        fs::remove_file(self.path.join(name))
     }
 
     fn sync(&self) -> io::Result<()> {
