@@ -330,23 +330,28 @@ pub(crate) fn spawn_cleaner(
 ) -> io::Result<mpsc::Sender<u64>> {
     let (sender, mut receiver) = mpsc::channel::<u64>(16);
     host::spawn_thread("raft-log-free", async move {
-        let mut done = 0;
-        while let Some(index) = receiver.recv().await {
+        let (mut done, mut next) = (0, receiver.recv().await);
+        while let Some(index) = next.take() {
             // In parts, since syncs wait while a disk discards a file.
             let part = index.saturating_sub(done) / FREE_PARTS;
             for left in (0..FREE_PARTS).rev().filter(|left| part > 0 || *left == 0) {
-                let begun = Instant::now();
+                let begun = tokio::time::Instant::now();
                 let freed = catch_unwind(AssertUnwindSafe(|| backend.free(index - left * part)))
                     .unwrap_or_else(|panic| Err(LogError::Panicked(panic_text(panic.as_ref()))));
                 if let Err(error) = freed {
                     failed(error.to_string());
                     return;
                 }
-                if begun.elapsed() >= SLOW_FREE && receiver.is_empty() && !receiver.is_closed() {
-                    tokio::time::sleep(SLOW_FREE * 10).await;
+                // More work ends the pause, and so does a stop: a restart needs the backend's lock.
+                if begun.elapsed() >= SLOW_FREE && next.is_none() {
+                    let paused = tokio::time::timeout(SLOW_FREE * 10, receiver.recv());
+                    next = paused.await.ok().flatten();
                 }
             }
             done = index;
+            if next.is_none() {
+                next = receiver.recv().await;
+            }
         }
     })?;
     Ok(sender)
