@@ -226,16 +226,19 @@ impl HistoryFiles {
         self.inner().segments.front().map(|first| first.first)
     }
 
-    /// Up to `most` records from `from` on, oldest first; some may be missing. Blocks on the disk.
+    /// Up to `most` records from `from` on, oldest first; some may be missing. It stops after a
+    /// full file, since decoded records take many times their size. Blocks on the disk.
     #[must_use]
     pub fn read(&self, from: Revision, most: usize) -> Vec<Recorded> {
         let segments = self.segments();
         let start = segments.partition_point(|segment| segment.first <= from).saturating_sub(1);
-        let mut found = Vec::new();
+        let (mut found, mut bytes) = (Vec::new(), 0_u64);
         for segment in segments.iter().skip(start) {
-            if found.len() >= most {
+            let has_enough = bytes >= limits::HISTORY_FILE_BYTES_MAX && !found.is_empty();
+            if found.len() >= most || has_enough {
                 break;
             }
+            bytes = bytes.saturating_add(segment.bytes);
             found.extend(segment.records(from, most - found.len()));
         }
         found

@@ -103,6 +103,23 @@ fn files_in(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
+fn large_records_are_read_a_file_at_a_time_and_none_is_skipped() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = HistoryFiles::open(dir.path().to_owned()).unwrap();
+    let mut record = (*records(1).remove(0)).clone();
+    record.events = vec![record.events[0].clone(); 1_000];
+    let mut last = 0;
+    while files_in(dir.path()).len() < 2 {
+        last += 1;
+        record.revision = Revision(last);
+        files.append(&[Recorded { index: last, record: Arc::new(record.clone()) }]).unwrap();
+    }
+    let read = |from: u64| revisions(&files.read(Revision(from), usize::MAX));
+    assert_eq!(read(last - 2), [last - 2, last - 1]);
+    assert_eq!(read(last), [last]);
+}
+
+#[test]
 fn what_stands_on_both_sides_of_a_gap_is_kept() {
     let dir = tempfile::tempdir().unwrap();
     let all = recorded(20);
