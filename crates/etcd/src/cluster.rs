@@ -5,8 +5,8 @@ use proto::etcdserverpb::cluster_server::Cluster;
 use proto::etcdserverpb::maintenance_server::Maintenance;
 use tonic::{Request, Response, Status};
 
-use crate::Etcd;
 use crate::response::{self, count};
+use crate::{Etcd, errors};
 
 /// The version of etcd whose protocol this is: tools look at it to know what they may ask.
 /// Kubernetes trusts progress requests from 3.5.13 on.
@@ -27,7 +27,12 @@ impl Cluster for Etcd {
             self.confirmed().await?;
         }
         let addresses = self.core.raft.service_addresses(super::SERVICE).await;
-        let members = self.core.raft.status().members.into_iter().map(|seat| {
+        let seats = self.core.raft.status().members;
+        // A new member learns them from its leader. A client that syncs would drop all endpoints.
+        if seats.is_empty() {
+            return Err(errors::no_leader());
+        }
+        let members = seats.into_iter().map(|seat| {
             let member = seat.member.member;
             pb::Member {
                 id: member,

@@ -4,6 +4,7 @@
 mod answers;
 mod dead_nodes;
 mod inspection;
+mod new_group;
 mod snapshots;
 mod space;
 mod standalone;

@@ -9,35 +9,6 @@ use proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use super::*;
 
 #[test]
-fn a_new_group_has_its_quota_from_the_moment_it_is_ready() {
-    for _ in 0..8 {
-        let mut group = Group::default();
-        group.start(&[1]);
-        let mut bootstrap = std::process::Command::new(tests::processes::quorate());
-        bootstrap.args(["member", "bootstrap"]).args(group.listed(&[1]).split(' '));
-        bootstrap.env("QUORATE_COORDINATORS", group.coordinators());
-        let address = format!("http://{}", group.member(1).addresses.etcd);
-        std::thread::scope(|scope| {
-            scope.spawn(|| assert!(bootstrap.output().unwrap().status.success()));
-            let begun = Instant::now();
-            // Without a pause, since a member passes through its first level in milliseconds.
-            loop {
-                assert!(begun.elapsed() < Duration::from_secs(30));
-                let is_ready = group.status(1).is_some_and(|it| it.ready);
-                let connected = group.runtime.block_on(MaintenanceClient::connect(address.clone()));
-                let Ok(mut member) = connected else { continue };
-                match group.runtime.block_on(member.status(pb::StatusRequest {})) {
-                    Ok(told) => break assert_eq!(told.get_ref().db_size_quota, 4 << 30),
-                    Err(it) => {
-                        assert_eq!((is_ready, it.message()), (false, "etcdserver: no leader"))
-                    }
-                }
-            }
-        });
-    }
-}
-
-#[test]
 fn a_quota_that_fills_up_is_told_before_and_for_as_long_as_it_lasts() {
     let mut group = Group::alone();
     let channel = connect(&mut group, 1);
