@@ -72,6 +72,14 @@ const fill = async (etcd) => {
   await Promise.all(Array.from({ length: 8 }, writer));
 };
 
+/** A snapshot after a bulk load can leave nothing earlier within reach. @param {string} etcd */
+const makePast = async (etcd) => {
+  for (let count = 0; count < 100; count++) {
+    await post(`http://${etcd}/v3/kv/put`, JSON.stringify({ key: btoa(`late/${count}`) }));
+    await sleep(40);
+  }
+};
+
 /**
  * Until it is painted, by the browser's clock.
  * @type {(page: Page, route: string) => Promise<number>}
@@ -113,6 +121,7 @@ const visit = async (url) => {
     const page = await open(browser, `${url}#/none`);
     const loadMs = await page.evaluate(() => performance.now());
     console.log(`first load, which builds the time line: ${loadMs.toFixed()} ms`);
+    assert.ok(loadMs < 1000, "the first load took over a second");
     for (const route of ROUTES) {
       const ms = await timed(page, route);
       /** @type {Map<string, Call>} */
@@ -186,6 +195,7 @@ try {
   await fill(etcd);
   // Three members write their snapshots on one machine.
   await sleep(SIZE / 40);
+  await makePast(etcd);
   console.log(`${SIZE} segments and keys after ${process.uptime().toFixed()} s, at ${url}`);
   const views = await visit(url);
   const polled = views.map((view) => view.calls);
