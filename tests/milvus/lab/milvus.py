@@ -41,6 +41,8 @@ def configuration(folder: Path, data: Path) -> None:
         "rocksmq_data_dir": data / "rocksmq",
         "etcd_data_dir": data / "unused",
         "system_log_path": "",
+        # The default, 53100, is an ephemeral port: any outgoing connection may have taken it.
+        "root_coord_port(int)": 13100,
     }
 
     def value(found: re.Match[str]) -> str:
