@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use coordinator::port::{self, Front, Port};
+use coordinator::port::{self, Guard, Port};
 use net::host::Listener;
 use proto::v1::admin_service_server::AdminServiceServer;
 use proto::v1::browse_service_server::BrowseServiceServer;
@@ -52,8 +52,9 @@ pub async fn serve(listener: Listener, api: Arc<ApiContext>) {
     let (rules, not_admitted) = (roles::rules(), status::not_admitted);
     let port =
         Port { name: "client", rules, not_admitted, fenced, has_tls: true, is_lenient: false };
-    let front: Front =
-        Arc::new(|guard, request| past::within(elements::counted(request), |it| guard.call(it)));
+    let front = Arc::new(|guard: Arc<Guard>, request| {
+        past::within(elements::counted(request), |it| guard.call(it))
+    });
     let rates = net::host::spawn(async move { api.rates.sample(&api.core).await });
     port::serve(&core, port, listener, services, front, stop).await;
     follow.abort();

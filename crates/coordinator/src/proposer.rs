@@ -4,15 +4,17 @@
 
 mod crowd;
 mod growth;
-mod weight;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::{FutureExt, ready};
 use futures::stream::{FuturesUnordered, StreamExt};
 use raft::ProposeError;
+use state::codec::BatchPart;
 use state::command::Request;
 use state::outcome::Outcome;
 use tokio::sync::{mpsc, oneshot};
@@ -29,6 +31,8 @@ use crate::view::{Views, WaitError};
 const FOLLOW_AFTER: Duration = Duration::from_millis(5);
 /// An entry of this size does not wait.
 const LARGE_BYTES: usize = 64 * 1024;
+/// A submission's share of what the log stores around the commands, about.
+const FRAMING_BYTES: usize = 64;
 
 /// The outcomes of a submission, and the log entry that carried it.
 #[derive(Debug)]
@@ -39,6 +43,29 @@ pub struct Done {
     pub position: usize,
     /// One for each command, in order.
     pub outcomes: Vec<Outcome>,
+}
+
+/// The same among the outcomes of the whole entry, which it keeps alive.
+#[derive(Debug)]
+pub struct Placed {
+    index: u64,
+    positions: Range<usize>,
+    entry: Arc<Outcomes>,
+}
+
+impl Placed {
+    /// One for each command, in order.
+    #[must_use]
+    pub fn outcomes(&self) -> &[Outcome] {
+        self.entry.0.get(self.positions.clone()).unwrap_or_default()
+    }
+}
+
+impl From<Placed> for Done {
+    fn from(placed: Placed) -> Self {
+        let outcomes = placed.outcomes().to_vec();
+        Self { index: placed.index, position: placed.positions.start, outcomes }
+    }
 }
 
 /// Why commands are not known to be in this member's view.
@@ -53,9 +80,8 @@ pub enum RecordError {
 }
 
 struct Submission {
-    requests: Vec<Request>,
-    bytes: usize,
-    done: oneshot::Sender<Result<Done, ProposeError>>,
+    part: BatchPart,
+    done: oneshot::Sender<Result<Placed, ProposeError>>,
 }
 
 /// Counters of the proposer, for metrics.
@@ -82,7 +108,7 @@ pub struct Proposer {
 
 impl std::fmt::Debug for Submission {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} commands", self.requests.len())
+        write!(f, "{} commands", self.part.count())
     }
 }
 
@@ -109,20 +135,22 @@ impl Proposer {
     /// [`ProposeError::Overloaded`] when too many wait; else what the raft crate says. After
     /// [`ProposeError::Unknown`] the commands may still take effect.
     pub async fn write(&self, requests: Vec<Request>) -> Result<Done, ProposeError> {
-        self.write_within(limits::WRITE_WAIT_MAX, requests).await
+        let placed = self.write_within(limits::WRITE_WAIT_MAX, &requests);
+        drop(requests);
+        placed.await.map(Done::from)
     }
 
-    /// The same with another time limit.
+    /// The same with another time limit, and without a copy of the outcomes.
     ///
     /// # Errors
     /// See [`Self::write`].
-    pub async fn write_within(
-        &self,
+    pub fn write_within<'a>(
+        &'a self,
         wait: Duration,
-        requests: Vec<Request>,
-    ) -> Result<Done, ProposeError> {
-        let done = tokio::time::timeout(wait, self.submit(requests)).await;
-        done.unwrap_or(Err(ProposeError::Unknown))
+        requests: &[Request],
+    ) -> impl Future<Output = Result<Placed, ProposeError>> + use<'a> {
+        let placed = tokio::time::timeout(wait, self.submit(requests));
+        placed.map(|placed| placed.unwrap_or(Err(ProposeError::Unknown)))
     }
 
     /// Writes, and waits until this member's view has what the commands did.
@@ -136,7 +164,7 @@ impl Proposer {
     /// The same for a duty of the leader, which has no caller that waits, and so no time limit:
     /// it would only queue its commands a second time.
     pub async fn record_duty(&self, requests: Vec<Request>) -> Result<Done, RecordError> {
-        self.applied(self.submit(requests).await?).await
+        self.applied(self.submit(&requests).await?.into()).await
     }
 
     async fn applied(&self, done: Done) -> Result<Done, RecordError> {
@@ -144,45 +172,55 @@ impl Proposer {
         Ok(done)
     }
 
-    async fn submit(&self, requests: Vec<Request>) -> Result<Done, ProposeError> {
+    /// Encodes at once, while the commands are still in the processor's cache.
+    fn submit<'a>(
+        &'a self,
+        requests: &[Request],
+    ) -> impl Future<Output = Result<Placed, ProposeError>> + use<'a> {
         // Levels only rise, so what this view admits is admitted wherever the entry lands.
         let view = self.views.now();
         if let Err(rejection) = requests.iter().try_for_each(|it| view.state.admits(&it.command)) {
-            let outcomes = vec![Outcome::Rejected(rejection); requests.len()];
-            return Ok(Done { index: view.index, position: 0, outcomes });
+            let entry = Arc::new(Outcomes(vec![Outcome::Rejected(rejection); requests.len()]));
+            let placed = Placed { index: view.index, positions: 0..requests.len(), entry };
+            return ready(Ok(placed)).left_future();
         }
-        drop(view);
-        let bytes = requests.iter().map(weight::weigh).sum();
-        if requests.iter().any(|request| growth::adds_data(&request.command)) {
-            self.log.room_for(bytes).await?;
+        let adds_data = requests.iter().any(|request| growth::adds_data(&request.command));
+        self.enqueue(BatchPart::new(requests), adds_data).right_future()
+    }
+
+    async fn enqueue(&self, part: BatchPart, adds_data: bool) -> Result<Placed, ProposeError> {
+        if adds_data {
+            self.log.room_for(part.bytes() + FRAMING_BYTES).await?;
         }
         let (done, outcome) = oneshot::channel();
-        match self.queue.try_send(Submission { requests, bytes, done }) {
-            Ok(()) => outcome.await.unwrap_or(Err(ProposeError::Stopped)),
-            Err(mpsc::error::TrySendError::Full(_)) => Err(ProposeError::Overloaded),
-            Err(mpsc::error::TrySendError::Closed(_)) => Err(ProposeError::Stopped),
-        }
+        self.queue.try_send(Submission { part, done }).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => ProposeError::Overloaded,
+            mpsc::error::TrySendError::Closed(_) => ProposeError::Stopped,
+        })?;
+        outcome.await.unwrap_or(Err(ProposeError::Stopped))
     }
 }
 
 /// The commands of the next entry.
 #[derive(Default)]
 struct Batch {
-    requests: Vec<Request>,
-    waiters: Vec<(usize, oneshot::Sender<Result<Done, ProposeError>>)>,
+    parts: Vec<BatchPart>,
+    waiters: Vec<(usize, oneshot::Sender<Result<Placed, ProposeError>>)>,
+    commands: usize,
     bytes: usize,
 }
 
 impl Batch {
-    fn add(&mut self, submission: Submission) {
-        self.bytes += submission.bytes;
-        self.waiters.push((submission.requests.len(), submission.done));
-        self.requests.extend(submission.requests);
+    fn add(&mut self, Submission { part, done }: Submission) {
+        self.commands += part.count();
+        self.bytes += part.bytes() + FRAMING_BYTES;
+        self.waiters.push((part.count(), done));
+        self.parts.push(part);
     }
 
     /// Takes what waits, up to the bounds of one entry.
     fn fill(&mut self, waiting: &mut mpsc::Receiver<Submission>) {
-        while self.requests.len() < limits::BATCH_COMMANDS_MAX
+        while self.commands < limits::BATCH_COMMANDS_MAX
             && self.bytes < limits::BATCH_BYTES_MAX
             && let Ok(submission) = waiting.try_recv()
         {
@@ -231,7 +269,7 @@ async fn run(
             }
         }
         batching.note(batch.waiters.len() > 1);
-        let commands = u64::try_from(batch.requests.len()).unwrap_or(u64::MAX);
+        let commands = u64::try_from(batch.commands).unwrap_or(u64::MAX);
         counters.entries.fetch_add(1, Ordering::Relaxed);
         counters.commands.fetch_add(commands, Ordering::Relaxed);
         in_flight.push(propose(batch, log.clone(), clock.stamp().0, Arc::clone(&counters)));
@@ -245,8 +283,8 @@ async fn propose(
     stamp_ms: u64,
     counters: Arc<Counters>,
 ) -> Answered {
-    let body = Bytes::from(state::codec::encode_batch(&entry.requests));
-    drop(entry.requests);
+    let body = Bytes::from(BatchPart::join(&entry.parts));
+    drop(entry.parts);
     let begun = Instant::now();
     let committed = match log.propose(stamp_ms, body).await {
         Ok(committed) => committed,
@@ -261,13 +299,11 @@ async fn propose(
     };
     let answered = Answered { writers: entry.waiters.len(), took: begun.elapsed() };
     counters.commit_times.observe(answered.took);
-    let outcomes = committed.reply.0.downcast_ref::<Outcomes>();
-    let mut rest = outcomes.map_or(&[][..], |outcomes| &outcomes.0);
-    let mut position = 0;
+    let outcomes = committed.reply.0.downcast().unwrap_or_else(|_| Outcomes(Vec::new()).into());
+    let (index, mut position) = (committed.index, 0);
     for (count, done) in entry.waiters {
-        let (mine, others) = rest.split_at(count.min(rest.len()));
-        rest = others;
-        let _ = done.send(Ok(Done { index: committed.index, position, outcomes: mine.to_vec() }));
+        let positions = position..position + count;
+        let _ = done.send(Ok(Placed { index, positions, entry: Arc::clone(&outcomes) }));
         position += count;
     }
     answered

@@ -11,6 +11,7 @@ use coordinator::access::caller;
 use coordinator::door::{Door, Loads};
 use coordinator::forward::{self, Failed, Forwarded, Reply};
 use coordinator::leader::LeaderTerm;
+use coordinator::proposer::Placed;
 use coordinator::verdict::findings::Verdict;
 use coordinator::view::View;
 use futures::future::BoxFuture;
@@ -28,7 +29,6 @@ use state::octets::Octets;
 use state::outcome::Outcome;
 use state::{State, level};
 use tonic::Status;
-use tonic::codegen::http::Extensions;
 
 use crate::transaction::{answer_of, keys_answer};
 use crate::wire::{Budgets, Outgoing, SLICE, SMALL_BYTES, Turns};
@@ -57,13 +57,17 @@ pub(crate) async fn ask(core: &Core, call: Call) -> Result<Answer, Status> {
 pub(crate) async fn propose(
     core: &Core,
     transaction: Transaction,
-) -> Option<Result<Outcome, Status>> {
+) -> Option<Result<Placed, Status>> {
     core.leading()?;
-    let (unanswered, actor) = (unanswered(core), actor(&caller::name().unwrap_or_default()));
-    let command = Command::Keys(KeysCommand::Transact(transaction));
-    let requests = vec![Request { actor, retry: None, command }];
-    Some(match core.proposer.write_within(forward::USUAL.answer, requests).await {
-        Ok(mut done) => done.outcomes.pop().ok_or_else(errors::timed_out),
+    let unanswered = unanswered(core);
+    let write = || {
+        let actor = actor(&caller::name().unwrap_or_default());
+        let command = Command::Keys(KeysCommand::Transact(transaction));
+        core.proposer
+            .write_within(forward::USUAL.answer, &[Request { actor, retry: None, command }])
+    };
+    Some(match write().await {
+        Ok(placed) => Ok(placed),
         Err(ProposeError::NotLeader { .. }) => return None,
         Err(error @ (ProposeError::Unknown | ProposeError::Stopped)) => {
             Err(unanswered(AskError::Unknown(error.to_string())))
@@ -173,7 +177,7 @@ impl EtcdDoor {
             return Ok((position.index, Answer::Transaction(built)));
         }
         let answer = response::transaction(asked, answer, response::header(answer.revision));
-        let out = Outgoing::new(self.turns.pace(), self.budgets.of(&Extensions::new()));
+        let out = Outgoing::new(self.turns.pace(), self.budgets.of(&net::Remote::UNKNOWN));
         let built = match is_followed {
             true if answer.cost() > SLICE => None,
             true => Box::pin(answer.build(out, SMALL_BYTES)).await.ok(),

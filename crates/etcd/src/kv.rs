@@ -1,6 +1,9 @@
 //! The service KV: which call is which, and reads of ranges. A put and a delete are transactions of
 //! one step.
 
+use bytes::Bytes;
+use futures::future::{BoxFuture, FutureExt};
+use net::Remote;
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::request_op::Request as Op;
 use proto::members::answered::Answer;
@@ -29,40 +32,49 @@ impl Methods for Kv {
     const NAME: &str = pb::kv_server::SERVICE_NAME;
 
     async fn call(etcd: Etcd, method: &str, request: Request<Body>) -> Served {
-        let mut out = etcd.outgoing(request.extensions());
-        let asked = Incoming(request.into_body()).only().await?;
-        let mut elements = 1;
+        let (head, body) = request.into_parts();
+        let asked = Incoming(body).only().await?;
+        etcd.unary(method, asked, head.extensions.get().unwrap_or(&Remote::UNKNOWN)).await
+    }
+}
+
+impl Etcd {
+    /// Answers the one message that each of these calls has.
+    pub(crate) async fn unary(&self, method: &str, asked: Bytes, remote: &Remote) -> Served {
+        let (mut out, mut elements) = (self.outgoing_to(remote), 1);
         if method == "Txn" {
             out.pace.step(asked.len() / 64).await;
             elements = request::count_encoded(&asked)?;
         }
         out.keep(asked.len() + elements * ELEMENT_BYTES).await;
-        let pace = &mut out.pace;
-        // Boxed, or every read would allocate and copy what a write needs.
-        let answer = match method {
-            "Range" => {
-                let (header, scan) = etcd.scan(&decode(asked, pace).await?).await?;
-                let mut answer = Message::of(&pb::RangeResponse { header, ..Default::default() });
-                answer.push(Piece::Scan(scan.into()));
-                answer
-            }
-            "RangeStream" => {
-                let (header, scan) = etcd.scan(&decode(asked, pace).await?).await?;
-                return Ok(out.stream(&etcd, |out| stream(out, header, scan)));
-            }
-            "Put" => Box::pin(etcd.put(decode(asked, pace).await?)).await?,
+        // Boxed, or every call would allocate and copy what the largest needs.
+        let answering = match method {
+            "Range" => self.range(decode(asked, &mut out.pace).await?).boxed(),
+            "RangeStream" => return Box::pin(self.range_stream(asked, out)).await,
+            "Put" => self.put(decode(asked, &mut out.pace).await?),
             "DeleteRange" => {
-                Box::pin(etcd.step(Op::RequestDeleteRange(decode(asked, pace).await?))).await?
+                self.step(Op::RequestDeleteRange(decode(asked, &mut out.pace).await?)).boxed()
             }
-            "Txn" => Box::pin(etcd.transaction(decode(asked, pace).await?)).await?,
-            "Compact" => Box::pin(etcd.compact(decode(asked, pace).await?)).await?,
+            "Txn" => self.transaction(decode(asked, &mut out.pace).await?).boxed(),
+            "Compact" => self.compact(decode(asked, &mut out.pace).await?).boxed(),
             _ => return Err(Status::unimplemented("")),
         };
-        out.reply(&etcd, answer).await
+        let answer = answering.await?;
+        out.reply(self, answer).await
     }
-}
 
-impl Etcd {
+    async fn range(&self, asked: pb::RangeRequest) -> Result<Message, Status> {
+        let (header, scan) = self.scan(&asked).await?;
+        let mut answer = Message::of(&pb::RangeResponse { header, ..Default::default() });
+        answer.push(Piece::Scan(scan.into()));
+        Ok(answer)
+    }
+
+    async fn range_stream(&self, asked: Bytes, mut out: Outgoing) -> Served {
+        let (header, scan) = self.scan(&decode(asked, &mut out.pace).await?).await?;
+        Ok(out.stream(self, |out| stream(out, header, scan)))
+    }
+
     pub(crate) async fn scan(&self, asked: &pb::RangeRequest) -> Result<(Header, Scan), Status> {
         let query = request::query(asked)?;
         let view = if asked.serializable { self.present()? } else { self.fresh().await? };
@@ -78,11 +90,18 @@ impl Etcd {
         Ok(Message::of(&pb::CompactionResponse { header: self.header(done.header) }))
     }
 
-    async fn put(&self, asked: pb::PutRequest) -> Result<Message, Status> {
+    fn put(&self, asked: pb::PutRequest) -> BoxFuture<'_, Result<Message, Status>> {
+        match asked.lease {
+            0 => self.step(Op::RequestPut(asked)).boxed(),
+            _ => self.put_with_lease(asked).boxed(),
+        }
+    }
+
+    async fn put_with_lease(&self, asked: pb::PutRequest) -> Result<Message, Status> {
         let lease = LeaseId(asked.lease);
         match self.step(Op::RequestPut(asked)).await {
             // Outside a transaction etcd looks for the lease before the key.
-            Err(error) if lease.0 != 0 && error.message() == errors::key_not_found().message() => {
+            Err(error) if error.message() == errors::key_not_found().message() => {
                 let has_lease = self.fresh().await?.state.keys().lease(lease).is_some();
                 Err(if has_lease { error } else { errors::lease_not_found() })
             }

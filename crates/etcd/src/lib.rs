@@ -31,6 +31,7 @@ use std::sync::Arc;
 
 use coordinator::view::View;
 use coordinator::{Core, limits};
+use net::Remote;
 use net::host::Listener;
 use proto::etcdserverpb as pb;
 use state::{State, level};
@@ -89,7 +90,11 @@ impl Etcd {
 
     /// For the answer to a request of the current caller.
     fn outgoing(&self, request: &tonic::Extensions) -> wire::Outgoing {
-        wire::Outgoing::new(self.turns.pace(), self.budgets.of(request))
+        self.outgoing_to(request.get().unwrap_or(&Remote::UNKNOWN))
+    }
+
+    fn outgoing_to(&self, remote: &Remote) -> wire::Outgoing {
+        wire::Outgoing::new(self.turns.pace(), self.budgets.of(remote))
     }
 
     /// The head of an answer: who gives it, and where the key space was.

@@ -24,7 +24,7 @@ impl Etcd {
         for operation in transaction.operations() {
             let Operation::Put(put) = operation else { continue };
             let Some(root) = meta_root(&put.key).map(Octets::from) else { continue };
-            let state = self.fresh().await?.state;
+            let state = Box::pin(self.fresh()).await?.state;
             if state.keys().get(&put.key).is_some() || state.keys().allows_new_milvus() {
                 continue;
             }

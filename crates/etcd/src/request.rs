@@ -106,7 +106,7 @@ fn compare(request: &pb::Compare) -> Compare {
 
 /// A transaction with those inside it, in one list.
 pub(crate) fn transaction(request: &pb::TxnRequest) -> Result<Transaction, Status> {
-    let mut parts = Vec::new();
+    let mut parts = Vec::with_capacity(1);
     add(request, &mut parts, 0)?;
     Ok(Transaction { parts })
 }
@@ -185,6 +185,7 @@ fn add(request: &pb::TxnRequest, parts: &mut Vec<Part>, depth: usize) -> Result<
     parts.push(Part::default());
     let mut part =
         Part { compares: request.compare.iter().map(compare).collect(), ..Part::default() };
+    part.success.reserve_exact(request.success.len());
     for operation in &request.success {
         part.success.push(step(operation, parts, depth)?);
     }

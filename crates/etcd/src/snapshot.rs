@@ -59,7 +59,7 @@ impl Etcd {
 
 fn write(keys: &Keys, mut caller: Caller) -> io::Result<()> {
     // With our held keys in its etcd, Milvus' own query coordinator would never start.
-    let mut by_age: Vec<_> = keys.with_prefix(&[]).filter(|(_, entry)| !entry.held).collect();
+    let mut by_age: Vec<_> = keys.with_prefix(&[]).filter(|(_, entry)| !entry.is_held()).collect();
     by_age.sort_unstable_by_key(|(key, entry)| (entry.modified, *key));
     let leases: Vec<_> = keys.leases().map(|(id, it)| (id.0, response::count(it.ttl_s))).collect();
     let snapshot = Snapshot::new(keys.revision().0, &leases, || {
@@ -69,7 +69,7 @@ fn write(keys: &Keys, mut caller: Caller) -> io::Result<()> {
             created: entry.created.0,
             modified: entry.modified.0,
             version: entry.version,
-            lease: entry.lease.map_or(0, |lease| lease.0),
+            lease: entry.lease().map_or(0, |lease| lease.0),
         })
     });
     caller.remaining_bytes = snapshot.database_bytes();

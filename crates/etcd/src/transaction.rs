@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use coordinator::limits;
+use coordinator::proposer::Placed;
 use coordinator::view::Applied;
 use prost::Message as _;
 use proto::etcdserverpb as pb;
@@ -32,7 +33,28 @@ const COMPARED_BYTES: usize = 16;
 
 enum Done {
     ByLeader(pb::TxnResponse),
-    Here(Outcome),
+    Here(Local),
+}
+
+/// An outcome that this member has computed.
+enum Local {
+    Proposed(Placed),
+    Own(Box<Outcome>),
+}
+
+impl Local {
+    fn answer(&self) -> Result<&TransactionAnswer, Status> {
+        answer_of(match self {
+            Self::Proposed(placed) => placed.outcomes().first().ok_or_else(errors::timed_out)?,
+            Self::Own(outcome) => outcome,
+        })
+    }
+}
+
+impl From<Outcome> for Done {
+    fn from(outcome: Outcome) -> Self {
+        Self::Here(Local::Own(outcome.into()))
+    }
 }
 
 impl Etcd {
@@ -48,7 +70,7 @@ impl Etcd {
                 Message::of(&pb::TxnResponse { header: self.header(answer.header), ..answer })
             }
             Done::Here(outcome) => {
-                let answer = answer_of(&outcome)?;
+                let answer = outcome.answer()?;
                 response::transaction(
                     &asked,
                     answer,
@@ -65,7 +87,7 @@ impl Etcd {
         let mut answer = match self.carry_out(&asked).await? {
             Done::ByLeader(answer) => answer,
             Done::Here(outcome) => {
-                let answer = answer_of(&outcome)?;
+                let answer = outcome.answer()?;
                 let header = self.header(response::header(answer.revision));
                 return Ok(response::single(&asked, answer, header));
             }
@@ -85,8 +107,8 @@ impl Etcd {
         let transaction = request::checked(asked, &state)?;
         if transaction.only_reads() {
             drop(state);
-            let read = self.read(transaction, request::is_serializable(asked));
-            return Box::pin(read).await.map(Done::Here);
+            let read = Box::pin(self.read(transaction, request::is_serializable(asked)));
+            return read.await.map(Done::from);
         }
         let (compared, bytes_max) = (compared(&transaction, &state), sizes::request_bytes(&state));
         drop(state);
@@ -98,7 +120,7 @@ impl Etcd {
         }
         let _turn = self.turns.for_write(bytes + compared * COMPARED_BYTES).await;
         match propose(&self.core, transaction).await {
-            Some(outcome) => outcome.map(Done::Here),
+            Some(placed) => Ok(Done::Here(Local::Proposed(placed?))),
             None => Box::pin(self.forward(asked)).await,
         }
     }
@@ -112,7 +134,7 @@ impl Etcd {
             (Answer::Transaction(answer), _) => Ok(Done::ByLeader(answer)),
             (Answer::Position(position), Some(applied)) => {
                 let found = tokio::time::timeout(limits::READ_WAIT_MAX, find(position, applied));
-                found.await.ok().flatten().map(Done::Here).ok_or_else(errors::timed_out)
+                found.await.ok().flatten().map(Done::from).ok_or_else(errors::timed_out)
             }
             _ => Err(errors::timed_out()),
         }

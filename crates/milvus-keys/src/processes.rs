@@ -108,7 +108,7 @@ impl<'a> Milvus<'a> {
         }
         // `id` and `version` are in the same folder, without a lease.
         for (name, entry) in self.under("session/").take(SESSIONS_MAX) {
-            if entry.lease.is_some() || entry.held {
+            if entry.lease().is_some() || entry.is_held() {
                 add(self.registered(name, entry), &starts);
             }
         }
@@ -144,10 +144,10 @@ impl<'a> Milvus<'a> {
 
     fn registered(&self, name: &[u8], entry: &Entry) -> Process<'a> {
         let (mut row, mut lost_at_ms) = (self.session(name, &entry.value), None);
-        let lease = entry.lease.and_then(|lease| self.keys.lease(lease));
-        if entry.held {
+        let lease = entry.lease().and_then(|lease| self.keys.lease(lease));
+        if entry.is_held() {
             row.why = String::from("this Quorate group is the query coordinator");
-        } else if let Some(at) = entry.lease.and_then(|it| self.keys.disconnected_at(it)) {
+        } else if let Some(at) = entry.lease().and_then(|it| self.keys.disconnected_at(it)) {
             if row.state == STOPPING {
                 row.why = ANNOUNCED.into();
             } else {
@@ -163,7 +163,7 @@ impl<'a> Milvus<'a> {
             row.state = "silent".into();
             lost_at_ms = Some(self.now.0.saturating_sub(lease.silent_ms));
         }
-        Process { row, lease: entry.lease, lost_at_ms, end: None }
+        Process { row, lease: entry.lease(), lost_at_ms, end: None }
     }
 
     fn ended(&self, name: &[u8], note: &'a Note) -> Option<Process<'a>> {

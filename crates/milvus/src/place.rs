@@ -120,7 +120,7 @@ pub(crate) fn is_held(state: &State, root: &str) -> bool {
 
 /// Whether Milvus' own coordinator has the key. Without a lease it is only a copy of its session.
 pub(crate) fn is_occupied(state: &State, root: &str) -> bool {
-    state.keys().get(&key(root)).is_some_and(|entry| entry.lease.is_some())
+    state.keys().get(&key(root)).is_some_and(|entry| entry.lease().is_some())
 }
 
 /// A hold would overwrite a standby that has just become active. The mark is set in the same write,
@@ -156,7 +156,7 @@ impl<H: Host> Cluster<H> {
                 return Place::Left;
             }
         }
-        let is_protected = state.keys().get(&key(&self.root)).is_some_and(|entry| entry.held);
+        let is_protected = state.keys().get(&key(&self.root)).is_some_and(|entry| entry.is_held());
         let is_right = is_protected && holder.is_some_and(|holder| holder.address == advertised);
         if ours && is_right || is_occupied(&state, &self.root) {
             return Place::Left;

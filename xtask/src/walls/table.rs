@@ -54,7 +54,10 @@ const PROTOCOLS: [(&str, &[&str]); 3] = [
 
 /// Everything else that the deterministic crates may name.
 const ALLOWED: [(&str, &[&str]); 3] = [
-    ("quorate-state", &["bincode", "blake3", "crc32c", "imbl", "serde", "thiserror"]),
+    (
+        "quorate-state",
+        &["bincode", "blake3", "crc32c", "imbl", "serde", "thiserror", "xxhash-rust"],
+    ),
     ("quorate-planner", &["crc32fast", "thiserror"]),
     ("quorate-proto", &["bytes", "prost", "tonic", "tonic-prost"]),
 ];

@@ -92,6 +92,6 @@ fn version(entry: &Entry, bytes_max: usize) -> v1::KeyVersion {
         value_bytes: entry.value.len().try_into().unwrap_or(u64::MAX),
         create_revision: entry.created.0,
         version: entry.version,
-        lease: entry.lease.map_or(0, |lease| lease.0),
+        lease: entry.lease().map_or(0, |lease| lease.0),
     }
 }

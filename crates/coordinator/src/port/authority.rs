@@ -5,10 +5,8 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use net::Remote;
 use net::host::Connection;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tonic::transport::server::Connected;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const HEADERS: u8 = 1;
@@ -203,14 +201,6 @@ impl Text {
             Some(bit) => left >= 8 && matches!(bit, 6 | 7),
         };
         (0..8).fold(0, |byte, bit| byte << 1 | u8::from(!is_zero(at * 8 + bit)))
-    }
-}
-
-impl Connected for AnyAuthority {
-    type ConnectInfo = Remote;
-
-    fn connect_info(&self) -> Remote {
-        self.0.connect_info()
     }
 }
 

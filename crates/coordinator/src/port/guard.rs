@@ -1,11 +1,12 @@
 //! Puts the gate before the services of a gRPC port, and counts what flows through each call.
 
+use std::borrow::Borrow;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, FutureExt};
+use futures::future::{BoxFuture, FutureExt, OptionFuture};
 use http_body::{Frame, SizeHint};
 use net::Remote;
 use tokio::time::Instant;
@@ -17,7 +18,7 @@ use tower::Service;
 
 use super::{CallTimes, Port, unserved};
 use crate::access::refusal::Refusal;
-use crate::access::rules::Needs;
+use crate::access::rules::{Needs, Rule};
 use crate::access::{Gate, Pass};
 
 /// Of a request that anybody may send.
@@ -38,50 +39,82 @@ pub struct Guard {
 impl Guard {
     /// Answers a gRPC request.
     pub fn call(self: Arc<Self>, request: Request<Body>) -> BoxFuture<'static, Response<Body>> {
-        let mut routes = self.routes.clone();
-        // Routes are always ready.
-        let route = move |request| routes.call(request).map(|Ok(response)| response);
-        self.admit(request, route).map(unserved::plainly).boxed()
+        self.route(request).boxed()
     }
 
-    /// The same for a door that knows the service, and spares its busiest calls the router.
-    pub async fn admit<F: Future<Output = Response<Body>>>(
-        self: Arc<Self>,
-        request: Request<Body>,
-        serve: impl FnOnce(Request<Body>) -> F,
-    ) -> Response<Body> {
+    async fn route(self: Arc<Self>, request: Request<Body>) -> Response<Body> {
         let (head, body) = request.into_parts();
         let (arrived, uri) = (Instant::now(), head.uri.clone());
         let rule = self.port.rules.of(uri.path());
         let Some(rule) = rule else { return Status::unimplemented("").into_http() };
         let remote = head.extensions.get().unwrap_or(&Remote::UNKNOWN);
-        let pass = match self.gate.admit(rule, remote, &head.headers).await {
-            Ok(pass) => pass,
-            Err(refusal) => return self.status(&refusal).into_http(),
+        let call = match Arc::clone(&self).check(&rule, remote, &head.headers, uri.path()).await {
+            Ok(call) => Arc::new(call),
+            Err(status) => return status.into_http(),
         };
-        if self.raft.is_fenced()
-            && let Some(status) = (self.port.fenced)(&self.raft, uri.path())
-        {
-            return status.into_http();
-        }
-        let (caller, call) = (pass.caller.clone(), Arc::new((Arc::clone(&self), pass)));
-        let metered = |body, is_answer| {
-            let (call, rest) = (Arc::clone(&call), Bytes::new());
-            Body::new(Metered { body, call, is_answer, pause: None, held: None, rest, seen: 0 })
-        };
-        let request = Request::from_parts(head, metered(body, false));
-        let response = caller.serve(serve(request)).await;
+        let request =
+            Request::from_parts(head, Body::new(Metered::new(body, Arc::clone(&call), false)));
+        // Routes are always ready.
+        let Ok(response) = call.serve(self.routes.clone().call(request)).await;
         if !rule.is_stream && is_served(&response) {
-            let method = uri.path().rsplit('/').next().unwrap_or_default();
-            self.times.observe(self.port.name, method, arrived.elapsed());
+            call.observe(uri.path().rsplit('/').next().unwrap_or_default(), arrived);
         }
-        response.map(|body| metered(body, true))
+        unserved::plainly(response.map(|body| Body::new(Metered::new(body, call, true))))
+    }
+
+    /// Asks the gate and the fence.
+    pub async fn check(
+        self: Arc<Self>,
+        rule: &Rule,
+        remote: &Remote,
+        headers: &HeaderMap,
+        path: &str,
+    ) -> Result<Admitted, Status> {
+        let pass = self.gate.admit(*rule, remote, headers).await.map_err(|it| self.status(&it))?;
+        match self.raft.is_fenced().then(|| (self.port.fenced)(&self.raft, path)).flatten() {
+            Some(status) => Err(status),
+            None => Ok(Admitted { guard: self, pass }),
+        }
     }
 
     fn status(&self, refusal: &Refusal) -> Status {
         (self.port.not_admitted)(refusal)
     }
 }
+
+/// A call that was let in. It counts as open until this is dropped.
+#[derive(Debug)]
+pub struct Admitted {
+    guard: Arc<Guard>,
+    pass: Pass,
+}
+
+impl Admitted {
+    /// Runs work as its caller's.
+    pub fn serve<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
+        self.pass.caller.clone().serve(work)
+    }
+
+    /// For a call that reads its request itself, and whose caller waits when it is over its rate.
+    pub async fn pay_for_message(&self, bytes: usize) {
+        OptionFuture::from(self.pass.ticket.turn(1, bytes)).await;
+    }
+
+    /// Notes that the head of the answer is ready.
+    pub fn observe(&self, method: &str, arrived: Instant) {
+        self.guard.times.observe(self.guard.port.name, method, arrived.elapsed());
+    }
+
+    /// Has the caller pay for this answer.
+    pub fn metered(self, answer: impl GrpcBody + Default) -> impl GrpcBody {
+        Metered::new(answer, self, true)
+    }
+}
+
+/// What [`Body`] is, before it is boxed.
+pub trait GrpcBody: http_body::Body<Data = Bytes, Error = Status> + Unpin + Send + 'static {}
+
+impl<B: http_body::Body<Data = Bytes, Error = Status> + Unpin + Send + 'static> GrpcBody for B {}
 
 /// Whether some service knew the method.
 fn is_served(response: &Response<Body>) -> bool {
@@ -90,9 +123,9 @@ fn is_served(response: &Response<Body>) -> bool {
 }
 
 /// One direction of a call. The call counts as open until both are dropped.
-struct Metered {
-    body: Body,
-    call: Arc<(Arc<Guard>, Pass)>,
+struct Metered<B, C> {
+    body: B,
+    call: C,
     is_answer: bool,
     pause: Option<BoxFuture<'static, ()>>,
     /// Is passed on after the pause.
@@ -102,10 +135,14 @@ struct Metered {
     seen: usize,
 }
 
-impl Metered {
+impl<B: Default, C: Borrow<Admitted>> Metered<B, C> {
+    const fn new(body: B, call: C, is_answer: bool) -> Self {
+        Self { body, call, is_answer, pause: None, held: None, rest: Bytes::new(), seen: 0 }
+    }
+
     /// Pays for the next piece. Returns it, unless it is held.
     fn pay(&mut self) -> Option<Bytes> {
-        let Pass { rule, ticket, .. } = &self.call.1;
+        let Pass { rule, ticket, .. } = &self.call.borrow().pass;
         let mut piece = std::mem::take(&mut self.rest);
         let requests = usize::from((rule.is_stream || rule.waits) && !self.is_answer);
         if !rule.waits || (rule.is_renewal && rule.is_stream) {
@@ -122,7 +159,7 @@ impl Metered {
     }
 
     fn pass_on(&mut self, piece: Bytes) -> Result<Frame<Bytes>, Status> {
-        let (guard, pass) = &*self.call;
+        let Admitted { guard, pass } = self.call.borrow();
         self.seen = self.seen.saturating_add(piece.len());
         if pass.rule.needs == Needs::Nothing && !self.is_answer && self.seen > PUBLIC_BYTES_MAX {
             return Err(Status::out_of_range("this call takes at most 4 KiB"));
@@ -143,7 +180,7 @@ impl Metered {
     }
 }
 
-impl http_body::Body for Metered {
+impl<B: GrpcBody + Default, C: Borrow<Admitted> + Unpin> http_body::Body for Metered<B, C> {
     type Data = Bytes;
     type Error = Status;
 

@@ -2,17 +2,17 @@
 //! The server is compiled here once, not for each door.
 
 mod authority;
+mod connections;
+mod deadline;
 mod guard;
 pub mod schema;
 mod times;
 mod unserved;
 
-use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures::TryStreamExt;
-use futures::future::{BoxFuture, FutureExt};
+use futures::future::BoxFuture;
+use net::Remote;
 use net::host::Listener;
 use net::tls::Protocol;
 use tokio_util::sync::CancellationToken;
@@ -20,24 +20,38 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::service::Routes;
-use tonic::transport::Server;
-use tracing::warn;
 
-use self::authority::AnyAuthority;
-pub use self::guard::{Guard, PUBLIC_BYTES_MAX};
+pub use self::guard::{Admitted, GrpcBody, Guard, PUBLIC_BYTES_MAX};
 pub use self::times::CallTimes;
+use crate::Core;
 use crate::access::refusal::Refusal;
 use crate::access::rules::Rules;
-use crate::{Core, limits};
 
-const KEEP_ALIVE: Duration = Duration::from_secs(5);
-/// How long a ping may go unanswered on a lenient port. It is still sent as often: TCP then finds
-/// a machine that is gone or has restarted, and the connection of a dead process closes at once.
-const STANDSTILL_MAX: Duration = Duration::from_secs(2 * 3_600);
+pub type Answering = BoxFuture<'static, Response<Body>>;
 
 /// Gets every request of a port first, and reaches the services through the guard.
-pub type Front =
-    Arc<dyn Fn(Arc<Guard>, Request<Body>) -> BoxFuture<'static, Response<Body>> + Send + Sync>;
+pub trait Front: Send + Sync {
+    /// The request has its [`Remote`] as an extension.
+    fn answer(self: Arc<Self>, guard: Arc<Guard>, request: Request<Body>) -> Answering;
+
+    /// Is asked before, and spares the busiest calls that extension. None: the request is untouched.
+    fn shortcut(self: Arc<Self>, _: &Arc<Link>, _: &mut Request<Body>) -> Option<Answering> {
+        None
+    }
+}
+
+impl<F: Fn(Arc<Guard>, Request<Body>) -> Answering + Send + Sync> Front for F {
+    fn answer(self: Arc<Self>, guard: Arc<Guard>, request: Request<Body>) -> Answering {
+        self(guard, request)
+    }
+}
+
+/// What the calls of one connection share.
+#[derive(Debug)]
+pub struct Link {
+    pub guard: Arc<Guard>,
+    pub remote: Remote,
+}
 
 /// What differs between ports.
 #[derive(Debug)]
@@ -62,33 +76,14 @@ pub async fn serve(
     port: Port,
     listener: Listener,
     routes: Routes,
-    front: Front,
+    front: Arc<dyn Front>,
     stop: CancellationToken,
 ) {
-    let (name, gate) = (port.name, Arc::clone(&core.gate));
+    let (gate, is_lenient) = (Arc::clone(&core.gate), port.is_lenient);
     let tls = gate.tls.clone().filter(|_| port.has_tls);
-    let is_lenient = port.is_lenient;
-    let (protocol, patience) =
-        if is_lenient { (Protocol::Both, STANDSTILL_MAX) } else { (Protocol::Grpc, KEEP_ALIVE) };
+    let protocol = if is_lenient { Protocol::Both } else { Protocol::Grpc };
     let incoming = listener.incoming(tls, protocol, gate.connections.clone());
-    let incoming = incoming.map_ok(move |connection| AnyAuthority::new(connection, is_lenient));
     let (raft, times) = (core.raft.clone(), Arc::clone(&core.call_times));
     let guard = Arc::new(Guard { routes: routes.prepare(), gate, port, raft, times });
-    let service = tower::service_fn(move |request| {
-        front(Arc::clone(&guard), request).map(Ok::<_, Infallible>)
-    });
-    let served = Server::builder()
-        .accept_http1(is_lenient)
-        .http2_keepalive_interval(Some(KEEP_ALIVE))
-        .http2_keepalive_timeout(Some(patience))
-        .initial_stream_window_size(limits::STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(limits::CONNECTION_WINDOW_BYTES)
-        // A member that wakes from a pause finds all the calls that have timed out meanwhile.
-        .http2_max_pending_accept_reset_streams(Some(1_024))
-        .max_concurrent_streams(Some(limits::STREAMS_MAX))
-        .serve_with_incoming_shutdown(service, incoming, stop.cancelled_owned())
-        .await;
-    if let Err(error) = served {
-        warn!(%error, "the {name} port failed");
-    }
+    connections::serve(incoming, guard, front, stop.child_token()).await;
 }

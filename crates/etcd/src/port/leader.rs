@@ -11,6 +11,7 @@ use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
+use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Response};
 
@@ -53,6 +54,17 @@ impl LeaderWatch {
         }
     }
 
+    /// Waits a little for a leader.
+    pub(super) async fn present(&self, is_renewal: bool) -> Result<(), Status> {
+        while has_none(&self.raft, is_renewal) {
+            if *self.absent.borrow() >= NEW_CALL_GRACE {
+                return Err(errors::no_leader());
+            }
+            sleep(LOOK / 10).await;
+        }
+        Ok(())
+    }
+
     /// A write that has begun is not cut short: "no leader" would say that it was not carried out.
     pub(super) async fn require(
         &self,
@@ -60,21 +72,14 @@ impl LeaderWatch {
         is_stream: bool,
         is_renewal: bool,
     ) -> Response<Body> {
-        // etcd's own client requires a leader for every renewal, and may know no other member.
-        let has_none = move |raft: &raft::Handle| {
-            raft.place().leader.is_none() && !(is_renewal && raft.relays())
-        };
-        while has_none(&self.raft) {
-            if *self.absent.borrow() >= NEW_CALL_GRACE {
-                return errors::no_leader().into_http();
-            }
-            sleep(LOOK / 10).await;
+        if let Err(status) = self.present(is_renewal).await {
+            return status.into_http();
         }
         if !is_stream {
             return call.await;
         }
         let (mut absent, raft) = (self.absent.subscribe(), self.raft.clone());
-        let is_lost = move |absent: &_| *absent >= STREAM_GRACE && has_none(&raft);
+        let is_lost = move |absent: &_| *absent >= STREAM_GRACE && has_none(&raft, is_renewal);
         let mut lost = async move { drop(absent.wait_for(is_lost).await) }.boxed();
         let response = tokio::select! {
             biased;
@@ -83,6 +88,11 @@ impl LeaderWatch {
         };
         response.map(|body| until(lost, body))
     }
+}
+
+/// etcd's own client requires a leader for every renewal, and may know no other member.
+fn has_none(raft: &raft::Handle, is_renewal: bool) -> bool {
+    raft.place().leader.is_none() && !(is_renewal && raft.relays())
 }
 
 /// Ends an answer with "no leader", but not in the middle of a message.

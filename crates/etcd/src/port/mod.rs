@@ -5,6 +5,7 @@ mod gateway;
 mod intake;
 mod leader;
 mod pages;
+mod shortcut;
 pub(crate) mod traffic;
 
 use std::sync::{Arc, LazyLock};
@@ -12,29 +13,27 @@ use std::sync::{Arc, LazyLock};
 use coordinator::Core;
 use coordinator::access::rules::{Needs, Rules};
 use coordinator::port::schema::{Framing, Method, Schema};
-use coordinator::port::{self, Front, Guard, PUBLIC_BYTES_MAX, Port};
-use futures::future::{BoxFuture, FutureExt, ready};
+use coordinator::port::{self, Answering, Front, Guard, Link, PUBLIC_BYTES_MAX, Port};
+use futures::future::{FutureExt, ready};
 use net::Remote;
 use net::host::Listener;
 use proto::v3lockpb::lock_server::LockServer;
 use tonic::body::Body;
 use tonic::codegen::http::request::Parts;
-use tonic::codegen::http::{Request, Response, header};
+use tonic::codegen::http::{HeaderMap, HeaderName, Request, header};
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
 
-use self::intake::{Budget, Format, Intake};
+use self::intake::{Budget, Format, Intake, Terms};
 use self::leader::LeaderWatch;
 use self::traffic::Traffic;
 use crate::kv::Kv;
 use crate::queue::Election;
-use crate::wire::{self, Server};
+use crate::wire::Server;
 use crate::{Etcd, errors, roles, sizes, unserved};
 
 /// Writes the page `/metrics`.
 pub type Metrics = fn(&Core, &Traffic) -> Result<String, std::fmt::Error>;
-
-type Answering = BoxFuture<'static, Response<Body>>;
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     Schema::new(&[proto::ETCD_DESCRIPTOR_SET, tonic_health::pb::FILE_DESCRIPTOR_SET])
@@ -55,6 +54,7 @@ pub(crate) async fn serve(etcd: Etcd, listener: Listener, services: Routes, metr
     // As in etcd, it says only that the process serves: liveness probes rely on that.
     let (mut health, health_service) = tonic_health::server::health_reporter();
     let services = services
+        .add_service(Server::<Kv>::new(&etcd))
         .add_service(LockServer::new(etcd.clone()))
         .add_service(Server::<Election>::new(&etcd))
         .add_service(health_service);
@@ -69,8 +69,7 @@ pub(crate) async fn serve(etcd: Etcd, listener: Listener, services: Routes, metr
     let (budget, traffic) = Default::default();
     let (leader, rules) = (LeaderWatch::new(etcd.core.raft.clone()).into(), roles::rules());
     let shared = Arc::new(Shared { etcd: etcd.clone(), rules, budget, leader, traffic, metrics });
-    let answering = Arc::clone(&shared);
-    let front: Front = Arc::new(move |guard, request| answering.answer(guard, request));
+    let front = Arc::clone(&shared);
     let follow = async {
         etcd.stop.run_until_cancelled(shared.leader.follow(&shared.traffic)).await;
         // An open stream would hold up the stop.
@@ -81,8 +80,16 @@ pub(crate) async fn serve(etcd: Etcd, listener: Listener, services: Routes, metr
     tokio::join!(port::serve(&etcd.core, port, listener, services, front, stop), follow);
 }
 
-impl Shared {
-    fn answer(self: &Arc<Self>, guard: Arc<Guard>, request: Request<Body>) -> Answering {
+impl Front for Shared {
+    fn shortcut(
+        self: Arc<Self>,
+        link: &Arc<Link>,
+        request: &mut Request<Body>,
+    ) -> Option<Answering> {
+        shortcut::answer(self, link, request)
+    }
+
+    fn answer(self: Arc<Self>, guard: Arc<Guard>, request: Request<Body>) -> Answering {
         let (head, body) = request.into_parts();
         let (path, kind) = (head.uri.path(), head.headers.get(header::CONTENT_TYPE));
         // Any web page could otherwise write to a member on its reader's machine.
@@ -99,23 +106,18 @@ impl Shared {
                 None => guard.call(Request::from_parts(head, body)),
             }
         } else if path.starts_with("/v3/") || path.starts_with("/v3beta/") {
-            let this = Arc::clone(self);
-            async move { gateway::answer(&this, guard, head, body).await }.boxed()
+            async move { gateway::answer(&self, guard, head, body).await }.boxed()
         } else {
-            let this = Arc::clone(self);
-            async move { pages::answer(&this, &head).await }.boxed()
+            async move { pages::answer(&self, &head).await }.boxed()
         }
     }
+}
 
+impl Shared {
     fn call(&self, guard: Arc<Guard>, path: &'static str, request: Request<Body>) -> Answering {
         let counted = self.traffic.start(path);
-        let needs_leader = request.headers().get("hasleader").is_some_and(|it| it == "true");
-        let call = if path.starts_with("/etcdserverpb.KV/") {
-            let etcd = self.etcd.clone();
-            guard.admit(request, |request| wire::answer::<Kv>(etcd, request)).boxed()
-        } else {
-            guard.call(request)
-        };
+        let needs_leader = needs_leader(request.headers());
+        let call = guard.call(request);
         let call = if needs_leader {
             let is_stream = self.rules.of(path).is_some_and(|rule| rule.is_stream);
             let is_renewal = path.ends_with("/LeaseKeepAlive");
@@ -129,9 +131,20 @@ impl Shared {
 
     /// It reads nothing until the gate has let the caller in.
     fn intake(&self, head: &Parts, body: Body, method: &Method, format: Format) -> Intake {
-        let stated = sizes::message_bytes(&self.etcd.core.views.now().state);
         let needs = self.rules.of(head.uri.path()).map(|rule| rule.needs);
-        let bytes_max = match (needs, &format) {
+        let terms = self.terms(needs, remote(head), method, &format);
+        Intake::new(body, format, terms)
+    }
+
+    fn terms(
+        &self,
+        needs: Option<Needs>,
+        remote: &Remote,
+        method: &Method,
+        format: &Format,
+    ) -> Terms {
+        let stated = sizes::message_bytes(&self.etcd.core.views.now().state);
+        let bytes_max = match (needs, format) {
             (Some(Needs::Role(_)), Format::Grpc(_)) => match method.name() {
                 "Range" | "Watch" => stated.max(sizes::READ_BYTES_MAX),
                 _ => stated,
@@ -140,16 +153,20 @@ impl Shared {
             (Some(Needs::Role(_)), Format::Json(_)) => 2 * stated,
             _ => 4 * PUBLIC_BYTES_MAX,
         };
-        let terms = intake::Terms {
+        Terms {
             bytes_max,
             stated_max: stated.min(bytes_max),
             is_stream: method.client_streaming(),
-            from: remote(head).address,
+            from: remote.address,
             budget: Arc::clone(&self.budget),
             traffic: Arc::clone(&self.traffic),
-        };
-        Intake::new(body, format, terms)
+        }
     }
+}
+
+fn needs_leader(headers: &HeaderMap) -> bool {
+    static HEADER: HeaderName = HeaderName::from_static("hasleader");
+    headers.get(&HEADER).is_some_and(|it| it == "true")
 }
 
 fn remote(head: &Parts) -> &Remote {

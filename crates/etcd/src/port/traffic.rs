@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use coordinator::port::GrpcBody;
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
 use raft::Latencies;
@@ -61,12 +62,12 @@ impl Traffic {
 pub(super) struct Counted {
     traffic: Arc<Traffic>,
     path: &'static str,
-    began: Instant,
+    pub(super) began: Instant,
     code: Code,
 }
 
 impl Counted {
-    pub(super) fn until_end(mut self, response: Response<Body>) -> Response<Body> {
+    pub(super) fn until_end(mut self, response: Response<impl GrpcBody>) -> Response<Body> {
         self.note(Some(response.headers()));
         response.map(|body| {
             Body::new(body.map_frame(move |frame| {

@@ -9,7 +9,6 @@ use coordinator::access::caller;
 use net::Remote;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tonic::codegen::http::Extensions;
 
 /// For each purpose.
 const MEMBER_BYTES: usize = 128 << 20;
@@ -60,8 +59,8 @@ pub(crate) type Held = [Option<OwnedSemaphorePermit>; 2];
 
 impl Budgets {
     /// For the current caller.
-    pub(crate) fn of(self: &Arc<Self>, request: &Extensions) -> Budget {
-        let Remote { address, port, .. } = *request.get().unwrap_or(&Remote::UNKNOWN);
+    pub(crate) fn of(self: &Arc<Self>, remote: &Remote) -> Budget {
+        let Remote { address, port, .. } = *remote;
         let (budgets, user) = (Arc::clone(self), caller::name());
         Budget { budgets, address, port, user }
     }
@@ -126,9 +125,8 @@ mod tests {
     fn those_who_do_not_read_are_bounded_and_leave_every_connection_a_chunk() {
         let (budgets, mut held) = (Arc::new(Budgets::default()), Vec::new());
         let mut hoard = |host: u32, port| {
-            let mut request = Extensions::new();
-            request.insert(Remote { address: IpAddr::V4(host.into()), port, ..Remote::UNKNOWN });
-            let (budget, before) = (budgets.of(&request), held.len());
+            let remote = Remote { address: IpAddr::V4(host.into()), port, ..Remote::UNKNOWN };
+            let (budget, before) = (budgets.of(&remote), held.len());
             held.extend(std::iter::from_fn(|| budget.for_chunk(CHUNK_BYTES).now_or_never()));
             (held.len() - before) * CHUNK_BYTES
         };

@@ -16,16 +16,7 @@ impl Incoming {
     /// None: the client has closed its side. Nothing is lost if this is cancelled.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         let frame = self.0.frame().await.transpose()?;
-        let Some(mut message) = frame.and_then(|frame| frame.into_data().ok()) else {
-            return Ok(None);
-        };
-        match (message.try_get_u8(), message.try_get_u32()) {
-            (Ok(0), Ok(length)) if usize::try_from(length) == Ok(message.len()) => {
-                Ok(Some(message))
-            }
-            (Ok(1..), _) => Err(Status::unimplemented("compressed messages are not supported")),
-            _ => Err(Status::internal("unexpected EOF")),
-        }
+        frame.and_then(|frame| frame.into_data().ok()).map(unframed).transpose()
     }
 
     /// The message of a call that has one. Clients take it for an error if their request is not
@@ -33,8 +24,21 @@ impl Incoming {
     pub(crate) async fn only(mut self) -> Result<Bytes, Status> {
         let message = self.next().await?;
         while message.is_some() && self.next().await?.is_some() {}
-        message.ok_or_else(|| Status::internal("the request has no message"))
+        message.ok_or_else(no_message)
     }
+}
+
+/// A message without its prefix.
+pub(crate) fn unframed(mut message: Bytes) -> Result<Bytes, Status> {
+    match (message.try_get_u8(), message.try_get_u32()) {
+        (Ok(0), Ok(length)) if usize::try_from(length) == Ok(message.len()) => Ok(message),
+        (Ok(1..), _) => Err(Status::unimplemented("compressed messages are not supported")),
+        _ => Err(Status::internal("unexpected EOF")),
+    }
+}
+
+pub(crate) fn no_message() -> Status {
+    Status::internal("the request has no message")
 }
 
 pub(crate) async fn decode<M: prost::Message + Default>(

@@ -79,7 +79,7 @@ struct Walk<'a> {
 
 impl<'a> Record<'a> {
     pub(crate) fn new(key: &'a [u8], entry: &'a Entry) -> Self {
-        let lease = entry.lease.map_or(0, |lease| lease.0);
+        let lease = entry.lease().map_or(0, |lease| lease.0);
         let numbers = [entry.created.0, entry.modified.0, entry.version, lease];
         Self { key, value: &entry.value, numbers }
     }

@@ -19,13 +19,13 @@ use tonic::codegen::http::{Request, Response};
 use tonic::server::NamedService;
 
 pub(crate) use self::budget::{Budget, Budgets, Held};
-pub(crate) use self::incoming::{Incoming, decode};
+pub(crate) use self::incoming::{Incoming, decode, no_message, unframed};
 pub(crate) use self::message::{Element, List, Message, Piece, Record};
-pub(crate) use self::outgoing::{Outgoing, SMALL_BYTES};
+pub(crate) use self::outgoing::{Answer, Outgoing, SMALL_BYTES, response};
 pub(crate) use self::pace::{Pace, SLICE, Turns};
 use crate::Etcd;
 
-pub(crate) type Served = Result<Response<Body>, Status>;
+pub(crate) type Served = Result<Answer, Status>;
 
 /// The calls of one service.
 pub(crate) trait Methods: Clone + Send + Sync + 'static {
@@ -67,16 +67,13 @@ impl<M: Methods> Service<Request<Body>> for Server<M> {
 }
 
 /// Answers a request that has passed the gate.
-pub(crate) fn answer<M: Methods>(
-    etcd: Etcd,
-    request: Request<Body>,
-) -> BoxFuture<'static, Response<Body>> {
+fn answer<M: Methods>(etcd: Etcd, request: Request<Body>) -> BoxFuture<'static, Response<Body>> {
     let uri = request.uri().clone();
     Box::pin(async move {
         let method = uri.path().rsplit('/').next().unwrap_or_default();
         if let Err(status) = etcd.opened().await {
             return status.into_http();
         }
-        M::call(etcd, method, request).await.unwrap_or_else(Status::into_http)
+        M::call(etcd, method, request).await.map(Body::new).map_or_else(Status::into_http, response)
     })
 }

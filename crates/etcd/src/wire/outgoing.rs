@@ -10,8 +10,7 @@ use http_body::Frame;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::Status;
-use tonic::body::Body;
-use tonic::codegen::http::{HeaderMap, HeaderValue, Response, header};
+use tonic::codegen::http::{HeaderMap, HeaderName, HeaderValue, Response, header};
 
 use super::budget::{CHUNK_BYTES, Held, Purpose};
 use super::{Budget, Message, Pace, Served};
@@ -42,9 +41,11 @@ struct Chunk {
     _held: Held,
 }
 
-enum Answer {
+#[derive(Default)]
+pub(crate) enum Answer {
     Whole(Option<Bytes>),
     Streamed(mpsc::Receiver<Sent>),
+    #[default]
     Ended,
 }
 
@@ -69,9 +70,7 @@ impl Outgoing {
     /// Answers with one message.
     pub(crate) async fn reply(self, etcd: &Etcd, message: Message) -> Served {
         match message.encoded().filter(|bytes| bytes.len() <= SMALL_BYTES) {
-            Some(bytes) => {
-                Ok(Answer::Whole(Some([&prefix(bytes.len()), bytes].concat().into())).into())
-            }
+            Some(bytes) => Ok(Answer::Whole(Some([&prefix(bytes.len()), bytes].concat().into()))),
             None => Box::pin(self.encode(etcd, message)).await,
         }
     }
@@ -79,7 +78,7 @@ impl Outgoing {
     async fn encode(mut self, etcd: &Etcd, mut message: Message) -> Served {
         if message.measure(&mut self, Message::BYTES_MAX).await? <= SMALL_BYTES {
             message.write(&mut self).await?;
-            return Ok(Answer::Whole(Some(self.buffer.into())).into());
+            return Ok(Answer::Whole(Some(self.buffer.into())));
         }
         Ok(self.stream(etcd, async move |mut out| {
             message.write(&mut out).await?;
@@ -88,7 +87,7 @@ impl Outgoing {
     }
 
     /// Answers with what this writes, until it ends, the client goes or the port closes.
-    pub(crate) fn stream<F>(mut self, etcd: &Etcd, write: impl FnOnce(Self) -> F) -> Response<Body>
+    pub(crate) fn stream<F>(mut self, etcd: &Etcd, write: impl FnOnce(Self) -> F) -> Answer
     where
         F: Future<Output = Result<(), Status>> + Send + 'static,
     {
@@ -104,7 +103,7 @@ impl Outgoing {
             };
             let _gone = sender.send(Err(ended)).await;
         });
-        Answer::Streamed(receiver).into()
+        Answer::Streamed(receiver)
     }
 
     /// Adds a message; the last part of it waits for [`Self::flush`].
@@ -179,15 +178,18 @@ impl AsRef<[u8]> for Chunk {
     }
 }
 
-impl From<Answer> for Response<Body> {
-    fn from(answer: Answer) -> Self {
-        let mut response = Self::new(Body::new(answer));
-        // With the date that the server adds; the default has room for twice as many.
-        *response.headers_mut() = HeaderMap::with_capacity(2);
-        let grpc = HeaderValue::from_static("application/grpc");
-        response.headers_mut().insert(header::CONTENT_TYPE, grpc);
-        response
-    }
+/// Gives an answer its head.
+pub(crate) fn response<B>(answer: B) -> Response<B> {
+    let mut response = Response::new(answer);
+    *response.headers_mut() = only_header(header::CONTENT_TYPE, "application/grpc");
+    response
+}
+
+/// By default a map has room for six.
+fn only_header(name: HeaderName, value: &'static str) -> HeaderMap {
+    let mut headers = HeaderMap::with_capacity(1);
+    headers.insert(name, HeaderValue::from_static(value));
+    headers
 }
 
 impl http_body::Body for Answer {
@@ -202,8 +204,7 @@ impl http_body::Body for Answer {
             Self::Whole(bytes) => {
                 return Poll::Ready(Some(Ok(bytes.take().map(Frame::data).unwrap_or_else(|| {
                     *self = Self::Ended;
-                    let ok = (Status::GRPC_STATUS, HeaderValue::from_static("0"));
-                    Frame::trailers(HeaderMap::from_iter([ok]))
+                    Frame::trailers(only_header(Status::GRPC_STATUS, "0"))
                 }))));
             }
             Self::Streamed(all) => {

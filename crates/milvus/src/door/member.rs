@@ -73,7 +73,7 @@ impl Host for Member {
 
     fn is_left(&self, key: &[u8]) -> bool {
         let state = self.state();
-        let lease = state.keys().get(key).and_then(|entry| entry.lease);
+        let lease = state.keys().get(key).and_then(|entry| entry.lease());
         lease.zip(self.core.leading()).is_some_and(|(lease, term)| {
             term.leases.is_disconnected(lease) || state.keys().disconnected_at(lease).is_some()
         })

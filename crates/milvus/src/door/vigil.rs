@@ -91,7 +91,7 @@ fn sessions(state: &State) -> Sessions {
         for (key, entry) in keys.with_prefix(&prefix).take(left) {
             left -= 1;
             let named = |lease| Some(LeaseRef { lease, granted: keys.lease(lease)?.granted });
-            let Some(lease) = entry.lease.and_then(named) else { continue };
+            let Some(lease) = entry.lease().and_then(named) else { continue };
             let value = found.entry(lease).or_default();
             if key[prefix.len()..].starts_with(b"querynode-")
                 && entry.value.len() <= SESSION_BYTES_MAX

@@ -45,7 +45,7 @@ pub async fn hand_back(host: &impl Host, root: &str) -> Result<(), Unavailable> 
     }
     hand_back_groups(host, root).await?;
     let key = place::key(root);
-    if state.keys().get(&key).is_some_and(|entry| entry.held) {
+    if state.keys().get(&key).is_some_and(|entry| entry.is_held()) {
         record(host, Command::Keys(KeysCommand::GiveUp { key: key.into() })).await?;
     } else {
         write(host, &[records.delete(place::PATH)]).await?;

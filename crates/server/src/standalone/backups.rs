@@ -130,7 +130,7 @@ impl Door for Backups {
 }
 
 fn has_data(state: &State) -> bool {
-    let has_keys = state.keys().with_prefix(&[]).any(|(_, entry)| !entry.held);
+    let has_keys = state.keys().with_prefix(&[]).any(|(_, entry)| !entry.is_held());
     let has_more = state.channel_count() > 0 || state.collection_count() > 0;
     (has_keys || has_more) && !state.keys().is_importing()
 }

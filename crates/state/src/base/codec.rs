@@ -22,6 +22,8 @@ pub const FORMAT: u16 = 1;
 const MAGIC: [u8; 4] = *b"QRMS";
 const HEAD_BYTES: usize = 12;
 const ENVELOPE_BYTES: usize = HEAD_BYTES + 4;
+const UNENCODED: [u8; 16] = [u8::MAX; 16];
+const SHORT_BYTES: usize = 512;
 
 /// What an envelope holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,6 +109,7 @@ pub enum CodecError {
 struct Sink<'a>(&'a mut Vec<u8>);
 
 impl Writer for Sink<'_> {
+    #[inline]
     fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
         self.0.extend_from_slice(bytes);
         Ok(())
@@ -119,7 +122,49 @@ impl Writer for Sink<'_> {
 #[doc(hidden)]
 pub fn append<T: Serialize + ?Sized>(out: &mut Vec<u8>, value: &T) {
     if bincode::serde::encode_into_writer(value, Sink(out), config::standard()).is_err() {
-        out.extend_from_slice(&[u8::MAX; 16]);
+        out.extend_from_slice(&UNENCODED);
+    }
+}
+
+/// Lends the canonical encoding. Nearly every record fits on the stack.
+pub(crate) fn with_encoded<R>(value: &impl Serialize, read: impl FnOnce(&[u8]) -> R) -> R {
+    let (mut short, mut long) = ([0; SHORT_BYTES], Vec::new());
+    let mut sink = Scratch { short: &mut short, length: 0, long: &mut long };
+    if bincode::serde::encode_into_writer(value, &mut sink, config::standard()).is_err() {
+        let _never_fails = sink.write(&UNENCODED);
+    }
+    let length = sink.length;
+    read(short.get(..length).unwrap_or(&long))
+}
+
+/// All bytes move to `long` once they do not fit into `short`.
+struct Scratch<'a> {
+    short: &'a mut [u8; SHORT_BYTES],
+    length: usize,
+    long: &'a mut Vec<u8>,
+}
+
+impl Scratch<'_> {
+    #[cold]
+    fn spill(&mut self, bytes: &[u8]) {
+        if let Some(written) = self.short.get(..self.length) {
+            self.long.reserve(bytes.len().saturating_add(2 * SHORT_BYTES));
+            self.long.extend_from_slice(written);
+        }
+        self.long.extend_from_slice(bytes);
+    }
+}
+
+impl Writer for Scratch<'_> {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
+        let end = self.length.saturating_add(bytes.len());
+        match self.short.get_mut(self.length..end) {
+            Some(room) => room.copy_from_slice(bytes),
+            None => self.spill(bytes),
+        }
+        self.length = end;
+        Ok(())
     }
 }
 
@@ -200,6 +245,45 @@ fn decode<T: DeserializeOwned>(kind: Kind, bytes: &[u8]) -> Result<T, CodecError
 #[must_use]
 pub fn encode_batch(requests: &[Request]) -> Vec<u8> {
     seal(Kind::Batch, |out| append(out, requests))
+}
+
+/// Requests that are encoded, to share a log entry with others.
+#[derive(Debug)]
+pub struct BatchPart {
+    count: usize,
+    encoded: Vec<u8>,
+}
+
+impl BatchPart {
+    #[must_use]
+    pub fn new(requests: &[Request]) -> Self {
+        let mut encoded = Vec::with_capacity(SHORT_BYTES);
+        requests.iter().for_each(|request| append(&mut encoded, request));
+        Self { count: requests.len(), encoded }
+    }
+
+    /// How many requests it has.
+    #[must_use]
+    pub const fn count(&self) -> usize {
+        self.count
+    }
+
+    /// What they take in an entry.
+    #[must_use]
+    pub const fn bytes(&self) -> usize {
+        self.encoded.len()
+    }
+
+    /// What [`encode_batch`] makes of all their requests.
+    #[must_use]
+    pub fn join(parts: &[Self]) -> Vec<u8> {
+        let total = |of: fn(&Self) -> usize| parts.iter().map(of).fold(0, usize::saturating_add);
+        seal(Kind::Batch, |out| {
+            append(out, &total(Self::count));
+            out.reserve(total(Self::bytes));
+            parts.iter().for_each(|part| out.extend_from_slice(&part.encoded));
+        })
+    }
 }
 
 /// The requests of one log entry.

@@ -2,17 +2,14 @@
 //! The digest is incremental: per record one 128-bit hash, summed mod 2^128.
 //! `state::tables` keeps the sum; `apply` extends the witness; `snapshot` recomputes.
 
-use alloc::vec::Vec;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_128;
 
-use crate::codec;
 use crate::epoch::{Revision, Timestamp};
 use crate::event::Event;
-
-/// Holds most records without growing.
-const BUFFER_BYTES: usize = 1024;
+use crate::{codec, level};
 
 macro_rules! hash {
     ($(#[$doc:meta])* $name:ident) => {
@@ -37,13 +34,37 @@ hash!(
     Digest
 );
 
+/// Witness and digest find faults, not forgeries, so they need no cryptographic hash.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Algorithm {
+    #[default]
+    Blake3,
+    Xxh3,
+}
+
+impl Algorithm {
+    const fn at_level(level: u32) -> Self {
+        if level < level::XXH3 { Self::Blake3 } else { Self::Xxh3 }
+    }
+
+    fn hash(self, value: &impl Serialize) -> u128 {
+        codec::with_encoded(value, |bytes| match self {
+            Self::Blake3 => u128::from_le_bytes(hash128(bytes)),
+            Self::Xxh3 => xxh3_128(bytes),
+        })
+    }
+}
+
 impl Witness {
-    /// The witness after one more accepted command.
-    pub(crate) fn next(self, revision: Revision, now: Timestamp, events: &[Event]) -> Self {
-        let mut bytes = Vec::with_capacity(BUFFER_BYTES);
-        bytes.extend_from_slice(&self.0);
-        codec::append(&mut bytes, &(revision, now, events));
-        Self(hash128(&bytes))
+    /// The witness after one more accepted command, which has left the state at this level.
+    pub(crate) fn next(
+        self,
+        level: u32,
+        revision: Revision,
+        now: Timestamp,
+        events: &[Event],
+    ) -> Self {
+        Self(Algorithm::at_level(level).hash(&(self, revision, now, events)).to_le_bytes())
     }
 }
 
@@ -133,100 +154,59 @@ impl Table {
 
 /// Sum of record hashes; order of records does not matter, each counts once.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Sum(u128);
-
-/// A value with the hash of its record, for tables in which every write replaces a record: taking
-/// it out of the sum costs no second hash.
-#[derive(Debug, Clone)]
-pub(crate) struct Hashed<T> {
-    pub(crate) value: T,
-    /// Zero for what came from a snapshot, so that a start does not hash everything twice.
-    hash: [u8; 16],
-}
-
-impl<T> From<T> for Hashed<T> {
-    fn from(value: T) -> Self {
-        Self { value, hash: [0; 16] }
-    }
+pub struct Sum {
+    total: u128,
+    algorithm: Algorithm,
 }
 
 impl Sum {
-    /// Adds the record of a key and a value.
-    pub(crate) fn add_hashed<T: Serialize>(
-        &mut self,
-        table: Table,
-        key: impl Serialize,
-        value: T,
-    ) -> Hashed<T> {
-        let Hashed { hash, .. } = self.add_as(table, &(key, &value), ());
-        Hashed { value, hash }
-    }
-
-    /// Adds the record that stands for a value.
-    pub(crate) fn add_as<T>(
-        &mut self,
-        table: Table,
-        record: &impl Serialize,
-        value: T,
-    ) -> Hashed<T> {
-        let hash = hash_record(table, record);
-        self.0 = self.0.wrapping_add(hash);
-        Hashed { value, hash: hash.to_le_bytes() }
-    }
-
-    pub(crate) fn take_hashed<T: Serialize>(
-        &mut self,
-        table: Table,
-        key: impl Serialize,
-        old: &Hashed<T>,
-    ) {
-        self.take_as(table, &(key, &old.value), old);
-    }
-
-    pub(crate) fn take_as<T>(&mut self, table: Table, record: &impl Serialize, old: &Hashed<T>) {
-        match u128::from_le_bytes(old.hash) {
-            0 => self.take(table, record),
-            hash => self.0 = self.0.wrapping_sub(hash),
-        }
+    /// Of no records, in a state of this level.
+    pub(crate) const fn at_level(level: u32) -> Self {
+        Self { total: 0, algorithm: Algorithm::at_level(level) }
     }
 
     pub(crate) fn add<T: Serialize>(&mut self, table: Table, record: &T) {
-        self.0 = self.0.wrapping_add(hash_record(table, record));
+        self.total = self.total.wrapping_add(self.hash(table, record));
     }
 
     /// Adds a record that is encoded already.
     pub(crate) fn add_encoded(&mut self, table: Table, record: &[u8]) {
-        let mut hasher = blake3::Hasher::new();
-        hasher.update(&[table.tag()]).update(record);
-        self.0 = self.0.wrapping_add(u128::from_le_bytes(first_half(hasher.finalize())));
+        self.total = self.total.wrapping_add(self.hash_encoded(table, record));
     }
 
-    /// Adds records, in one buffer.
     pub(crate) fn add_all<T: Serialize>(&mut self, table: Table, records: impl Iterator<Item = T>) {
-        let mut bytes = Vec::with_capacity(BUFFER_BYTES);
-        for record in records {
-            bytes.clear();
-            codec::append(&mut bytes, &record);
-            self.add_encoded(table, &bytes);
-        }
+        records.for_each(|record| self.add(table, &record));
     }
 
     pub(crate) fn take<T: Serialize>(&mut self, table: Table, record: &T) {
-        self.0 = self.0.wrapping_sub(hash_record(table, record));
+        self.total = self.total.wrapping_sub(self.hash(table, record));
     }
 
     /// The digest of the records summed up so far with these scalars.
     pub(crate) fn with_scalars<T: Serialize>(mut self, scalars: &T) -> Digest {
         self.add(Table::Scalars, scalars);
-        Digest(self.0.to_le_bytes())
+        Digest(self.total.to_le_bytes())
     }
-}
 
-fn hash_record<T: Serialize>(table: Table, record: &T) -> u128 {
-    let mut bytes = Vec::with_capacity(BUFFER_BYTES);
-    bytes.push(table.tag());
-    codec::append(&mut bytes, record);
-    u128::from_le_bytes(hash128(&bytes))
+    fn hash(&self, table: Table, record: &impl Serialize) -> u128 {
+        codec::with_encoded(record, |bytes| self.hash_encoded(table, bytes))
+    }
+
+    fn hash_encoded(&self, table: Table, record: &[u8]) -> u128 {
+        match self.algorithm {
+            Algorithm::Blake3 => {
+                let hash = blake3::Hasher::new().update(&[table.tag()]).update(record).finalize();
+                u128::from_le_bytes(first_half(hash))
+            }
+            // The tag is no seed, since XXH3 only adds a seed to the bytes of a short input.
+            Algorithm::Xxh3 => {
+                let mut tagged = [table.tag(); 17];
+                let [_, inner @ ..] = &mut tagged;
+                *inner = xxh3_128(record).to_le_bytes();
+                xxh3_128(&tagged)
+            }
+        }
+    }
 }
 
 /// The first 16 bytes of blake3.

@@ -104,7 +104,7 @@ impl<T: Keyed> Tree<T> {
     /// The same without the count.
     pub(crate) fn last_before(&self, is_before: impl Fn(&T::Key) -> bool) -> Option<&T> {
         let leaf = self.descend(&is_before, |_| {});
-        leaf.get(leaf.partition_point(|it| is_before(it.key_ref())).checked_sub(1)?)
+        leaf.get(count_before(leaf, |it| is_before(it.key_ref())).checked_sub(1)?)
     }
 }
 
@@ -121,7 +121,7 @@ impl<T: Record> Tree<T> {
     ) -> (usize, Option<&T>) {
         let mut position = 0_usize;
         let leaf = self.descend(is_key_before, |child| position = position.wrapping_add(child.len));
-        let count = leaf.partition_point(is_before);
+        let count = count_before(leaf, is_before);
         (position.saturating_add(count), leaf.get(count.wrapping_sub(1)))
     }
 
@@ -136,7 +136,7 @@ impl<T: Record> Tree<T> {
             match &*subtree.node {
                 Node::Leaf(records) => return records,
                 Node::Branch(children, bounds) => {
-                    let at = bounds.partition_point(&is_before);
+                    let at = count_before(bounds, &is_before);
                     children.iter().take(at).for_each(&mut pass);
                     next = children.get(at);
                 }
@@ -163,11 +163,21 @@ impl<T: Record> Tree<T> {
     }
 
     pub(crate) fn insert(&mut self, position: usize, record: T) {
+        self.insert_within(WIDTH, position, record);
+    }
+
+    /// For records that will soon go again. Their leaves are of another size, so the allocator keeps
+    /// them in other pages than those that stay, and can give these pages back.
+    pub(crate) fn insert_transient(&mut self, position: usize, record: T) {
+        self.insert_within(FILL, position, record);
+    }
+
+    fn insert_within(&mut self, width: usize, position: usize, record: T) {
         let Some(root) = &mut self.0 else {
             self.0 = Subtree::of(Node::Leaf(Vec::from([record])));
             return;
         };
-        if let Some(right) = root.insert(position.min(root.len), record) {
+        if let Some(right) = root.insert(width, position.min(root.len), record) {
             self.0 = Subtree::of(Node::branch(self.0.take().into_iter().chain([right]).collect()));
         }
     }
@@ -245,20 +255,27 @@ impl<T: Record> Subtree<T> {
     }
 
     /// Returns its new right neighbour, if it had to split.
-    fn insert(&mut self, position: usize, record: T) -> Option<Self> {
+    fn insert(&mut self, width: usize, position: usize, record: T) -> Option<Self> {
         (self.len, self.marks) = (self.len.saturating_add(1), highest(self.marks, record.marks()));
+        let is_last = position.saturating_add(1) == self.len;
         let right = match Arc::make_mut(&mut self.node) {
-            Node::Leaf(records) => Node::Leaf(insert_or_split(records, position, record)?),
+            Node::Leaf(records) => Node::Leaf(insert_or_split(records, width, position, record)?),
             Node::Branch(children, bounds) => {
                 // It joins the record before it, so that no bound moves.
                 let mut before = position.saturating_sub(1);
-                let at = locate(children, &mut before);
+                let at = match children.last().filter(|_| is_last) {
+                    Some(last) => {
+                        before = last.len.saturating_sub(1);
+                        children.len().saturating_sub(1)
+                    }
+                    None => locate(children, &mut before),
+                };
                 let within = before.saturating_add(position.min(1));
-                let new = children.get_mut(at)?.insert(within, record)?;
+                let new = children.get_mut(at)?.insert(width, within, record)?;
                 let (lower, upper) =
                     (bounds.iter().take(at).cloned(), bounds.iter().skip(at).cloned());
                 *bounds = lower.chain(new.node.first()).chain(upper).collect();
-                let right = insert_or_split(children, at.saturating_add(1), new)?;
+                let right = insert_or_split(children, WIDTH, at.saturating_add(1), new)?;
                 *bounds = bounds_of(children);
                 Node::branch(right)
             }
@@ -375,6 +392,19 @@ fn bounds_of<T: Record>(children: &[Subtree<T>]) -> Arc<[T::Key]> {
     with_room(WIDTH, children.iter().skip(1).filter_map(|child| child.node.first())).into()
 }
 
+/// A binary search would wait for one cache miss after the other. Here the processor can guess the
+/// next addresses, and the comparisons are as few.
+fn count_before<U>(sorted: &[U], is_before: impl Fn(&U) -> bool) -> usize {
+    let mut rest = sorted;
+    while let [_, _, _, _, fifth, later @ ..] = rest
+        && is_before(fifth)
+    {
+        rest = later;
+    }
+    let within = rest.iter().take(4).take_while(|it| is_before(it)).count();
+    sorted.len().wrapping_sub(rest.len()).wrapping_add(within)
+}
+
 /// The child that has this position, or else the last; the position becomes one within it.
 fn locate<T: Record>(children: &[Subtree<T>], position: &mut usize) -> usize {
     let last = children.len().saturating_sub(1);
@@ -385,15 +415,16 @@ fn locate<T: Record>(children: &[Subtree<T>], position: &mut usize) -> usize {
     last
 }
 
-fn insert_or_split<U>(parts: &mut Vec<U>, at: usize, part: U) -> Option<Vec<U>> {
+fn insert_or_split<U>(parts: &mut Vec<U>, width: usize, at: usize, part: U) -> Option<Vec<U>> {
     // Ascending inserts before a later key then go on at the end of a node, and fill it.
-    let split = at.clamp(WIDTH / 2, FILL);
-    let mut right = (parts.len() >= WIDTH).then(|| parts.split_off(split));
+    let fill = width.saturating_sub(SPARE);
+    let split = at.max(width / 2).min(fill);
+    let mut right = (parts.len() >= width).then(|| parts.split_off(split));
     if right.is_some() {
         // Allocators keep the whole block when they are asked to shrink it by half or less.
         *parts = with_room(split, parts.drain(..));
     }
-    let within_right = at.checked_sub(FILL);
+    let within_right = at.checked_sub(fill);
     let (into, at) = right.as_mut().zip(within_right).unwrap_or((parts, at));
     if into.len() == into.capacity() {
         into.reserve_exact(SPARE.min(WIDTH.saturating_sub(into.len())));

@@ -26,13 +26,14 @@ pub(crate) fn put_catalog(tx: &mut Tx<'_>, changes: &[CatalogChange]) -> Handled
     let segments = changes.iter().map(segments_in).fold(0_usize, usize::saturating_add);
     limit_len("segments in one message", segments, limits::CATALOG_SEGMENTS_MAX)?;
     let mut trial = tx.state().query().clone();
-    let mut sum = Sum::default();
+    let unchanged = Sum::at_level(tx.state().level());
+    let mut sum = unchanged;
     for change in changes {
         judge(&trial, change)?;
         let (now, revision, level) = (tx.now(), tx.revision(), tx.state().level());
         Writer { query: &mut trial, sum: &mut sum, now, revision, level }.catalog(change);
     }
-    if sum == Sum::default() {
+    if sum == unchanged {
         return ALREADY;
     }
     let present = trial.segments.len().saturating_add(trial.growing.len());

@@ -33,7 +33,7 @@ pub(crate) fn report(
     }
     let judge = |ack: &ItemAck| tx.state().judge_item_ack(node.node, ack);
     let mut outcomes: Vec<AckOutcome> = acks.iter().map(judge).collect();
-    let served = loaded(tx, node.node, acks);
+    let served = loaded(tx, node.node, acks, &outcomes);
     released(tx, node.node, acks);
     let (failed, gone) = failures(tx, node.node, acks);
     let shards = views_acked(tx, node.node, views);
@@ -108,16 +108,13 @@ impl State {
 }
 
 /// Items that the node was told to load under this epoch and has loaded.
-fn loaded(tx: &mut Tx<'_>, node: NodeId, acks: &[ItemAck]) -> Vec<ItemKey> {
+fn loaded(tx: &mut Tx<'_>, node: NodeId, acks: &[ItemAck], judged: &[AckOutcome]) -> Vec<ItemKey> {
     let mut keys = Vec::with_capacity(acks.len());
     let mut leads: Vec<(ShardKey, Revision)> = Vec::new();
-    for ack in acks {
+    for (ack, _) in acks.iter().zip(judged).filter(|(_, it)| **it == AckOutcome::Open) {
         let ItemResult::Loaded { view } = ack.result else { continue };
-        let Some(item) = tx.state().item(ack.key) else { continue };
-        if !is_in_force(tx.state(), node, ack) {
-            continue;
-        }
         if let Item::Channel(shard) = ack.key.item {
+            let Some(item) = tx.state().item(ack.key) else { continue };
             let shard = ShardKey { replica: ack.key.replica, shard };
             let must = tx.state().shard_view(shard).must;
             // 1. A channel moves from node 1 to node 2; node 2 has loaded it.

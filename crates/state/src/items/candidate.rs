@@ -77,6 +77,18 @@ impl State {
         node: &Node,
         now: Timestamp,
     ) -> Result<(), NotItemCandidate> {
+        self.may_get(key, || self.item_bytes(key), replica, node, now)
+    }
+
+    /// The same for whoever has looked up the item's size already.
+    pub(super) fn may_get(
+        &self,
+        key: ItemKey,
+        bytes: impl Fn() -> u64,
+        replica: &Replica,
+        node: &Node,
+        now: Timestamp,
+    ) -> Result<(), NotItemCandidate> {
         self.is_member(key, replica, node)?;
         if let Some(until) = self.silent_until(node.node).filter(|until| now < *until) {
             return Err(NotItemCandidate::Silent { until });
@@ -95,9 +107,8 @@ impl State {
         if u64::from(loading) >= self.loads_max(node.node) {
             return Err(NotItemCandidate::Busy { loading });
         }
-        let bytes = self.query().about(key).map_or(0, |about| about.bytes);
         match self.free_bytes(node.node) {
-            Some(free) if free < bytes => Err(NotItemCandidate::NoRoom { free }),
+            Some(free) if free < bytes() => Err(NotItemCandidate::NoRoom { free }),
             _ => Ok(()),
         }
     }

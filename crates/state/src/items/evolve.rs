@@ -18,13 +18,12 @@ use crate::serving::event::{PlacedItem, QueryEvent};
 /// Items.
 impl Writer<'_> {
     pub(crate) fn placed(&mut self, item: &PlacedItem) {
-        let old = self.query.items.get(&item.key).copied();
-        let held = old.map(|old| old.epoch).unwrap_or_default();
-        let place = match (item.action, old.map(|old| old.place)) {
-            (ItemAction::Assign { to }, _) => Place::Loading { on: to },
-            (ItemAction::Move { from, to }, _) => Place::Moving { from, held, to },
-            (ItemAction::Reload { on }, _) => Place::Moving { from: on, held, to: on },
-            (ItemAction::Cancel { .. }, _) => return self.give_up(item.key, true),
+        let held = || self.query.items.get(&item.key).map(|old| old.epoch).unwrap_or_default();
+        let place = match item.action {
+            ItemAction::Assign { to } => Place::Loading { on: to },
+            ItemAction::Move { from, to } => Place::Moving { from, held: held(), to },
+            ItemAction::Reload { on } => Place::Moving { from: on, held: held(), to: on },
+            ItemAction::Cancel { .. } => return self.give_up(item.key, true),
         };
         let epoch = AssignmentEpoch::at(self.revision);
         let assignment = Assignment { epoch, place, since: self.now, cause: item.cause };

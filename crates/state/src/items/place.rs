@@ -7,6 +7,7 @@ use crate::decision::Cause;
 use crate::epoch::AssignmentEpoch;
 use crate::ids::NodeId;
 use crate::items::candidate::NotItemCandidate;
+use crate::items::counts::About;
 use crate::items::decision::{ItemAction, ItemDecision, ItemMove};
 use crate::items::{Assignment, ItemKey, Place};
 use crate::level;
@@ -29,9 +30,10 @@ pub(crate) fn place(tx: &mut Tx<'_>, decision: &ItemDecision) -> Handled {
     let mut items = Vec::with_capacity(decision.moves.len());
     let mut refused = Vec::new();
     for chosen in &decision.moves {
-        match judge(tx.state(), &trial, chosen, tx.now()) {
+        let about = tx.state().query().about(chosen.key);
+        match judge(tx.state(), &trial, chosen, about.as_ref(), tx.now()) {
             Ok(()) => {
-                trial.take(tx.state(), chosen);
+                trial.take(chosen, about.as_ref());
                 let ItemMove { key, action, cause, .. } = *chosen;
                 items.push(PlacedItem { key, action, cause });
             }
@@ -61,13 +63,13 @@ struct Trial {
 }
 
 impl Trial {
-    fn take(&mut self, state: &State, chosen: &ItemMove) {
+    fn take(&mut self, chosen: &ItemMove, about: Option<&About>) {
         self.keys.insert(chosen.key);
         if let Some(to) = target(chosen.action) {
             let (bytes, loads) = self.nodes.entry(to).or_default();
-            *bytes = bytes.saturating_add(state.item_bytes(chosen.key));
+            *bytes = bytes.saturating_add(bytes_of(about));
             *loads = loads.saturating_add(1);
-            if let Some((collection, _)) = state.shard_of(chosen.key) {
+            if let Some(&About { collection, .. }) = about {
                 self.replicas.insert((collection, to, chosen.key.replica));
             }
         }
@@ -75,6 +77,10 @@ impl Trial {
             self.moving = self.moving.saturating_add(1);
         }
     }
+}
+
+fn bytes_of(about: Option<&About>) -> u64 {
+    about.map_or(0, |about| about.bytes)
 }
 
 const fn target(action: ItemAction) -> Option<NodeId> {
@@ -95,12 +101,13 @@ fn judge(
     state: &State,
     trial: &Trial,
     chosen: &ItemMove,
+    about: Option<&About>,
     now: crate::epoch::Timestamp,
 ) -> Result<(), Refusal> {
     // F5: the replica is gone, or no target needs the item any more.
     let replica = state.replica(chosen.key.replica).ok_or(Refusal::Gone)?;
     let cancel = matches!(chosen.action, ItemAction::Cancel { .. });
-    if !cancel && !state.needed(chosen.key).any() {
+    if !cancel && !about.is_some_and(|about| about.needed.any()) {
         return Err(Refusal::Gone);
     }
     // F3: acknowledged, lost, moved or released since; or moved twice in this decision.
@@ -128,28 +135,36 @@ fn judge(
     };
     // F4: this session, and still one that may get the item.
     let node = state.live_id(to).ok_or(Refusal::NodeChanged)?;
-    state.is_item_candidate(chosen.key, replica, node, now).map_err(|reason| match reason {
-        NotItemCandidate::NotUp | NotItemCandidate::NotMember => Refusal::NodeChanged,
-        NotItemCandidate::CoolingDown { .. }
-        | NotItemCandidate::Exhausted { .. }
-        | NotItemCandidate::Silent { .. } => Refusal::CoolingDown,
-        NotItemCandidate::Sibling => Refusal::SpreadBroken,
-        NotItemCandidate::Leaving
-        | NotItemCandidate::Busy { .. }
-        | NotItemCandidate::NoRoom { .. } => Refusal::Capacity,
-    })?;
-    together(state, trial, chosen, to)
+    state.may_get(chosen.key, || bytes_of(about), replica, node, now).map_err(
+        |reason| match reason {
+            NotItemCandidate::NotUp | NotItemCandidate::NotMember => Refusal::NodeChanged,
+            NotItemCandidate::CoolingDown { .. }
+            | NotItemCandidate::Exhausted { .. }
+            | NotItemCandidate::Silent { .. } => Refusal::CoolingDown,
+            NotItemCandidate::Sibling => Refusal::SpreadBroken,
+            NotItemCandidate::Leaving
+            | NotItemCandidate::Busy { .. }
+            | NotItemCandidate::NoRoom { .. } => Refusal::Capacity,
+        },
+    )?;
+    together(state, trial, chosen, about, to)
 }
 
 /// F6: each move is good alone, but not after those before it.
-fn together(state: &State, trial: &Trial, chosen: &ItemMove, to: NodeId) -> Result<(), Refusal> {
+fn together(
+    state: &State,
+    trial: &Trial,
+    chosen: &ItemMove,
+    about: Option<&About>,
+    to: NodeId,
+) -> Result<(), Refusal> {
     let (bytes, loads) = trial.nodes.get(&to).copied().unwrap_or_default();
-    let needed = bytes.saturating_add(state.item_bytes(chosen.key));
+    let needed = bytes.saturating_add(bytes_of(about));
     if loads > 0 && state.free_bytes(to).is_some_and(|free| free < needed) {
         return Err(Refusal::Capacity);
     }
     busy(state, trial, to)?;
-    let Some((collection, _)) = state.shard_of(chosen.key) else { return Err(Refusal::Gone) };
+    let Some(&About { collection, .. }) = about else { return Err(Refusal::Gone) };
     let low = (collection, to, crate::ids::ReplicaId(0));
     let high = (collection, to, crate::ids::ReplicaId(u64::MAX));
     let mut others = trial.replicas.range(low..=high);

@@ -7,14 +7,13 @@ use core::ops::Range;
 
 use super::command::KeyRange;
 use super::record::{Change, ChangeId, Entry, KeyRevision};
-use crate::digest::Hashed;
 use crate::octets::Octets;
 use crate::tree::{Iter, Marks, Record, Tree};
 
 /// Of a key that is overwritten again and again, one version in so many is indexed.
 pub(super) const INDEXED_EVERY: u8 = 16;
 
-pub(super) type Logged = (ChangeId, Hashed<Arc<Change>>);
+pub(super) type Logged = (ChangeId, Arc<Change>);
 
 /// Changes in the order in which they happened. A clone shares them.
 #[derive(Debug, Clone, Default)]
@@ -71,7 +70,7 @@ pub(super) fn is_indexed(at: ChangeId, change: &Change) -> bool {
 /// From changes that are in order.
 impl FromIterator<(ChangeId, Arc<Change>)> for ChangeLog {
     fn from_iter<I: IntoIterator<Item = (ChangeId, Arc<Change>)>>(changes: I) -> Self {
-        Self(changes.into_iter().map(|(at, change)| (at, change.into())).collect())
+        Self(changes.into_iter().collect())
     }
 }
 
@@ -86,7 +85,7 @@ impl ChangeLog {
         &self,
         positions: Range<usize>,
     ) -> impl DoubleEndedIterator<Item = (&ChangeId, &Arc<Change>)> {
-        self.0.range(positions).map(|(at, change)| (at, &change.value))
+        self.0.range(positions).map(|(at, change)| (at, change))
     }
 
     /// Those of this revision and of later ones.
@@ -107,7 +106,7 @@ impl ChangeLog {
         core::iter::from_fn(move || {
             let made = entry.take().filter(|it| it.modified >= since)?;
             let wanted = ChangeId { revision: made.modified, order: 0 };
-            let (at, Hashed { value: change, .. }) = self.0.last_before(|at| *at <= wanted)?;
+            let (at, change) = self.0.last_before(|at| *at <= wanted)?;
             let has_made_it = *at == wanted
                 && change.key == *key
                 && change.after.as_ref().is_some_and(|after| after.version == made.version);
@@ -118,9 +117,9 @@ impl ChangeLog {
         })
     }
 
+    /// Newest first.
     pub(crate) fn last(&self, count: usize) -> impl Iterator<Item = (ChangeId, Arc<Change>)> {
-        let last = self.0.range(self.0.len().saturating_sub(count)..self.0.len());
-        last.map(|(at, change)| (*at, Arc::clone(&change.value)))
+        self.iter().rev().take(count).map(|(at, change)| (*at, Arc::clone(change)))
     }
 
     /// How many [`Self::since`] gives.
@@ -137,7 +136,7 @@ impl ChangeLog {
 
     /// Adds a change that is later than all others.
     pub fn push(&mut self, at: ChangeId, change: Arc<Change>) {
-        self.0.insert(self.0.len(), (at, change.into()));
+        self.0.insert(self.0.len(), (at, change));
     }
 
     /// Drops the changes of earlier revisions.

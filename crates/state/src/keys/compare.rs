@@ -110,7 +110,7 @@ fn given(operand: &Operand) -> (usize, Measure<'_>) {
 }
 
 fn measure(entry: &Entry, field: usize) -> Measure<'_> {
-    let lease = entry.lease.map_or(0, |lease| lease.0);
+    let lease = entry.lease().map_or(0, |lease| lease.0);
     let numbers = [entry.version, entry.created.0, entry.modified.0, lease];
     numbers.get(field).copied().map_or(Measure::Bytes(&entry.value), Measure::Number)
 }

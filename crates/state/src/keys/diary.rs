@@ -138,7 +138,7 @@ impl Keys {
     /// When the Milvus process with this lease closed its connection, unless it has come back.
     #[must_use]
     pub fn disconnected_at(&self, lease: LeaseId) -> Option<Timestamp> {
-        self.counters.get(&Counter::Disconnected(lease)).map(|at| Timestamp(at.value))
+        self.counters.get(&Counter::Disconnected(lease)).map(|at| Timestamp(*at))
     }
 
     pub(super) fn put_note(&mut self, sum: &mut Sum, note: &Arc<Note>) {

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::alarm::Alarm;
 use super::events::KeysEvent;
 use super::import::{Copied, Import, STALE_GAP};
-use super::record::{ChangeId, Entry, KeyRevision, Lease, LeaseId};
+use super::record::{ChangeId, Entry, KeyRevision, Lease, LeaseId, Owner};
 use super::retention::Retention;
 use super::tables::{Counter, Keys};
 use super::transact::next_change;
@@ -29,8 +29,7 @@ impl Writer<'_> {
                     created: before.map_or(at.revision, |before| before.created),
                     modified: at.revision,
                     version: before.map_or(1, |before| before.version.saturating_add(1)),
-                    lease: *lease,
-                    held: *held,
+                    owner: Owner::new(*lease, *held),
                 });
                 self.keys.history.push(self.sum, *at, change);
                 self.written(at.revision);
@@ -190,7 +189,7 @@ impl Writer<'_> {
 
     /// For the level from which on the history has each value once.
     pub(crate) fn make_history_lean(&mut self) {
-        self.keys.history.make_lean(self.sum);
+        self.keys.history.make_lean();
     }
 
     fn written(&mut self, revision: KeyRevision) {

@@ -53,7 +53,7 @@ impl Keys {
     #[must_use]
     pub fn key_fingerprint(&self) -> Fingerprint {
         let each = self.entries().map(|(key, it)| {
-            let lease = it.lease.map_or(0, |lease| lease.0);
+            let lease = it.lease().map_or(0, |lease| lease.0);
             Fingerprint::of_key(key, &it.value, [it.created.0, it.modified.0, it.version, lease])
         });
         each.fold(Fingerprint::default(), Fingerprint::with)

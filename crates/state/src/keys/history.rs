@@ -92,14 +92,16 @@ impl History {
     fn insert(&mut self, sum: &mut Sum, position: usize, at: ChangeId, change: Change) {
         let change = Arc::new(change);
         self.bytes = self.bytes.saturating_add(self.size(&change));
-        let hashed = if self.is_lean {
-            sum.add_as(Table::KeyChanges, &lean(at, &change), Arc::clone(&change))
+        if self.is_lean {
+            sum.add(Table::KeyChanges, &lean(at, &change));
         } else {
-            sum.add_hashed(Table::KeyChanges, at, Arc::clone(&change))
-        };
-        self.log.0.insert(position, (at, hashed));
+            sum.add(Table::KeyChanges, &(at, &change));
+        }
+        self.log.0.insert_transient(position, (at, Arc::clone(&change)));
         if is_indexed(at, &change) {
-            self.index.0.insert(self.index.position(&change.key, at), Indexed::new(at, change));
+            self.index
+                .0
+                .insert_transient(self.index.position(&change.key, at), Indexed::new(at, change));
         }
     }
 
@@ -107,9 +109,9 @@ impl History {
         let (count, mut indexed_bytes) = (self.log.position(revision), 0_u64);
         for logged @ (at, change) in self.log.0.range(0..count) {
             self.take(sum, logged);
-            let bytes = self.size(&change.value);
+            let bytes = self.size(change);
             self.bytes = self.bytes.saturating_sub(bytes);
-            if is_indexed(*at, &change.value) || bytes > LARGE_BYTES {
+            if is_indexed(*at, change) || bytes > LARGE_BYTES {
                 indexed_bytes = indexed_bytes.saturating_add(bytes);
             }
         }
@@ -175,18 +177,16 @@ impl History {
         }
     }
 
-    pub(super) fn make_lean(&mut self, sum: &mut Sum) {
-        self.log.0.iter().for_each(|logged| self.take(sum, logged));
-        let log = self.log.iter().map(|(at, change)| (*at, Arc::clone(change))).collect();
-        *self = Self { log, is_lean: true, ..self.clone() }.counted();
-        sum.add_all(Table::KeyChanges, self.lean_records());
+    /// The sum has to be computed anew afterwards.
+    pub(super) fn make_lean(&mut self) {
+        *self = Self { is_lean: true, ..self.clone() }.counted();
     }
 
     fn take(&self, sum: &mut Sum, (at, change): &Logged) {
         if self.is_lean {
-            sum.take_as(Table::KeyChanges, &lean(*at, &change.value), change);
+            sum.take(Table::KeyChanges, &lean(*at, change));
         } else {
-            sum.take_hashed(Table::KeyChanges, at, change);
+            sum.take(Table::KeyChanges, &(at, change));
         }
     }
 

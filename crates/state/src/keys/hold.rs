@@ -23,7 +23,7 @@ pub(super) fn hold(
     if !unless_prefix.is_empty() && keys.with_prefix(unless_prefix).any(|found| other(&found)) {
         return Err(KeysRejection::PlaceTaken.into());
     }
-    let same = |entry: &Entry| entry.held && *entry.value == **value;
+    let same = |entry: &Entry| entry.is_held() && *entry.value == **value;
     if keys.get(key).is_some_and(|entry| same(entry)) {
         return ALREADY;
     }
@@ -36,7 +36,7 @@ pub(super) fn hold(
 
 pub(super) fn give_up(tx: &mut Tx<'_>, key: &Octets) -> Handled {
     let keys = tx.state().keys();
-    let held = keys.of_range(&KeyRange::one(key)).any(|(_, entry)| entry.held);
+    let held = keys.of_range(&KeyRange::one(key)).any(|(_, entry)| entry.is_held());
     if !held {
         return ALREADY;
     }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command::KeysCommand;
 use super::events::{KeysEvent, LeaseEnd};
-use super::record::{ChangeId, Entry, KeyRevision, LeaseId, LeaseRef};
+use super::record::{ChangeId, Entry, KeyRevision, LeaseId, LeaseRef, Owner};
 use super::reject::{ImportRejection, KeysRejection};
 use super::tables::{Counter, Keys, size};
 use super::transact::{delete, write};
@@ -100,7 +100,8 @@ impl Copied {
         let [created, modified, version, lease] = numbers;
         let (created, modified) = (KeyRevision(created), KeyRevision(modified));
         let lease = (lease != 0).then_some(LeaseId(lease));
-        let entry = |value| Entry { value, created, modified, version, lease, held: false };
+        let entry =
+            |value| Entry { value, created, modified, version, owner: Owner::new(lease, false) };
         let entry = value.map(|value| Arc::new(entry(value.into())));
         Self { at: ChangeId { revision: modified, order }, key: key.into(), entry }
     }
@@ -141,7 +142,7 @@ impl Keys {
     /// Whether clients have nothing here, so that an import can begin.
     #[must_use]
     pub fn is_vacant(&self) -> bool {
-        self.lease_count() == 0 && self.entries().all(|(_, entry)| entry.held)
+        self.lease_count() == 0 && self.entries().all(|(_, entry)| entry.is_held())
     }
 
     /// The first revision from which a watch misses nothing.
@@ -257,10 +258,10 @@ fn copy(
 ) -> Result<Import, Rejection> {
     check_copy(tx, changes, through)?;
     let keys = tx.state().keys();
-    let named: BTreeSet<_> = changes.iter().filter_map(|it| it.entry.as_ref()?.lease).collect();
+    let named: BTreeSet<_> = changes.iter().filter_map(|it| it.entry.as_ref()?.lease()).collect();
     let new: Vec<_> = named.iter().copied().filter(|it| keys.lease(*it).is_none()).collect();
     limit_len("leases", keys.lease_count().saturating_add(new.len()), limits::LEASES_MAX)?;
-    let touched = changes.iter().filter_map(|it| keys.get(&it.key)?.lease).chain(named).collect();
+    let touched = changes.iter().filter_map(|it| keys.get(&it.key)?.lease()).chain(named).collect();
     // A watch tells of no lease; the seal brings their times.
     new.into_iter().for_each(|lease| grant(tx, lease, 0));
     if import.phase == Phase::Listing {
@@ -285,8 +286,8 @@ fn check_copy(tx: &Tx<'_>, changes: &[Copied], through: KeyRevision) -> Result<(
             (KeyRevision::FIRST..=at.revision).contains(&entry.created)
                 && entry.modified == at.revision
                 && entry.version > 0
-                && entry.lease != Some(LeaseId(0))
-                && !entry.held
+                && entry.lease() != Some(LeaseId(0))
+                && !entry.is_held()
         };
         if key.is_empty() || at.revision > REVISION_MAX || !entry.as_ref().is_none_or(is_sound) {
             return Err(ImportRejection::Unsound { key: key.clone() }.into());
@@ -315,7 +316,7 @@ fn follow(tx: &mut Tx<'_>, Copied { at, key, entry }: &Copied) {
         return;
     }
     match entry {
-        Some(entry) => write(tx, &mut at, key, entry.value.to_octets(), (entry.lease, false)),
+        Some(entry) => write(tx, &mut at, key, entry.value.to_octets(), (entry.lease(), false)),
         None if keys.get(key).is_some() => delete(tx, &mut at, alloc::vec![key.clone()]),
         None => {}
     }

@@ -48,8 +48,8 @@ fn key_numbers_are_in_order(state: &State, out: &mut Vec<String>) {
 fn leases_of_keys_exist(state: &State, out: &mut Vec<String>) {
     let keys = state.keys();
     for (key, entry) in keys.entries() {
-        if let Some(lease) = entry.lease
-            && (keys.lease(lease).is_none() || entry.held)
+        if let Some(lease) = entry.lease()
+            && (keys.lease(lease).is_none() || entry.is_held())
         {
             out.push(format!("{key} ends with {lease}, which is not there, or is held"));
         }

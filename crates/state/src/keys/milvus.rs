@@ -82,7 +82,7 @@ impl Keys {
     /// When a Milvus last began without consent, unless the operator has confirmed it since.
     #[must_use]
     pub fn milvus_began_unasked(&self) -> Option<Timestamp> {
-        self.counters.get(&Counter::MilvusUnasked).map(|at| Timestamp(at.value))
+        self.counters.get(&Counter::MilvusUnasked).map(|at| Timestamp(*at))
     }
 
     /// Where garbage collection stays off until the operator allows it.

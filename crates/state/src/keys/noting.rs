@@ -97,10 +97,10 @@ pub(super) fn put(tx: &mut Tx<'_>, key: &Octets, before: Option<&Entry>) {
     let Some(kind) = Kind::of(keys, key).filter(|_| is_on(tx)) else { return };
     let Some(after) = keys.get(key) else { return };
     let found = match kind {
-        Kind::Session if before.is_some_and(|before| before.lease == after.lease) => return,
+        Kind::Session if before.is_some_and(|before| before.lease() == after.lease()) => return,
         Kind::Session => [
             before.and_then(|before| ended(keys, key, before, None)),
-            after.lease.map(|lease| Happening::Started { key: key.clone(), lease }),
+            after.lease().map(|lease| Happening::Started { key: key.clone(), lease }),
         ],
         Kind::Watch(_) | Kind::PhysicalChannel => {
             let watch = kind.watch(&after.value);
@@ -124,7 +124,7 @@ pub(super) fn deleted(tx: &Tx<'_>, gone: &[Octets], cause: Option<LeaseEnd>) -> 
 }
 
 fn ended(keys: &Keys, key: &Octets, entry: &Entry, cause: Option<LeaseEnd>) -> Option<Happening> {
-    let (lease, is_short) = (entry.lease?, entry.value.len() <= SESSION_BYTES_MAX);
+    let (lease, is_short) = (entry.lease()?, entry.value.len() <= SESSION_BYTES_MAX);
     Some(Happening::Ended {
         key: key.clone(),
         lease,

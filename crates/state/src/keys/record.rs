@@ -1,10 +1,11 @@
 //! Records of the key space: entries, changes, leases, and the numbers that name them.
 //! Numbers are those of etcd's protocol: signed, and counted from there.
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::value::Value;
 use crate::epoch::Revision;
@@ -57,7 +58,7 @@ impl fmt::Display for LeaseRef {
 }
 
 /// What a key holds.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
     /// Opaque.
     pub value: Value,
@@ -67,10 +68,63 @@ pub struct Entry {
     pub modified: KeyRevision,
     /// Writes to it since it was made.
     pub version: i64,
+    pub owner: Owner,
+}
+
+impl Entry {
     /// With which it ends.
-    pub lease: Option<LeaseId>,
-    /// Only the leader's own commands change it.
-    pub held: bool,
+    #[must_use]
+    pub fn lease(&self) -> Option<LeaseId> {
+        self.owner.fields().0
+    }
+
+    /// Whether only the leader's own commands change it.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.owner.fields().1
+    }
+}
+
+/// Dumps of a state show the fields as they are stored.
+impl fmt::Debug for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Entry")
+            .field("value", &self.value)
+            .field("created", &self.created)
+            .field("modified", &self.modified)
+            .field("version", &self.version)
+            .field("lease", &self.lease())
+            .field("held", &self.is_held())
+            .finish()
+    }
+}
+
+/// [`Entry::lease`] and [`Entry::is_held`]. Few keys have either, and with these out of line an
+/// entry fits into one cache line.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Owner(Option<Box<(Option<LeaseId>, bool)>>);
+
+impl Owner {
+    #[must_use]
+    pub fn new(lease: Option<LeaseId>, is_held: bool) -> Self {
+        Self((lease.is_some() || is_held).then(|| Box::new((lease, is_held))))
+    }
+
+    fn fields(&self) -> (Option<LeaseId>, bool) {
+        self.0.as_deref().copied().unwrap_or_default()
+    }
+}
+
+impl Serialize for Owner {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.fields().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Owner {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Deserialize::deserialize(deserializer).map(|(lease, is_held)| Self::new(lease, is_held))
+    }
 }
 
 /// Names a change: those of one write have one revision and are in order.

@@ -50,9 +50,7 @@ impl Keys {
             entries: records.entries.into_iter().map(|(key, entry)| Present(key, entry)).collect(),
             history,
             leases: crate::maps::from_sorted(records.leases),
-            counters: FromSorted::from_sorted(
-                records.counters.into_iter().map(|(name, it)| (name, it.into())),
-            ),
+            counters: FromSorted::from_sorted(records.counters.into_iter()),
             notes: records.notes.into_iter().collect(),
             derived: Derived::default(),
         };
@@ -84,7 +82,7 @@ impl Keys {
     }
 
     fn counters(&self) -> impl Iterator<Item = (Counter, u64)> {
-        self.counters.iter().map(|(counter, count)| (*counter, count.value))
+        self.counters.iter().map(|(counter, count)| (*counter, *count))
     }
 
     /// Adds all records to a sum.

@@ -15,7 +15,7 @@ use super::history::History;
 use super::import::Import;
 use super::record::{Change, ChangeId, Entry, KeyRevision, Lease, LeaseId};
 use crate::DenseMap;
-use crate::digest::{Hashed, Sum, Table};
+use crate::digest::{Sum, Table};
 use crate::octets::Octets;
 use crate::tree::{Keyed, Marks, Record, Tree};
 
@@ -85,7 +85,7 @@ pub struct Keys {
     pub(super) entries: Entries,
     pub(super) history: History,
     pub(super) leases: OrdMap<LeaseId, Lease>,
-    pub(super) counters: DenseMap<Counter, Hashed<u64>>,
+    pub(super) counters: DenseMap<Counter, u64>,
     pub(super) notes: OrdMap<NoteId, Arc<Note>>,
     pub(super) derived: Derived,
 }
@@ -96,6 +96,8 @@ pub(crate) struct Derived {
     leased: OrdSet<(LeaseId, Octets)>,
     /// The keys by which a Milvus is known.
     pub(super) milvus_ids: OrdSet<Octets>,
+    /// So few that a put is spared a search among all keys.
+    pub(super) held: OrdSet<Octets>,
     bytes: u64,
 }
 
@@ -129,18 +131,18 @@ impl Keys {
     pub(super) fn periods(&self) -> impl DoubleEndedIterator<Item = (u64, KeyRevision)> {
         self.counters.range(Counter::Period { until_ms: 0 }..).filter_map(|(counter, first)| {
             let Counter::Period { until_ms } = counter else { return None };
-            Some((*until_ms, KeyRevision(first.value.try_into().ok()?)))
+            Some((*until_ms, KeyRevision((*first).try_into().ok()?)))
         })
     }
 
     fn counted(&self, counter: Counter) -> Option<KeyRevision> {
         let count = self.counters.get(&counter)?;
-        Some(KeyRevision(i64::try_from(count.value).unwrap_or(i64::MAX)))
+        Some(KeyRevision(i64::try_from(*count).unwrap_or(i64::MAX)))
     }
 
     /// Term and number of the last counted report of silence.
     pub fn last_report(&self) -> (u64, u64) {
-        let counter = |counter| self.counters.get(&counter).map_or(0, |count| count.value);
+        let counter = |counter| self.counters.get(&counter).map_or(0, |count| *count);
         (counter(Counter::ReportTerm), counter(Counter::ReportSeq))
     }
 
@@ -325,14 +327,14 @@ impl Keys {
 
     pub(super) fn take_counter(&mut self, sum: &mut Sum, counter: Counter) {
         if let Some(old) = self.counters.remove(&counter) {
-            sum.take_hashed(Table::KeyCounters, counter, &old);
+            sum.take(Table::KeyCounters, &(counter, old));
         }
     }
 
     pub(super) fn put_counter(&mut self, sum: &mut Sum, counter: Counter, count: u64) {
-        let count = sum.add_hashed(Table::KeyCounters, counter, count);
+        sum.add(Table::KeyCounters, &(counter, count));
         if let Some(old) = self.counters.insert(counter, count) {
-            sum.take_hashed(Table::KeyCounters, counter, &old);
+            sum.take(Table::KeyCounters, &(counter, old));
         }
     }
 }
@@ -351,12 +353,15 @@ impl Derived {
         } else {
             self.bytes = self.bytes.saturating_sub(bytes);
         }
-        match (super::milvus::meta_root(key), there) {
-            (Some(_), true) => drop(self.milvus_ids.insert(key.clone())),
-            (Some(_), false) => drop(self.milvus_ids.remove(key)),
-            (None, _) => {}
+        let is_id = super::milvus::meta_root(key).is_some();
+        for (set, belongs) in [(&mut self.milvus_ids, is_id), (&mut self.held, entry.is_held())] {
+            match (belongs, there) {
+                (true, true) => drop(set.insert(key.clone())),
+                (true, false) => drop(set.remove(key)),
+                (false, _) => {}
+            }
         }
-        let Some(lease) = entry.lease else { return };
+        let Some(lease) = entry.lease() else { return };
         let leased = (lease, key.clone());
         if there {
             self.leased.insert(leased);

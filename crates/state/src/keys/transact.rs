@@ -86,11 +86,11 @@ impl Plan<'_> {
     }
 
     fn put(&mut self, put: &Put) -> Result<(), KeysRejection> {
-        let present = self.keys.get(&put.key);
-        if present.is_some_and(|entry| entry.held) {
+        if self.keys.derived.held.contains(&put.key) {
             return Err(KeysRejection::Held);
         }
-        if present.is_none() && (put.value.is_none() || put.lease == PutLease::Keep) {
+        if (put.value.is_none() || put.lease == PutLease::Keep) && self.keys.get(&put.key).is_none()
+        {
             return Err(KeysRejection::KeyNotFound);
         }
         if let PutLease::With(lease) = put.lease
@@ -145,7 +145,7 @@ impl Run<'_, '_> {
             Operation::Put(put) => Answer::Put(self.put(put)),
             Operation::Delete { keys } => {
                 let found = self.tx.state().keys().of_range(keys);
-                let free = found.filter(|(_, entry)| !entry.held);
+                let free = found.filter(|(_, entry)| !entry.is_held());
                 let pairs: Arc<[Pair]> = free.map(Pair::from).collect();
                 let gone: Vec<_> = pairs.iter().map(|pair| pair.key.clone()).collect();
                 let noted = noting::deleted(self.tx, &gone, None);
@@ -165,7 +165,7 @@ impl Run<'_, '_> {
         let lease = match put.lease {
             PutLease::None => None,
             PutLease::With(lease) => Some(lease),
-            PutLease::Keep => kept().and_then(|entry| entry.lease),
+            PutLease::Keep => kept().and_then(|entry| entry.lease()),
         };
         write(self.tx, &mut self.at, &put.key, value, (lease, false));
         let before = self.tx.key_changes.last().and_then(|(_, change)| change.before.clone());

@@ -63,7 +63,7 @@ impl State {
 
     fn accept(&mut self, context: &Context, request: &Request, events: Vec<Event>) -> Receipt {
         assert!(!events.is_empty(), "{} was accepted without an event", request.command);
-        self.witnessed(self.witness().next(self.revision(), self.now(), &events));
+        self.witnessed(self.witness().next(self.level(), self.revision(), self.now(), &events));
         let mut cause = String::with_capacity(limits::TEXT_BYTES_MAX);
         let _never_fails = write!(cause, "{}", request.command);
         let record = EventRecord {

@@ -40,6 +40,8 @@ pub const LONG_GROUP_NAMES: u32 = 7;
 /// From here on the key space has settings and alarms, its history has a minimum age and each value
 /// once, the quota counts net growth, and transactions are taken in every form that etcd takes.
 pub const WHOLE_ETCD: u32 = 7;
+/// From here on witness and digest are computed with XXH3.
+pub(crate) const XXH3: u32 = 7;
 /// From here on an item that failed remembers every node that it failed on.
 pub(crate) const FAILED_NODES: u32 = 7;
 /// From here on the state remembers when load was last evened out.

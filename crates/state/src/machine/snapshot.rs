@@ -93,7 +93,7 @@ pub type Out<'a, E> = dyn FnMut(u16, &[u8]) -> Result<(), E> + 'a;
 pub fn write<E: From<DigestMismatch>>(state: &State, out: &mut Out<'_, E>) -> Result<(), E> {
     let head = Head { scalars: state.scalars().clone(), witness: state.witness() };
     out(HEAD, &codec::seal(Kind::Section, |bytes| codec::append(bytes, &head)))?;
-    let mut sum = Sum::default();
+    let mut sum = Sum::at_level(state.level());
     let counts = Counts {
         nodes: table(out, NODES, &mut sum, Table::Nodes, state.node_records())?,
         frozen: table(out, FROZEN, &mut sum, Table::Frozen, state.frozen())?,
@@ -130,6 +130,9 @@ pub(crate) fn table<E, T: Serialize>(
     let mut count: u64 = 0;
     while records.peek().is_some() {
         let section = codec::seal(Kind::Section, |bytes| {
+            if count > 0 {
+                bytes.reserve(limits::SECTION_BYTES_AIM / 8 * 9);
+            }
             while bytes.len() < limits::SECTION_BYTES_AIM {
                 let Some(record) = records.next() else { break };
                 let start = bytes.len();
@@ -194,7 +197,7 @@ impl Restore {
         self.last_kind = Some(kind);
         let sum = &mut self.sum;
         match kind {
-            HEAD => self.head = Some(single(payload)?),
+            HEAD => *sum = Sum::at_level(self.head.insert(single(payload)?).scalars.level),
             NODES => records(payload, sum, Table::Nodes, &mut self.nodes)?,
             FROZEN => records(payload, sum, Table::Frozen, &mut self.frozen)?,
             CHANNELS => records(payload, sum, Table::Channels, &mut self.channels)?,

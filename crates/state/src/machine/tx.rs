@@ -105,7 +105,9 @@ impl<'a> Tx<'a> {
 
     /// Keeps the last changes of keys for the receipt, before the history can drop them.
     pub(crate) fn note_key_changes(&mut self, count: usize) {
+        let noted = self.key_changes.len();
         self.key_changes.extend(self.state.keys().changes().last(count));
+        self.key_changes.get_mut(noted..).unwrap_or_default().reverse();
     }
 
     /// What was emitted, in order.

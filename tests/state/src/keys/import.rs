@@ -10,7 +10,7 @@ use crate::properties::{restore, same, sections};
 use state::command::Command;
 use state::keys::command::KeysCommand;
 use state::keys::import::{Copied, ImportCommand, Phase, Step};
-use state::keys::record::{ChangeId, Entry, KeyRevision, LeaseId};
+use state::keys::record::{ChangeId, Entry, KeyRevision, LeaseId, Owner};
 use state::outcome::Outcome;
 use state::{State, check, codec, level};
 
@@ -139,7 +139,7 @@ fn no_steps_break_an_invariant() {
     let change = |dice: &mut Dice| {
         let (modified, lease) = (KeyRevision(number(dice)), Some(LeaseId(number(dice))));
         let (value, created, version) = ([1][..].into(), KeyRevision(1), number(dice));
-        let entry = Entry { value, created, modified, version, lease, held: false };
+        let entry = Entry { value, created, modified, version, owner: Owner::new(lease, false) };
         let at = ChangeId { revision: modified, order: dice.pick(&[0, 1, u32::MAX]).unwrap() };
         let entry = (!dice.once_in(3)).then(|| entry.into());
         Copied { at, key: vec![7; 1 + dice.index(3)].into(), entry }

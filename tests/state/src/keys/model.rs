@@ -18,7 +18,7 @@ use state::keys::command::{
     Compare, Field, KeyRange, KeysCommand, Operand, Operation, Order, Part, Put, PutLease,
     RangeQuery, Relation, Transaction,
 };
-use state::keys::record::{Entry, KeyRevision, LeaseId};
+use state::keys::record::{Entry, KeyRevision, LeaseId, Owner};
 use state::keys::{Answer, Keys, KeysAnswer, Pair, RangeAnswer, TransactionAnswer};
 use state::level;
 use state::octets::Octets;
@@ -84,19 +84,22 @@ impl Model {
                         created: before.as_ref().map_or(next, |before| before.created),
                         modified: next,
                         version: before.as_ref().map_or(0, |before| before.version) + 1,
-                        lease: match put.lease {
-                            PutLease::None => None,
-                            PutLease::With(lease) => Some(lease),
-                            PutLease::Keep => kept().lease,
-                        },
-                        held: false,
+                        owner: Owner::new(
+                            match put.lease {
+                                PutLease::None => None,
+                                PutLease::With(lease) => Some(lease),
+                                PutLease::Keep => kept().lease(),
+                            },
+                            false,
+                        ),
                     };
                     now.insert(put.key.clone(), Arc::new(entry));
                     Answer::Put(before.map(|entry| Pair { key: put.key.clone(), entry }))
                 }
                 Operation::Delete { keys } => {
-                    let meant =
-                        |(key, entry): &(&Octets, &Arc<Entry>)| keys.contains(key) && !entry.held;
+                    let meant = |(key, entry): &(&Octets, &Arc<Entry>)| {
+                        keys.contains(key) && !entry.is_held()
+                    };
                     let gone: Vec<Pair> = pairs(now.iter().filter(meant)).collect();
                     gone.iter().for_each(|pair| drop(now.remove(&pair.key)));
                     *written |= !gone.is_empty();
@@ -167,7 +170,7 @@ fn holds(all: &All, compare: &Compare) -> bool {
             Operand::Created(given) => entry.map_or(0, |entry| entry.created.0).cmp(given),
             Operand::Modified(given) => entry.map_or(0, |entry| entry.modified.0).cmp(given),
             Operand::Lease(given) => {
-                entry.and_then(|entry| entry.lease).map_or(0, |lease| lease.0).cmp(given)
+                entry.and_then(|entry| entry.lease()).map_or(0, |lease| lease.0).cmp(given)
             }
             Operand::Value(given) => entry?.value.cmp(given),
         })

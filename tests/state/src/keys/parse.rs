@@ -8,7 +8,7 @@ use state::keys::command::{
     Transaction,
 };
 use state::keys::import::{Copied, ImportCommand, Step};
-use state::keys::record::{ChangeId, Entry, KeyRevision, LeaseId, LeaseRef};
+use state::keys::record::{ChangeId, Entry, KeyRevision, LeaseId, LeaseRef, Owner};
 use state::keys::{Alarm, AlarmKind, Observation};
 use state::octets::Octets;
 
@@ -93,8 +93,7 @@ fn import_step(words: &mut Words<'_>) -> Step {
                 created: through,
                 modified: through,
                 version: 1,
-                lease,
-                held: false,
+                owner: Owner::new(lease, false),
             };
             let at = ChangeId { revision: through, order: 0 };
             Step::Copy { changes: vec![Copied { at, key, entry: Some(entry.into()) }], through }

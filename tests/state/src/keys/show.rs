@@ -5,8 +5,8 @@ use state::State;
 pub(crate) fn lines(state: &State) -> Vec<String> {
     let keys = state.keys();
     let entries = keys.with_prefix(b"").map(|(key, entry)| {
-        let lease = entry.lease.map(|lease| format!(" with {lease}")).unwrap_or_default();
-        let held = if entry.held { " held" } else { "" };
+        let lease = entry.lease().map(|lease| format!(" with {lease}")).unwrap_or_default();
+        let held = if entry.is_held() { " held" } else { "" };
         let (created, modified, version) = (entry.created, entry.modified, entry.version);
         format!(
             "{key} = {} of {created}, {modified}, version {version}{lease}{held}",

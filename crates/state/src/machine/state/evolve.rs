@@ -108,7 +108,11 @@ impl State {
         if scalars.level < level::SHORT_COOLDOWN && level >= level::SHORT_COOLDOWN {
             scalars.policy.shorten_cooldown();
         }
-        scalars.level = level;
+        let before = core::mem::replace(&mut scalars.level, level);
+        // These change which records there are, and how they are hashed.
+        if [level::WHOLE_ETCD, level::XXH3].iter().any(|it| before < *it && level >= *it) {
+            self.sum = self.sum_of_records();
+        }
     }
 
     fn request_remembered(&mut self, request_id: RequestId, issued_at: Timestamp) {

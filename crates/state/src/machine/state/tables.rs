@@ -126,7 +126,7 @@ impl State {
 
     /// The sum of all records as it must be.
     pub(crate) fn sum_of_records(&self) -> Sum {
-        let mut sum = Sum::default();
+        let mut sum = Sum::at_level(self.level());
         self.nodes.iter().for_each(|record| sum.add(Table::Nodes, &record));
         self.frozen.iter().for_each(|record| sum.add(Table::Frozen, &record));
         self.channels.iter().for_each(|record| sum.add(Table::Channels, &record));
