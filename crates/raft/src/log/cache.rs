@@ -6,6 +6,8 @@ use std::collections::VecDeque;
 use crate::log::record::entry_bytes;
 use crate::types::Entry;
 
+const RESTING_SHARE: usize = 16;
+
 /// Consecutive entries, the newest of the log.
 pub(crate) struct Cache {
     entries: VecDeque<Entry>,
@@ -64,7 +66,11 @@ impl Cache {
 
     /// Writes have paused, so few entries will be asked for.
     pub(crate) fn rest(&mut self) {
-        self.trim(self.budget / 16);
+        self.trim(self.budget / RESTING_SHARE);
+    }
+
+    pub(crate) fn is_at_rest(&self) -> bool {
+        self.bytes <= self.budget / RESTING_SHARE
     }
 
     fn trim(&mut self, bytes: usize) {

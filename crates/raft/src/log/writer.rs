@@ -260,8 +260,8 @@ impl Writer {
 
     /// Nothing is left to do when no write comes.
     fn is_settled(&self) -> bool {
-        let dirty = self.inner.lock().committed_dirty;
-        self.mark.position == self.tail && !dirty
+        let inner = self.inner.lock();
+        self.mark.position == self.tail && !inner.committed_dirty && inner.cache.is_at_rest()
     }
 
     fn settle(&mut self) -> Result<(), LogError> {

@@ -7,6 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::log::record::{self, HEADER, Kind, RecordError, decode_small, encode_small};
@@ -134,7 +135,7 @@ impl Sections {
 
     /// The next section as it is stored: kind, size before compression, bytes. At the end the
     /// foot is compared.
-    fn stored(&mut self) -> Result<Option<(u16, usize, Vec<u8>)>, RestoreError> {
+    fn stored(&mut self) -> Result<Option<(u16, usize, Bytes)>, RestoreError> {
         if self.ended {
             return Ok(None);
         }
@@ -146,7 +147,8 @@ impl Sections {
             self.ended = true;
             return Ok(None);
         }
-        let bytes = rest_of(&mut self.from, start, Kind::SNAPSHOT_SECTION, STORED_MAX)?;
+        let bytes =
+            Bytes::from(rest_of(&mut self.from, start, Kind::SNAPSHOT_SECTION, STORED_MAX)?);
         let payload = record::open(Kind::SNAPSHOT_SECTION, STORED_MAX, &bytes)?;
         let (prefix, stored) =
             payload.split_at_checked(PREFIX).ok_or_else(|| damaged("a section is too short"))?;
@@ -164,7 +166,7 @@ impl Sections {
         self.counted.sections += 1;
         self.counted.raw_bytes += u64::try_from(size).unwrap_or(0);
         self.counted.file_bytes += u64::try_from(bytes.len()).unwrap_or(0);
-        Ok(Some((kind, size, stored.to_vec())))
+        Ok(Some((kind, size, bytes.slice_ref(stored))))
     }
 
     fn compare(&mut self, foot: Foot) -> Result<(), RestoreError> {
@@ -206,6 +208,8 @@ fn rest_of(
 ) -> Result<Vec<u8>, RestoreError> {
     let length = record::head(kind, max, &start)?.length;
     let mut bytes = start.to_vec();
+    // The length is not verified yet.
+    bytes.reserve_exact(length.min(HEAD_MAX));
     let limit = u64::try_from(length).unwrap_or(u64::MAX);
     if from.take(limit).read_to_end(&mut bytes)? != length {
         return Err(damaged("unexpected end"));

@@ -48,7 +48,13 @@ async fn run(replica: &Arc<Replica>) -> Option<()> {
     let (raft, options) = (replica.raft()?, &replica.options);
     let (mut applied, mut quiet_since, mut asked_at) = (None, Instant::now(), Instant::now());
     let (mut purging, mut purged_at) = (None, Instant::now());
+    let newest = || replica.snapshots.newest().map(|file| file.info.index);
+    let (mut snapshot, mut snapshot_at) = (newest(), Instant::now());
     loop {
+        // Whoever has asked for it, and however long it took.
+        if snapshot != newest() {
+            (snapshot, snapshot_at) = (newest(), Instant::now());
+        }
         let low = usage(replica).await;
         replica.disk.note(low);
         let headroom = headroom(replica, low);
@@ -60,7 +66,7 @@ async fn run(replica: &Arc<Replica>) -> Option<()> {
         let has_room = low.is_none() && headroom.is_none();
         replica.snapshots.yield_to_log(has_room && quiet_since.elapsed() < BUSY);
         let is_quiet = quiet_since.elapsed() >= options.snapshot_quiet;
-        let mut due_bytes = due_bytes(replica, low.is_some(), is_quiet, asked_at.elapsed());
+        let mut due_bytes = due_bytes(replica, low.is_some(), is_quiet, snapshot_at.elapsed());
         if replica.disk.is_full() && asked_at.elapsed() >= options.snapshot_quiet {
             // A delete of a few bytes may have made the state much smaller.
             due_bytes = 1;
