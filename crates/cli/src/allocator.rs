@@ -3,7 +3,7 @@
 
 #![expect(unsafe_code, reason = "an allocator cannot be written or tuned without it")]
 
-use std::alloc::{GlobalAlloc, Layout};
+use std::alloc::{GlobalAlloc, Layout, System};
 use std::ffi::c_long;
 
 use libmimalloc_sys::{mi_collect, mi_malloc, mi_option_set, mi_option_t, mi_realloc, mi_zalloc};
@@ -27,23 +27,60 @@ const fn is_natural(layout: Layout) -> bool {
     layout.align() <= size_of::<usize>()
 }
 
+/// sled makes forty histograms of this shape and never touches them. Among mimalloc's huge pages
+/// they would become 21 MB of resident memory, so they come from the C library.
+const fn is_apart(size: usize, align: usize) -> bool {
+    size == 512 << 10 && align == align_of::<usize>()
+}
+
+/// Among a thousand calls in flight, a block has left the cache before it is used again. Blocks of
+/// one size mostly follow each other at a fixed stride, so the next one can be fetched early.
+#[cfg(target_arch = "x86_64")]
+fn prefetch_next(block: *mut u8, size: usize) {
+    use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+    use std::cell::Cell;
+
+    const CLASS_BYTES: usize = 16;
+    const CLASSES: usize = 2048 / CLASS_BYTES + 1;
+    const CACHE_LINE_BYTES: usize = 64;
+    // Constant and without a destructor: it never allocates, and is there while a thread exits.
+    thread_local! {
+        static LAST: [Cell<usize>; CLASSES] = const { [const { Cell::new(0) }; CLASSES] };
+    }
+    let last = LAST.with(|last| Some(last.get(size.div_ceil(CLASS_BYTES))?.replace(block.addr())));
+    let Some(last) = last else { return };
+    let next = block.wrapping_add(block.addr().wrapping_sub(last));
+    for offset in (0..size).step_by(CACHE_LINE_BYTES) {
+        // SAFETY: a prefetch takes any address, and never faults.
+        unsafe { _mm_prefetch::<_MM_HINT_T0>(next.wrapping_add(offset).cast()) };
+    }
+}
+
 // SAFETY: mimalloc aligns all blocks to a word, and frees or resizes any block that it has made.
+// The layout alone says whose a block is. Inlined, these would add megabytes to the program.
 unsafe impl GlobalAlloc for Tight {
-    #[inline]
+    #[inline(never)]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         unsafe {
-            if is_natural(layout) {
-                mi_malloc(layout.size()).cast()
+            if is_apart(layout.size(), layout.align()) {
+                System.alloc(layout)
+            } else if is_natural(layout) {
+                let block = mi_malloc(layout.size()).cast();
+                #[cfg(target_arch = "x86_64")]
+                prefetch_next(block, layout.size());
+                block
             } else {
                 MiMalloc.alloc(layout)
             }
         }
     }
 
-    #[inline]
+    #[inline(never)]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         unsafe {
-            if is_natural(layout) {
+            if is_apart(layout.size(), layout.align()) {
+                System.alloc_zeroed(layout)
+            } else if is_natural(layout) {
                 mi_zalloc(layout.size()).cast()
             } else {
                 MiMalloc.alloc_zeroed(layout)
@@ -51,15 +88,28 @@ unsafe impl GlobalAlloc for Tight {
         }
     }
 
-    #[inline]
+    #[inline(never)]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        unsafe { MiMalloc.dealloc(block, layout) }
+        unsafe {
+            if is_apart(layout.size(), layout.align()) {
+                System.dealloc(block, layout);
+            } else {
+                MiMalloc.dealloc(block, layout);
+            }
+        }
     }
 
-    #[inline]
+    #[inline(never)]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         unsafe {
-            if is_natural(layout) {
+            if is_apart(layout.size(), layout.align()) || is_apart(size, layout.align()) {
+                let moved = self.alloc(Layout::from_size_align_unchecked(size, layout.align()));
+                if !moved.is_null() {
+                    moved.copy_from_nonoverlapping(block, size.min(layout.size()));
+                    self.dealloc(block, layout);
+                }
+                moved
+            } else if is_natural(layout) {
                 mi_realloc(block.cast(), size).cast()
             } else {
                 MiMalloc.realloc(block, layout, size)
@@ -96,6 +146,21 @@ mod tests {
                     Tight.dealloc(grown, Layout::from_size_align(size * 3, align).unwrap());
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_block_keeps_its_bytes_on_the_way_from_one_allocator_to_the_other() {
+        let mut words = Vec::new();
+        for length in [100, 65_536, 70_000, 65_536, 100] {
+            words.extend(words.len()..length);
+            words.truncate(length);
+            words.shrink_to_fit();
+            assert!(words.iter().copied().eq(0..length));
+            // SAFETY: it takes any address.
+            let is_mimalloc =
+                unsafe { libmimalloc_sys::mi_is_in_heap_region(words.as_ptr().cast()) };
+            assert_eq!(is_mimalloc, length != 65_536);
         }
     }
 
