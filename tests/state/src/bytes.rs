@@ -4,7 +4,7 @@ use super::build::{request, spec};
 use super::dice::Dice;
 use super::properties::{entries, histories, replay, restore, sections};
 use state::check;
-use state::codec::{self, CodecError, Kind, decode_batch, encode_batch};
+use state::codec::{self, BatchPart, CodecError, Kind, decode_batch, encode_batch};
 use state::command::{Command, Request};
 use state::snapshot::{self, Restore};
 
@@ -30,6 +30,18 @@ pub(super) fn mutate(bytes: &[u8], dice: &mut Dice) -> Vec<u8> {
 /// The payload as it would arrive if the checksum did not catch it.
 pub(super) fn resealed(kind: Kind, payload: &[u8]) -> Vec<u8> {
     codec::seal(kind, |out| out.extend_from_slice(payload))
+}
+
+#[test]
+fn an_entry_has_the_same_bytes_however_its_requests_were_split() {
+    // From 251 on, the count takes more than one byte.
+    for count in [0, 1, 2, 250, 251, 1_024] {
+        let requests = Vec::from_iter(all_requests().into_iter().cycle().take(count));
+        for size in [1, 7, 300] {
+            let parts = Vec::from_iter(requests.chunks(size).map(BatchPart::new));
+            assert_eq!(BatchPart::join(&parts), encode_batch(&requests), "{count} in {size}s");
+        }
+    }
 }
 
 #[test]

@@ -34,7 +34,7 @@ pub trait Front: Send + Sync {
     /// The request has its [`Remote`] as an extension.
     fn answer(self: Arc<Self>, guard: Arc<Guard>, request: Request<Body>) -> Answering;
 
-    /// Is asked before, and spares the busiest calls that extension. None: the request is untouched.
+    /// Is asked first, to spare the busiest calls that extension. None: the request is untouched.
     fn shortcut(self: Arc<Self>, _: &Arc<Link>, _: &mut Request<Body>) -> Option<Answering> {
         None
     }

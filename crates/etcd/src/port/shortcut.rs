@@ -1,5 +1,5 @@
-//! The unary calls on keys, which are nearly all calls. They pass the same checks as the others, but
-//! in one future, without a boxed future and body for each layer.
+//! The unary calls on keys, which are nearly all calls. They pass the same checks as the others,
+//! but in one future, without a boxed future and body for each layer.
 
 use std::sync::{Arc, LazyLock};
 

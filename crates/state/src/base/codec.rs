@@ -255,6 +255,7 @@ pub struct BatchPart {
 }
 
 impl BatchPart {
+    /// Encodes the requests.
     #[must_use]
     pub fn new(requests: &[Request]) -> Self {
         let mut encoded = Vec::with_capacity(SHORT_BYTES);

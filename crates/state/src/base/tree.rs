@@ -166,8 +166,8 @@ impl<T: Record> Tree<T> {
         self.insert_within(WIDTH, position, record);
     }
 
-    /// For records that will soon go again. Their leaves are of another size, so the allocator keeps
-    /// them in other pages than those that stay, and can give these pages back.
+    /// For records that will soon go again. Their leaves are of another size, so the allocator
+    /// keeps them in other pages than those that stay, and can give these pages back.
     pub(crate) fn insert_transient(&mut self, position: usize, record: T) {
         self.insert_within(FILL, position, record);
     }

@@ -105,6 +105,7 @@ impl fmt::Debug for Entry {
 pub struct Owner(Option<Box<(Option<LeaseId>, bool)>>);
 
 impl Owner {
+    /// Allocates only for a key that has a lease or is held.
     #[must_use]
     pub fn new(lease: Option<LeaseId>, is_held: bool) -> Self {
         Self((lease.is_some() || is_held).then(|| Box::new((lease, is_held))))

@@ -1,6 +1,7 @@
 //! Golden bytes of level 6: commands, events and tables of the key space. See `tests/golden`.
 
 use super::generate::command;
+use super::import::is_sound;
 use crate::build::{accept, at, request, text};
 use crate::dice::Dice;
 use crate::golden::{first_byte, golden, in_order, keeps_its_bytes, keeps_the_snapshot};
@@ -197,4 +198,18 @@ fn alarms_and_the_lean_history_keep_their_bytes() {
         state
     });
     assert!(kept.keys().has_alarm(AlarmKind::Corrupt) && kept.keys().history_size().0 > 5);
+}
+
+/// Apply encodes short records on the stack and long ones on the heap; a snapshot does neither.
+#[test]
+fn records_of_any_length_keep_the_digest_sound_when_the_hash_changes() {
+    let state = &mut State::new(1);
+    for level in [level::KEYS, level::WHOLE_ETCD] {
+        accept(state, 0, Command::SetLevel { level });
+        is_sound(state);
+        for length in (0..600).chain([2_000, 70_000]) {
+            super::milvus::put(state, &format!("k{}", length % 300), &"v".repeat(length));
+        }
+        is_sound(state);
+    }
 }
