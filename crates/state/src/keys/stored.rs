@@ -50,7 +50,7 @@ impl Keys {
             entries: records.entries.into_iter().map(|(key, entry)| Present(key, entry)).collect(),
             history,
             leases: crate::maps::from_sorted(records.leases),
-            counters: FromSorted::from_sorted(records.counters.into_iter()),
+            counters: FromSorted::from_sorted(records.counters),
             notes: records.notes.into_iter().collect(),
             derived: Derived::default(),
         };

@@ -82,7 +82,7 @@ impl Loaded {
         if let Place::Held(value) = self.place() {
             self.hold(key(PLACE), value.into());
         }
-        assert!(self.host.state().keys().get(&key(PLACE)).unwrap().held);
+        assert!(self.host.state().keys().get(&key(PLACE)).unwrap().is_held());
     }
 
     /// The next leader answers calls, and has not begun its duties.
