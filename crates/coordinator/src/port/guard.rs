@@ -39,7 +39,7 @@ pub struct Guard {
 impl Guard {
     /// Answers a gRPC request.
     pub fn call(self: Arc<Self>, request: Request<Body>) -> BoxFuture<'static, Response<Body>> {
-        self.route(request).boxed()
+        self.route(request).map(unserved::plainly).boxed()
     }
 
     async fn route(self: Arc<Self>, request: Request<Body>) -> Response<Body> {
@@ -59,7 +59,7 @@ impl Guard {
         if !rule.is_stream && is_served(&response) {
             call.observe(uri.path().rsplit('/').next().unwrap_or_default(), arrived);
         }
-        unserved::plainly(response.map(|body| Body::new(Metered::new(body, call, true))))
+        response.map(|body| Body::new(Metered::new(body, call, true)))
     }
 
     /// Asks the gate and the fence.
