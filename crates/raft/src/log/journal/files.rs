@@ -3,6 +3,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
+use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -35,6 +36,8 @@ pub trait Blocks: Send + Sync + 'static {
     fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()>;
     fn set_length(&self, length: u64) -> io::Result<()>;
     fn sync(&self) -> io::Result<()>;
+    /// A hint that the first bytes are durable, and need not stay in the page cache.
+    fn evict(&self, _bytes: NonZeroU64) {}
 }
 
 /// A directory of the operating system.
@@ -105,5 +108,10 @@ impl Blocks for File {
 
     fn sync(&self) -> io::Result<()> {
         self.sync_data()
+    }
+
+    #[cfg(target_os = "linux")]
+    fn evict(&self, bytes: NonZeroU64) {
+        let _only_a_hint = rustix::fs::fadvise(self, 0, Some(bytes), rustix::fs::Advice::DontNeed);
     }
 }

@@ -2,6 +2,7 @@
 //! whole blocks of zeros, so that most syncs need not make a new length durable as well.
 
 use std::io;
+use std::num::NonZeroU64;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -18,6 +19,9 @@ const HEAD_MAX: usize = 512;
 const GROW: u64 = 256 << 10;
 /// Behind frames this large, zeros would double what is written and spare few syncs.
 const LARGE_FRAME: u64 = GROW / 8;
+/// Recent entries are read from the log's own cache. Evicted pages serve the next writes, and are
+/// cheaper than pages that a virtual machine has not touched lately.
+const EVICT_EVERY: u64 = 1 << 20;
 const SUFFIX: &str = ".journal";
 
 /// What a file says of itself, written once.
@@ -195,6 +199,11 @@ impl Segment {
             self.length = length;
         }
         self.file.sync()?;
+        if let Some(bytes) =
+            NonZeroU64::new(end - end % EVICT_EVERY).filter(|bytes| bytes.get() > self.end)
+        {
+            self.file.evict(bytes);
+        }
         self.last = Some(self.end);
         self.end = end;
         Ok(())

@@ -31,6 +31,7 @@ struct Disk {
     left: usize,
     /// Bytes that fit.
     room: usize,
+    evicted: Vec<usize>,
 }
 
 impl Disk {
@@ -152,6 +153,12 @@ impl Blocks for MemoryFile {
         let file = &mut disk.files[self.number];
         file.durable.clone_from(&file.current);
         Ok(())
+    }
+    fn evict(&self, bytes: std::num::NonZeroU64) {
+        let (mut disk, bytes) = (self.disk.lock(), usize::try_from(bytes.get()).unwrap());
+        let file = &disk.files[self.number];
+        assert!(file.durable.starts_with(&file.current[..bytes]), "dirty pages would stay");
+        disk.evicted.push(bytes);
     }
 }
 
@@ -335,4 +342,16 @@ fn a_flipped_bit_is_noticed_unless_it_is_in_the_last_frame() {
         }
     }
     assert!(refused > 30, "only {refused} were refused");
+}
+
+#[test]
+fn whole_mebibytes_leave_the_page_cache_once_they_are_durable() {
+    let disk = Disk { left: usize::MAX, room: usize::MAX, ..Disk::default() };
+    let (disk, keys) = (Memory(Arc::new(disk.into())), Box::new(MemoryDisk::default()));
+    let journal = Journal::on(Box::new(disk.clone()), keys, super::SEGMENT_BYTES).unwrap();
+    for (index, kib) in (1..).zip([600, 600, 1, 2_500, 1]) {
+        journal.append(&[(index, vec![7; kib << 10])]).unwrap();
+        journal.sync().unwrap();
+    }
+    assert_eq!(disk.lock().evicted, [1 << 20, 3 << 20]);
 }
