@@ -28,6 +28,10 @@ use net::host;
 
 /// Bytes of entries in one append message between members.
 const APPEND_BYTES: usize = 4 << 20;
+/// The same for a message that does not continue the one before. A new leader finds the end of a
+/// follower's log by bisection, and commits nothing meanwhile; a follower that is down is offered
+/// the same entries again and again.
+const PROBE_BYTES: usize = 32 << 10;
 
 /// The state of the log in memory.
 pub(crate) struct Inner {
@@ -48,6 +52,8 @@ pub(crate) struct LogStore {
     shared: Arc<Shared>,
     /// Who says what was applied here, and must not be given up any more.
     applied: Option<Arc<MemberStatus>>,
+    /// Where the last message ended; openraft has a clone for each follower.
+    sent_until: Option<u64>,
 }
 
 struct Shared {
@@ -99,7 +105,7 @@ impl LogStore {
         host::spawn_thread("raft-log", writer.run(queue))?;
         let (grown_bytes, voted_term) = (Counter::default(), Counter::default());
         let shared = Shared { backend, inner, ops, grown_bytes, voted_term, closing, stall };
-        Ok(Self { shared: Arc::new(shared), applied: None })
+        Ok(Self { shared: Arc::new(shared), applied: None, sent_until: None })
     }
 
     /// The same log for the core of raft. A leader that replaces what was applied here has lost
@@ -306,7 +312,10 @@ impl RaftLogReader<TypeConfig> for LogStore {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        self.read(start, end, APPEND_BYTES).await
+        let max_bytes = if self.sent_until == Some(start) { APPEND_BYTES } else { PROBE_BYTES };
+        let entries = self.read(start, end, max_bytes).await?;
+        self.sent_until = entries.last().map(|last| last.log_id.index.saturating_add(1));
+        Ok(entries)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
