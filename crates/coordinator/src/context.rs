@@ -222,7 +222,7 @@ impl Core {
         self.phase.borrow().leading()
     }
 
-    /// The leadership of this member; one that was just elected is waited for.
+    /// The leadership of this member; one that is just being elected is waited for.
     ///
     /// # Errors
     /// See [`NotLeading`].
@@ -230,7 +230,8 @@ impl Core {
         if let Some(leader) = self.leading() {
             return Ok(leader);
         }
-        match self.raft.who_leads() {
+        // Boxed, so that the future of every write does not grow by what is seldom needed.
+        match self.raft.who_leads_after_failover().boxed().await {
             Leadership::Follower { leader, .. } => return Err(NotLeading::Follower(leader)),
             Leadership::Unknown { .. } => return Err(NotLeading::NoLeader),
             Leadership::Leader { .. } => {}

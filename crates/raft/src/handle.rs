@@ -105,6 +105,13 @@ impl Handle {
         (self.replica.dir.cluster(), self.replica.me.member, term)
     }
 
+    /// Who leads; just after the leader has exited, the election is waited for.
+    pub async fn who_leads_after_failover(&self) -> Leadership {
+        let replica = &self.replica;
+        replica.vacancy.wait(&replica.leadership, &replica.options.timers).await;
+        self.who_leads()
+    }
+
     /// Who leads now.
     pub fn who_leads(&self) -> Leadership {
         self.replica.leadership.borrow().clone()

@@ -26,6 +26,7 @@ use crate::election::failover;
 use crate::election::leadership;
 use crate::election::room;
 use crate::election::stall;
+use crate::election::vacancy::Vacancy;
 use crate::error::{Fault, StartError};
 use crate::handle::Handle;
 use crate::handle::propose::ProposeHandle;
@@ -254,6 +255,7 @@ impl Parts {
             started: tokio::time::Instant::now(),
             transfers: Transfers::default(),
             heard: Heard::default(),
+            vacancy: Vacancy::default(),
             debt: Debt::default(),
             caught_up: AtomicBool::new(false),
             local_reads: OnceLock::new(),

@@ -78,6 +78,7 @@ async fn watch_connection(replica: &Replica, term: u64, leader: &Member) {
         pause = match look(replica, leader, CONNECT_DEADLINE).await {
             Look::Reached(stream) => {
                 replica.heard.reached(term);
+                replica.vacancy.end();
                 refused = None;
                 let reached = Instant::now();
                 tokio::select! {
@@ -85,10 +86,11 @@ async fn watch_connection(replica: &Replica, term: u64, leader: &Member) {
                     () = faults.refusal_of(me, leader.member) => {}
                 }
                 // An end long ago, as of a connection that a firewall forgot, says nothing of this.
-                if broke.is_none() || reached.elapsed() >= CLOSE_LOOKS_FOR {
-                    broke = Some(Instant::now());
-                }
-                look_again(broke)
+                let is_news = broke.is_none() || reached.elapsed() >= CLOSE_LOOKS_FOR;
+                let at = broke.filter(|_| !is_news).unwrap_or_else(Instant::now);
+                broke = Some(at);
+                replica.vacancy.begin(term, at);
+                if is_news { Duration::ZERO } else { look_again(broke) }
             }
             Look::Refused => {
                 doubt(replica, term, leader).await;

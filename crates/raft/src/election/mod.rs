@@ -6,3 +6,4 @@ pub(crate) mod failover;
 pub(crate) mod leadership;
 pub(crate) mod room;
 pub(crate) mod stall;
+pub(crate) mod vacancy;

@@ -7,6 +7,7 @@ mod crash;
 mod damage;
 mod diverge;
 mod exchange;
+mod failover;
 mod garbage;
 mod group;
 mod guards;
