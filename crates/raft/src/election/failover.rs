@@ -90,7 +90,9 @@ async fn watch_connection(replica: &Replica, term: u64, leader: &Member) {
                 let at = broke.filter(|_| !is_news).unwrap_or_else(Instant::now);
                 broke = Some(at);
                 replica.vacancy.begin(term, at);
-                if is_news { Duration::ZERO } else { look_again(broke) }
+                // Not at once: Linux can leave a connection half-open, or lose its SYN, if it is
+                // made just as the listener closes. This member would then miss its turn.
+                look_again(broke)
             }
             Look::Refused => {
                 doubt(replica, term, leader).await;
