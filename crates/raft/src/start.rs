@@ -98,7 +98,7 @@ pub async fn start(
         status: Arc::clone(&replica.status),
         level: Arc::clone(&replica.options.level),
     };
-    let log = replica.log.keeping_what_is_applied(&replica.status);
+    let log = replica.log.keeping_what_is_applied(&replica.status).with_level(&network.level);
     let raft = Raft::new(member, Arc::new(config), network, log, parts.machine).await;
     let raft = raft.map_err(|fatal| {
         replica.service_end.cancel();

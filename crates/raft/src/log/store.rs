@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -23,6 +24,7 @@ use crate::log::sizes::Sizes;
 use crate::log::stall::StallTimer;
 use crate::log::writer::{Closing, Done, Op, QUEUE, Writer, spawn_cleaner};
 use crate::member_status::MemberStatus;
+use crate::membership::probing::EXTENDED_LEVEL;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 use net::host;
 
@@ -54,6 +56,7 @@ pub(crate) struct LogStore {
     applied: Option<Arc<MemberStatus>>,
     /// Where the last message ended; openraft has a clone for each follower.
     sent_until: Option<u64>,
+    level: Arc<AtomicU32>,
 }
 
 struct Shared {
@@ -105,13 +108,23 @@ impl LogStore {
         host::spawn_thread("raft-log", writer.run(queue))?;
         let (grown_bytes, voted_term) = (Counter::default(), Counter::default());
         let shared = Shared { backend, inner, ops, grown_bytes, voted_term, closing, stall };
-        Ok(Self { shared: Arc::new(shared), applied: None, sent_until: None })
+        Ok(Self {
+            shared: Arc::new(shared),
+            applied: None,
+            sent_until: None,
+            level: Arc::default(),
+        })
     }
 
     /// The same log for the core of raft. A leader that replaces what was applied here has lost
     /// what a majority had acknowledged, or this member has.
     pub(crate) fn keeping_what_is_applied(&self, status: &Arc<MemberStatus>) -> Self {
         Self { applied: Some(Arc::clone(status)), ..self.clone() }
+    }
+
+    /// The same log, which cuts its messages as the level of the group allows.
+    pub(crate) fn with_level(self, level: &Arc<AtomicU32>) -> Self {
+        Self { level: Arc::clone(level), ..self }
     }
 
     /// Fails, and stops the member, when an entry at `from` or behind it was applied.
@@ -312,7 +325,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        let max_bytes = if self.sent_until == Some(start) { APPEND_BYTES } else { PROBE_BYTES };
+        let is_probe =
+            self.sent_until != Some(start) && self.level.load(Ordering::Relaxed) >= EXTENDED_LEVEL;
+        let max_bytes = if is_probe { PROBE_BYTES } else { APPEND_BYTES };
         let entries = self.read(start, end, max_bytes).await?;
         self.sent_until = entries.last().map(|last| last.log_id.index.saturating_add(1));
         Ok(entries)

@@ -1,14 +1,14 @@
 //! What lies between the exit of a leader and the next write.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use futures::FutureExt;
 
 use super::group::{Group, slow_timers, wait_for};
 use crate::{Leadership, Timers};
 
-#[test]
-fn a_new_leader_does_not_resend_the_log_to_a_follower_that_has_it() {
-    let mut group = Group::three(slow_timers);
+fn bytes_sent_by_the_next_leader(mut group: Group) -> usize {
     let first = group.leader();
     group.block(first, |handle| async move {
         for _ in 0..256 {
@@ -19,7 +19,21 @@ fn a_new_leader_does_not_resend_the_log_to_a_follower_that_has_it() {
     group.kill(first);
     group.converge(group.propose(1).index);
     let links = group.handle(group.leader()).links();
-    let sent = links.values().map(|link| link.sent_bytes).max().unwrap();
+    links.values().map(|link| link.sent_bytes).max().unwrap()
+}
+
+#[test]
+fn below_their_level_probes_are_not_cut() {
+    let sent = bytes_sent_by_the_next_leader(Group::three(|options| {
+        slow_timers(options);
+        options.level.store(6, Ordering::Relaxed);
+    }));
+    assert!(sent >= 1 << 20, "only {sent} bytes were sent");
+}
+
+#[test]
+fn a_new_leader_does_not_resend_the_log_to_a_follower_that_has_it() {
+    let sent = bytes_sent_by_the_next_leader(Group::three(slow_timers));
     assert!((1..1 << 20).contains(&sent), "{sent} bytes were sent again");
 }
 
