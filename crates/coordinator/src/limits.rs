@@ -29,6 +29,9 @@ pub const HISTORY_FILED_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub const HISTORY_FILE_BYTES_MAX: u64 = 8 * 1024 * 1024;
 /// Event files kept.
 pub const HISTORY_FILES_MAX: usize = 8;
+/// Event files are synced after this much. Left alone, the kernel writes them back all at once, and
+/// the next sync of the log waits behind them.
+pub const HISTORY_SYNC_BYTES: u64 = 1024 * 1024;
 /// Deadlines, effects or expiries proposed in one entry.
 pub const DUTIES_BATCH_MAX: usize = 1_000;
 /// Unread bytes of one stream.

@@ -1,5 +1,5 @@
-//! Event files of this member: the history beyond what memory holds. Derived, size-capped, not
-//! synced: what is lost of them is lost to readers only, who are told. Written by one thread behind
+//! Event files of this member: the history beyond what memory holds. Derived, size-capped, synced
+//! late: what is lost of them is lost to readers only, who are told. Written by one thread behind
 //! the history, never by apply.
 
 mod frames;
@@ -29,6 +29,7 @@ struct Segment {
     path: PathBuf,
     framing: Framing,
     bytes: u64,
+    synced_bytes: u64,
 }
 
 #[derive(Debug, Default)]
@@ -36,6 +37,14 @@ struct Inner {
     segments: VecDeque<Segment>,
     writer: Option<BufWriter<File>>,
     last: Option<Revision>,
+    is_syncing: bool,
+}
+
+impl Inner {
+    fn is_sync_due(&self) -> bool {
+        let unsynced = self.segments.iter().map(|it| it.bytes.saturating_sub(it.synced_bytes));
+        unsynced.sum::<u64>() >= limits::HISTORY_SYNC_BYTES
+    }
 }
 
 /// What the records say of a request.
@@ -64,7 +73,7 @@ impl Segment {
             .find_map(|(begin, framing)| Some((name.strip_prefix(begin)?.parse().ok()?, *framing)));
         let Some((first, framing)) = known else { return Ok(None) };
         let bytes = fs::metadata(&path)?.len();
-        Ok(Some(Self { first: Revision(first), path, framing, bytes }))
+        Ok(Some(Self { first: Revision(first), path, framing, bytes, synced_bytes: bytes }))
     }
 
     /// Its bytes; none if it cannot be read, or was deleted meanwhile.
@@ -107,7 +116,7 @@ impl HistoryFiles {
         }
         segments.sort_unstable_by_key(|segment| segment.first);
         let last = segments.iter().rev().find_map(|segment| segment.revisions().pop());
-        let inner = Inner { segments: segments.into(), writer: None, last };
+        let inner = Inner { segments: segments.into(), writer: None, last, is_syncing: false };
         Ok(Self { dir, inner: Mutex::new(inner) })
     }
 
@@ -182,6 +191,34 @@ impl HistoryFiles {
         Ok(())
     }
 
+    pub(crate) fn is_sync_due(&self) -> bool {
+        self.inner().is_sync_due()
+    }
+
+    /// Syncs for as long as that is due, unless another thread does. Blocks on the disk, but holds
+    /// up neither readers nor appends.
+    pub(crate) fn sync(&self) {
+        let mut inner = self.inner();
+        if std::mem::replace(&mut inner.is_syncing, true) {
+            return;
+        }
+        while inner.is_sync_due()
+            && let Some(segment) = inner.segments.iter_mut().find(|it| it.synced_bytes < it.bytes)
+        {
+            segment.synced_bytes = segment.bytes;
+            let path = segment.path.clone();
+            drop(inner);
+            // It may have been the oldest file, and be deleted by now.
+            if let Err(error) = File::open(&path).and_then(|file| file.sync_data())
+                && error.kind() != io::ErrorKind::NotFound
+            {
+                warn!(file = %path.display(), %error, "an event file cannot be synced");
+            }
+            inner = self.inner();
+        }
+        inner.is_syncing = false;
+    }
+
     fn write(&self, inner: &mut Inner, recorded: &Recorded) -> io::Result<()> {
         let full =
             inner.segments.back().is_none_or(|last| last.bytes >= limits::HISTORY_FILE_BYTES_MAX);
@@ -210,7 +247,13 @@ impl HistoryFiles {
         }
         let file = OpenOptions::new().create(true).write(true).truncate(true).open(&path)?;
         inner.segments.retain(|segment| segment.path != path);
-        inner.segments.push_back(Segment { first, path, framing: Framing::Checked, bytes: 0 });
+        inner.segments.push_back(Segment {
+            first,
+            path,
+            framing: Framing::Checked,
+            bytes: 0,
+            synced_bytes: 0,
+        });
         inner.writer = Some(BufWriter::with_capacity(64 << 10, file));
         while inner.segments.len() > limits::HISTORY_FILES_MAX {
             if let Some(oldest) = inner.segments.pop_front() {

@@ -1,6 +1,7 @@
 //! Carries event records from memory to the event files, behind everything else. Losing it loses
 //! only history.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,7 +55,7 @@ pub(crate) async fn keep(
 }
 
 /// Writes what follows `written`; answers how far the files are then. None: the disk refuses.
-async fn write(
+pub(crate) async fn write(
     history: &Arc<History>,
     files: &Arc<HistoryFiles>,
     written: Revision,
@@ -70,11 +71,22 @@ async fn write(
         }
     };
     let last = records.last()?.record.revision;
-    let (files, history) = (Arc::clone(files), Arc::clone(history));
-    let append = move || files.append(&records).map(|()| history.filed(last));
+    let (appended, history) = (Arc::clone(files), Arc::clone(history));
+    let append = move || -> io::Result<bool> {
+        appended.append(&records)?;
+        history.filed(last);
+        Ok(appended.is_sync_due())
+    };
     let done = net::host::spawn_blocking(append).await.ok()?;
     match done {
-        Ok(()) => Some(last),
+        Ok(is_sync_due) => {
+            if is_sync_due {
+                let files = Arc::clone(files);
+                // Not awaited: on a slow disk, records would leave memory before they are filed.
+                drop(net::host::spawn_blocking(move || files.sync()));
+            }
+            Some(last)
+        }
         Err(error) => {
             warn!(%error, "event files cannot be written; the history beyond memory is cut");
             None

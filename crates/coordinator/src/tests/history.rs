@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use state::command::Command;
 use state::epoch::{Revision, Timestamp};
@@ -249,5 +250,31 @@ fn only_records_about_keys_leave_the_ring_early_and_only_once_they_are_filed() {
     for (filed, oldest) in [(0, 1), (5, 5), (20, 9)] {
         history.filed(Revision(filed));
         assert_eq!(history.bounds().1, Some(Revision(oldest)));
+    }
+}
+
+#[tokio::test]
+async fn event_files_are_synced_as_they_grow_even_if_one_was_deleted() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Arc::new(HistoryFiles::open(dir.path().to_owned()).unwrap());
+    let (history, other) = (Arc::new(History::default()), EventRecord::clone(&records(1)[0]));
+    let root = vec![0; 600 << 10].into();
+    let event = state::keys::KeysEvent::MilvusBegan { root, unasked_at: None };
+    let large = EventRecord { events: vec![state::event::Event::Keys(event)], ..other };
+    let record = |index| Arc::new(EventRecord { revision: Revision(index), ..large.clone() });
+    for index in 1..=20 {
+        files.append(&[Recorded { index, record: record(index) }]).unwrap();
+        assert_eq!(files.is_sync_due(), index > 1);
+    }
+    std::fs::remove_file(&files_in(dir.path())[0]).unwrap();
+    let deadline = Instant::now() + Duration::from_secs(60);
+    for index in 21..=32 {
+        history.push(index, record(index));
+        let written = crate::history::records::write(&history, &files, Revision(index - 1)).await;
+        assert_eq!(written, Some(Revision(index)));
+        while files.is_sync_due() {
+            assert!(Instant::now() < deadline, "record {index} is left to the kernel");
+            tokio::task::yield_now().await;
+        }
     }
 }
