@@ -83,7 +83,9 @@ pub(crate) async fn write(
             if is_sync_due {
                 let files = Arc::clone(files);
                 // Not awaited: on a slow disk, records would leave memory before they are filed.
-                drop(net::host::spawn_blocking(move || files.sync()));
+                // Not a blocking task either, since a shutdown waits for those.
+                let sync = async move { files.sync() };
+                let _retried_after_next_write = net::host::spawn_thread("event-sync", sync);
             }
             Some(last)
         }
