@@ -256,8 +256,11 @@ impl HistoryFiles {
         });
         inner.writer = Some(BufWriter::with_capacity(64 << 10, file));
         while inner.segments.len() > limits::HISTORY_FILES_MAX {
-            if let Some(oldest) = inner.segments.pop_front() {
-                fs::remove_file(oldest.path)?;
+            if let Some(oldest) = inner.segments.pop_front()
+                && let Err(error) = fs::remove_file(oldest.path)
+                && error.kind() != io::ErrorKind::NotFound
+            {
+                return Err(error);
             }
         }
         Ok(())

@@ -278,3 +278,16 @@ async fn event_files_are_synced_as_they_grow_even_if_one_was_deleted() {
         }
     }
 }
+
+#[test]
+fn an_event_file_that_is_already_deleted_does_not_fail_the_rotation() {
+    let dir = tempfile::tempdir().unwrap();
+    for (at, record) in recorded(12).into_iter().enumerate() {
+        let files = HistoryFiles::open(dir.path().to_owned()).unwrap();
+        if at >= limits::HISTORY_FILES_MAX {
+            std::fs::remove_file(&files_in(dir.path())[0]).unwrap();
+        }
+        files.append(&[record]).unwrap();
+    }
+    assert_eq!(files_in(dir.path()).len(), limits::HISTORY_FILES_MAX);
+}
