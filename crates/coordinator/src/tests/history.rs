@@ -253,23 +253,64 @@ fn only_records_about_keys_leave_the_ring_early_and_only_once_they_are_filed() {
     }
 }
 
+/// Two of these make a sync due.
+fn large_record(revision: u64) -> Arc<EventRecord> {
+    let root = vec![0; 600 << 10].into();
+    let event = state::keys::KeysEvent::MilvusBegan { root, unasked_at: None };
+    let (revision, events) = (Revision(revision), vec![state::event::Event::Keys(event)]);
+    Arc::new(EventRecord { revision, events, ..EventRecord::clone(&records(1)[0]) })
+}
+
+#[test]
+fn a_stalled_event_sync_holds_up_neither_appends_nor_shutdown() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Arc::new(HistoryFiles::open(dir.path().to_owned()).unwrap());
+    files.append(&[Recorded { index: 1, record: large_record(1) }]).unwrap();
+    // A sync opens the file by name, which blocks on a FIFO; appends keep their descriptor.
+    let path = files_in(dir.path()).remove(0);
+    std::fs::remove_file(&path).unwrap();
+    assert!(std::process::Command::new("mkfifo").arg(&path).status().unwrap().success());
+    let (report, reported) = std::sync::mpsc::sync_channel(2);
+    std::thread::spawn(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let history = Arc::new(History::default());
+        history.restored(Revision(1));
+        let write = |index| {
+            history.push(index, large_record(index));
+            let writing = crate::history::records::write(&history, &files, Revision(index - 1));
+            assert_eq!(runtime.block_on(writing), Some(Revision(index)));
+        };
+        write(2);
+        let deadline = Instant::now() + Duration::from_secs(30);
+        while files.is_sync_due() {
+            assert!(Instant::now() < deadline, "the sync did not start");
+            std::thread::yield_now();
+        }
+        (3..=5).for_each(write);
+        report.send("appended").unwrap();
+        drop(runtime);
+        report.send("shut down").unwrap();
+    });
+    for step in ["appended", "shut down"] {
+        assert_eq!(reported.recv_timeout(Duration::from_secs(30)), Ok(step));
+    }
+    // Releases the sync.
+    std::fs::File::options().write(true).open(&path).unwrap();
+}
+
 #[tokio::test]
 async fn event_files_are_synced_as_they_grow_even_if_one_was_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let files = Arc::new(HistoryFiles::open(dir.path().to_owned()).unwrap());
-    let (history, other) = (Arc::new(History::default()), EventRecord::clone(&records(1)[0]));
-    let root = vec![0; 600 << 10].into();
-    let event = state::keys::KeysEvent::MilvusBegan { root, unasked_at: None };
-    let large = EventRecord { events: vec![state::event::Event::Keys(event)], ..other };
-    let record = |index| Arc::new(EventRecord { revision: Revision(index), ..large.clone() });
+    let history = Arc::new(History::default());
     for index in 1..=20 {
-        files.append(&[Recorded { index, record: record(index) }]).unwrap();
+        files.append(&[Recorded { index, record: large_record(index) }]).unwrap();
         assert_eq!(files.is_sync_due(), index > 1);
     }
     std::fs::remove_file(&files_in(dir.path())[0]).unwrap();
     let deadline = Instant::now() + Duration::from_secs(60);
     for index in 21..=32 {
-        history.push(index, record(index));
+        history.push(index, large_record(index));
         let written = crate::history::records::write(&history, &files, Revision(index - 1)).await;
         assert_eq!(written, Some(Revision(index)));
         while files.is_sync_due() {
