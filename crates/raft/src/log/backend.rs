@@ -2,6 +2,7 @@
 //! the calls and `open.rs` judges what is found.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -101,10 +102,18 @@ pub(crate) struct Mark {
     pub(crate) ballot: Option<Ballot>,
 }
 
+/// The sync that a written mark still needs.
+pub(crate) type MarkSync = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
+
 /// Storage of the mark; a write is durable when it returns.
 pub(crate) trait MarkStore: Send + 'static {
     fn read(&mut self) -> Result<Option<Mark>, LogError>;
     /// Writes the mark without a sync: it outlives the process, though perhaps not the machine.
     fn note(&mut self, mark: &Mark) -> Result<(), LogError>;
     fn write(&mut self, mark: &Mark) -> Result<(), LogError>;
+    /// Like `write`, but may leave the sync to the caller. It must succeed before the next write,
+    /// or a power loss could tear both copies of the mark.
+    fn start_write(&mut self, mark: &Mark) -> Result<Option<MarkSync>, LogError> {
+        self.write(mark).map(|()| None)
+    }
 }

@@ -4,8 +4,9 @@
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use crate::log::backend::{LogError, Mark, MarkStore};
+use crate::log::backend::{LogError, Mark, MarkStore, MarkSync};
 use crate::log::record::{HEADER, Kind, decode_small, encode_small, head};
 
 const SLOT: u64 = 4096;
@@ -18,7 +19,7 @@ const NOTED: u64 = 2;
 /// The file.
 pub(crate) struct HighWater {
     path: PathBuf,
-    file: File,
+    file: Arc<File>,
     /// The synced slot that holds the older mark.
     older: u64,
 }
@@ -31,13 +32,13 @@ impl HighWater {
         if let Some(parent) = path.parent() {
             File::open(parent)?.sync_all()?;
         }
-        Ok(Self { path: path.to_owned(), file, older: 0 })
+        Ok(Self { path: path.to_owned(), file: file.into(), older: 0 })
     }
 
     /// Reads the mark of a file that may not be there, and never makes it.
     pub(crate) fn peek(path: &Path) -> Result<Option<Mark>, LogError> {
         match File::open(path) {
-            Ok(file) => Self { path: path.to_owned(), file, older: 0 }.read(),
+            Ok(file) => Self { path: path.to_owned(), file: file.into(), older: 0 }.read(),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error.into()),
         }
@@ -91,9 +92,13 @@ impl MarkStore for HighWater {
     }
 
     fn write(&mut self, mark: &Mark) -> Result<(), LogError> {
+        Ok(self.start_write(mark)?.map_or(Ok(()), |sync| sync())?)
+    }
+
+    fn start_write(&mut self, mark: &Mark) -> Result<Option<MarkSync>, LogError> {
         self.put(self.older, mark)?;
-        self.file.sync_data()?;
         self.older = 1 - self.older;
-        Ok(())
+        let file = Arc::clone(&self.file);
+        Ok(Some(Arc::new(move || file.sync_data())))
     }
 }

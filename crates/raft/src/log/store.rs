@@ -103,6 +103,7 @@ impl LogStore {
             freed,
             failed: Box::new(failed),
             marked_at: Instant::now(),
+            mark_sync: None,
             closing: Arc::clone(&closing),
         };
         host::spawn_thread("raft-log", writer.run(queue))?;

@@ -4,6 +4,7 @@
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
@@ -18,8 +19,10 @@ use crate::log::store::Inner;
 use crate::types::Entry;
 use net::host;
 
-/// The mark follows the log by at most this while entries come in.
+/// So often the mark is synced while entries come in.
 const MARK_EVERY: Duration = Duration::from_millis(100);
+/// Appends wait for a sync of the mark that takes longer, so that its stall is noticed.
+const MARK_LAG_MAX: Duration = Duration::from_secs(1);
 const LOOK_FOR_ROOM: Duration = Duration::from_millis(100);
 const FREE_PARTS: u64 = 8;
 /// A part that takes this long is followed by a pause.
@@ -56,6 +59,8 @@ pub(crate) struct Writer {
     /// Told the first error.
     pub(crate) failed: Box<dyn Fn(String) + Send>,
     pub(crate) marked_at: Instant,
+    /// The sync of `mark`, until its result is collected.
+    pub(crate) mark_sync: Option<JoinHandle<io::Result<()>>>,
     pub(crate) closing: Arc<Closing>,
 }
 
@@ -125,6 +130,7 @@ impl Writer {
             let outcome = match waited {
                 Ok(Some(first)) => self.batch(first, &mut ops),
                 Ok(None) => self.guard(Self::settle).map(|()| true),
+                Err(_) if self.may_pass_mark_sync() => Ok(false),
                 Err(_) => self.guard(Self::settle).map(|()| false),
             };
             match outcome {
@@ -156,8 +162,9 @@ impl Writer {
             answer(op, result.clone().map_err(io::Error::other));
         }
         result?;
-        if self.marked_at.elapsed() >= MARK_EVERY && self.mark.position != self.tail {
-            self.guard(|writer| writer.move_mark(None))?;
+        let is_due = self.marked_at.elapsed() >= MARK_EVERY && self.mark.position != self.tail;
+        if is_due && !self.may_pass_mark_sync() {
+            self.guard(Self::move_mark_in_background)?;
         }
         Ok(last)
     }
@@ -261,10 +268,14 @@ impl Writer {
     /// Nothing is left to do when no write comes.
     fn is_settled(&self) -> bool {
         let inner = self.inner.lock();
-        self.mark.position == self.tail && !inner.committed_dirty && inner.cache.is_at_rest()
+        self.mark.position == self.tail
+            && self.mark_sync.is_none()
+            && !inner.committed_dirty
+            && inner.cache.is_at_rest()
     }
 
     fn settle(&mut self) -> Result<(), LogError> {
+        self.join_mark_sync()?;
         self.inner.lock().cache.rest();
         if self.inner.lock().committed_dirty {
             self.save_committed()?;
@@ -278,7 +289,38 @@ impl Writer {
         self.write_mark(Mark { position: self.tail, ballot, ..self.mark })
     }
 
+    /// On a slow disk the mark is due after every batch, and the next would wait for two syncs.
+    fn move_mark_in_background(&mut self) -> Result<(), LogError> {
+        if host::is_simulated() {
+            return self.move_mark(None);
+        }
+        self.join_mark_sync()?;
+        let sequence = self.mark.sequence.saturating_add(1);
+        let (mark, mut sync) = (Mark { sequence, position: self.tail, ..self.mark }, None);
+        let start = || self.marks.start_write(&mark).map(|left| sync = left);
+        self.closing.with_room(&self.stall, start)?;
+        (self.mark, self.marked_at) = (mark, Instant::now());
+        let Some(sync) = sync else { return Ok(()) };
+        let on_thread = Arc::clone(&sync);
+        match thread::Builder::new().name("raft-mark".into()).spawn(move || on_thread()) {
+            Ok(running) => self.mark_sync = Some(running),
+            Err(_no_thread) => sync()?,
+        }
+        Ok(())
+    }
+
+    fn may_pass_mark_sync(&self) -> bool {
+        self.mark_sync.as_ref().is_some_and(|sync| !sync.is_finished())
+            && self.marked_at.elapsed() < MARK_LAG_MAX
+    }
+
+    fn join_mark_sync(&mut self) -> Result<(), LogError> {
+        let Some(sync) = self.mark_sync.take() else { return Ok(()) };
+        Ok(sync.join().map_err(|panic| LogError::Panicked(panic_text(panic.as_ref())))??)
+    }
+
     fn write_mark(&mut self, mark: Mark) -> Result<(), LogError> {
+        self.join_mark_sync()?;
         let mark = Mark { sequence: mark.sequence.saturating_add(1), ..mark };
         self.closing.with_room(&self.stall, || self.marks.write(&mark))?;
         self.mark = mark;

@@ -11,6 +11,7 @@ mod failover;
 mod garbage;
 mod group;
 mod guards;
+mod mark_sync;
 mod members;
 pub(crate) mod noise;
 mod older;
