@@ -127,6 +127,10 @@ pub struct Bench {
     #[arg(default_value_if("short", "true", "15s"))]
     #[arg(long, default_value = "10m", value_parser = length, requires = "against_etcd")]
     long_duration: Duration,
+    /// Number of rounds of the rows longest, idle and memory; the median round is shown.
+    #[arg(long, default_value_t = 1, value_name = "N", requires = "against_etcd")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
+    long_rounds: u32,
     /// Start a group of three processes for the measurement, and stop it afterwards.
     #[arg(long)]
     spawn: bool,

@@ -92,10 +92,16 @@ impl Contest<'_> {
         for row in rows.into_iter().filter(|row| row.load().is_none()) {
             let _shown = Progress::spinner(self.output, &format!("measuring {}", row.name()));
             match row {
-                Row::Quiet => found.quiet = Some(self.alone(Self::quiet).await?),
-                Row::Longest => found.long = Some(self.alone(Self::long).await?),
-                Row::Idle => found.idle = Some(self.memory(0).await?),
-                _ => found.memory = Some(self.memory(arguments.memory_keys).await?),
+                Row::Quiet => found.quiet = Some(self.alone(1, &Self::quiet).await?),
+                Row::Longest => {
+                    let rounds = self.long_rounds(row, Self::long, |it| it.puts.max_us).await?;
+                    found.long = found.median(row, rounds);
+                }
+                Row::Idle => found.idle = found.median(row, self.memory(row, 0).await?),
+                _ => {
+                    let rounds = self.memory(row, arguments.memory_keys).await?;
+                    found.memory = found.median(row, rounds);
+                }
             }
         }
         self.output.show(&found, table::text)
@@ -124,14 +130,37 @@ impl Contest<'_> {
     /// Measures once on a fresh group of each, while the other does not run.
     async fn alone<T>(
         &mut self,
-        measure: impl AsyncFn(&Self, &Store) -> Result<T, Failure>,
+        round: u32,
+        measure: &impl AsyncFn(&Self, &Store) -> Result<T, Failure>,
     ) -> Result<Pair<T>, Failure> {
         let mut on = async |side| {
             self.start(side).await?;
             let found = measure(self, &self.running[0]).await?;
             self.stop().await.map(|()| found)
         };
-        Ok(Pair { quorate: on(Side::Quorate).await?, etcd: on(Side::Etcd).await? })
+        Ok(match round % 2 {
+            1 => Pair { quorate: on(Side::Quorate).await?, etcd: on(Side::Etcd).await? },
+            _ => Pair { etcd: on(Side::Etcd).await?, quorate: on(Side::Quorate).await? },
+        })
+    }
+
+    /// Each round with its ratio of `figure`. That is told at once, since a run can take hours.
+    async fn long_rounds<T>(
+        &mut self,
+        row: Row,
+        measure: impl AsyncFn(&Self, &Store) -> Result<T, Failure>,
+        figure: fn(&T) -> u64,
+    ) -> Result<Vec<(f64, Pair<T>)>, Failure> {
+        let (count, mut rounds) = (self.arguments.long_rounds, Vec::new());
+        for round in 1..=count {
+            let pair = self.alone(round, &measure).await?;
+            let ratio = float(figure(&pair.quorate)) / float(figure(&pair.etcd).max(1));
+            if count > 1 {
+                self.output.note(&format!("{}, round {round} of {count}: {ratio:.2}", row.name()));
+            }
+            rounds.push((ratio, pair));
+        }
+        Ok(rounds)
     }
 
     async fn rounds(&mut self, loads: &[Load]) -> Result<Vec<Ratio>, Failure> {
@@ -233,7 +262,8 @@ impl Contest<'_> {
         Ok(Long { puts, elections: store.term().await?.saturating_sub(term) })
     }
 
-    async fn memory(&mut self, keys: u32) -> Result<Pair<Memory>, Failure> {
-        self.alone(async |_, store| memory::with_keys(keys, store).await).await
+    async fn memory(&mut self, row: Row, keys: u32) -> Result<Vec<(f64, Pair<Memory>)>, Failure> {
+        let measure = async |_: &Self, store: &Store| memory::with_keys(keys, store).await;
+        self.long_rounds(row, measure, |it| it.resident_bytes).await
     }
 }

@@ -1,11 +1,13 @@
 //! What a comparison with etcd found, as tables and as JSON.
 
+use std::collections::BTreeMap;
+
 use console::table;
 use serde::Serialize;
 
 use super::floor::Floor;
 use super::memory::Memory;
-use super::rows::Load;
+use super::rows::{Load, Row};
 use crate::bench::etcd::At;
 use crate::bench::rates::Rates;
 use crate::bench::report::{Measured, Quiet, float};
@@ -28,6 +30,8 @@ pub(super) struct Comparison {
     pub(super) quiet: Option<Pair<Quiet>>,
     pub(super) idle: Option<Pair<Memory>>,
     pub(super) memory: Option<Pair<Memory>>,
+    /// By row, the ratio of each of `--long-rounds`; the fields above have the median round.
+    pub(super) long_round_ratios: BTreeMap<String, Vec<f64>>,
 }
 
 /// The same figure of both servers.
@@ -76,6 +80,16 @@ pub(super) struct Ratio {
 pub(super) struct Long {
     pub(super) puts: Measured,
     pub(super) elections: u64,
+}
+
+impl Comparison {
+    /// Notes the ratios, and returns the median round: of two, the one that is worse for Quorate.
+    pub(super) fn median<T>(&mut self, row: Row, mut rounds: Vec<(f64, T)>) -> Option<T> {
+        self.long_round_ratios.insert(row.name(), rounds.iter().map(|round| round.0).collect());
+        rounds.sort_by(|one, other| one.0.total_cmp(&other.0));
+        let middle = rounds.len() / 2;
+        rounds.into_iter().nth(middle).map(|round| round.1)
+    }
 }
 
 impl Ratio {
@@ -164,6 +178,10 @@ pub(super) fn text(comparison: &Comparison) -> String {
     if !once.is_empty() {
         parts.push(table(["on fresh groups", "measured", "ratio"]).add_rows(once).to_string());
     }
+    for (row, ratios) in comparison.long_round_ratios.iter().filter(|(_, it)| it.len() > 1) {
+        let ratios: Vec<String> = ratios.iter().map(|ratio| format!("{ratio:.2}")).collect();
+        parts.push(format!("{row}: the median round is shown, of {}", ratios.join(", ")));
+    }
     let Floor { sync_us, round_trip_us, write_at_leader_us, write_at_follower_us } = floor;
     parts.push(format!(
         "this machine: one sync {sync_us:.0} us, one loopback round trip {round_trip_us:.0} us\n\
@@ -210,7 +228,6 @@ fn measured_once(comparison: &Comparison) -> Vec<[String; 3]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::compare::Row;
 
     /// Latency and processor time fall as the rate rises.
     fn ratio(rates: &[(u64, u64)]) -> Option<Ratio> {
@@ -231,5 +248,13 @@ mod tests {
         let even = ratio(&[(10, 10), (20, 10)]).unwrap();
         assert_eq!(even.row()[2], "1.50 (1.00 to 2.00)");
         assert!(ratio(&[]).is_none());
+    }
+
+    #[test]
+    fn of_long_rounds_the_median_is_shown_and_all_are_named() {
+        let mut found = Comparison::default();
+        assert_eq!(found.median(Row::Idle, vec![(0.7, 'a'), (0.5, 'b')]), Some('a'));
+        assert_eq!(found.median(Row::Longest, vec![(1.4, 'a'), (0.8, 'b'), (1.1, 'c')]), Some('c'));
+        assert!(text(&found).contains("longest: the median round is shown, of 1.40, 0.80, 1.10"));
     }
 }
