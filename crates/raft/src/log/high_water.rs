@@ -29,6 +29,8 @@ impl HighWater {
     pub(crate) fn open(path: &Path) -> Result<Self, LogError> {
         let file =
             OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
+        // A killed process may have left one slot unsynced, and the next write goes to the other.
+        file.sync_data()?;
         if let Some(parent) = path.parent() {
             File::open(parent)?.sync_all()?;
         }
