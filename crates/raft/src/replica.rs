@@ -19,6 +19,7 @@ use crate::counters::{Counter, Meters};
 use crate::divergence::diverge::DivergenceCheck;
 use crate::election::debt::Debt;
 use crate::election::evidence::{self, Heard, Transfers};
+use crate::election::slow_votes::SlowVotes;
 use crate::election::vacancy::Vacancy;
 use crate::log::data_dir::DataDir;
 use crate::log::store::LogStore;
@@ -70,6 +71,7 @@ pub(crate) struct Replica {
     pub(crate) transfers: Transfers,
     pub(crate) heard: Heard,
     pub(crate) vacancy: Vacancy,
+    pub(crate) slow_votes: Arc<SlowVotes>,
     pub(crate) debt: Debt,
     /// True once all that was committed when this member started is applied.
     pub(crate) caught_up: AtomicBool,

@@ -25,6 +25,7 @@ use crate::election::evidence::{Heard, Transfers};
 use crate::election::failover;
 use crate::election::leadership;
 use crate::election::room;
+use crate::election::slow_votes::SlowVotes;
 use crate::election::stall;
 use crate::election::vacancy::Vacancy;
 use crate::error::{Fault, StartError};
@@ -97,8 +98,10 @@ pub async fn start(
         peers: Arc::clone(&replica.peers),
         status: Arc::clone(&replica.status),
         level: Arc::clone(&replica.options.level),
+        slow_votes: Arc::clone(&replica.slow_votes),
     };
     let log = replica.log.keeping_what_is_applied(&replica.status).with_level(&network.level);
+    let log = log.timing_votes(&replica.slow_votes);
     let raft = Raft::new(member, Arc::new(config), network, log, parts.machine).await;
     let raft = raft.map_err(|fatal| {
         replica.service_end.cancel();
@@ -256,6 +259,7 @@ impl Parts {
             transfers: Transfers::default(),
             heard: Heard::default(),
             vacancy: Vacancy::default(),
+            slow_votes: Arc::new(SlowVotes::new(&options.timers, &options.data_dir)),
             debt: Debt::default(),
             caught_up: AtomicBool::new(false),
             local_reads: OnceLock::new(),

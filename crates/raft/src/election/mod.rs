@@ -5,5 +5,6 @@ pub(crate) mod evidence;
 pub(crate) mod failover;
 pub(crate) mod leadership;
 pub(crate) mod room;
+pub(crate) mod slow_votes;
 pub(crate) mod stall;
 pub(crate) mod vacancy;

@@ -15,6 +15,7 @@ use proto::raft::v1::LogEnd;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::counters::{Counter, Meters};
+use crate::election::slow_votes::SlowVotes;
 use crate::error::Fault;
 use crate::log::backend::{LogBackend, MarkStore};
 use crate::log::cache::Cache;
@@ -57,6 +58,7 @@ pub(crate) struct LogStore {
     /// Where the last message ended; openraft has a clone for each follower.
     sent_until: Option<u64>,
     level: Arc<AtomicU32>,
+    slow_votes: Option<Arc<SlowVotes>>,
 }
 
 struct Shared {
@@ -104,6 +106,7 @@ impl LogStore {
             failed: Box::new(failed),
             marked_at: Instant::now(),
             mark_sync: None,
+            committed_due: Instant::now(),
             closing: Arc::clone(&closing),
         };
         host::spawn_thread("raft-log", writer.run(queue))?;
@@ -114,6 +117,7 @@ impl LogStore {
             applied: None,
             sent_until: None,
             level: Arc::default(),
+            slow_votes: None,
         })
     }
 
@@ -126,6 +130,11 @@ impl LogStore {
     /// The same log, which cuts its messages as the level of the group allows.
     pub(crate) fn with_level(self, level: &Arc<AtomicU32>) -> Self {
         Self { level: Arc::clone(level), ..self }
+    }
+
+    /// The same log, which reports how long each vote takes to store.
+    pub(crate) fn timing_votes(self, slow_votes: &Arc<SlowVotes>) -> Self {
+        Self { slow_votes: Some(Arc::clone(slow_votes)), ..self }
     }
 
     /// Fails, and stops the member, when an entry at `from` or behind it was applied.
@@ -358,9 +367,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let ballot = Ballot::of(vote);
         self.shared.voted_term.set(ballot.term);
         let (done, saved) = done();
+        let begun = tokio::time::Instant::now();
         self.send(Op::Vote { ballot, done }).await?;
         saved.await.map_err(|_| stopped())??;
         self.shared.inner.lock().vote = Some(ballot);
+        if let Some(slow_votes) = &self.slow_votes {
+            slow_votes.stored(ballot.member, begun.elapsed());
+        }
         Ok(())
     }
 

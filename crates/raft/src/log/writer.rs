@@ -23,6 +23,11 @@ use net::host;
 const MARK_EVERY: Duration = Duration::from_millis(100);
 /// Appends wait for a sync of the mark that takes longer, so that its stall is noticed.
 const MARK_LAG_MAX: Duration = Duration::from_secs(1);
+/// The committed index goes with the next write. A sync of its own would hold that write up, so it
+/// gets one only after a pause as long as this many syncs...
+const COMMITTED_AFTER_SYNCS: u32 = 10;
+/// ... or this long.
+const COMMITTED_AFTER_MAX: Duration = Duration::from_secs(3);
 const LOOK_FOR_ROOM: Duration = Duration::from_millis(100);
 const FREE_PARTS: u64 = 8;
 /// A part that takes this long is followed by a pause.
@@ -61,6 +66,8 @@ pub(crate) struct Writer {
     pub(crate) marked_at: Instant,
     /// The sync of `mark`, until its result is collected.
     pub(crate) mark_sync: Option<JoinHandle<io::Result<()>>>,
+    /// From when on the committed index is worth a sync of its own.
+    pub(crate) committed_due: Instant,
     pub(crate) closing: Arc<Closing>,
 }
 
@@ -75,6 +82,10 @@ impl Closing {
     pub(crate) fn begin(&self) {
         *self.begun.lock() = true;
         self.told.notify_all();
+    }
+
+    fn has_begun(&self) -> bool {
+        *self.begun.lock()
     }
 
     /// Writes, and again for as long as there is no room and the log stays open. Nothing of it was
@@ -129,7 +140,7 @@ impl Writer {
             }
             let outcome = match waited {
                 Ok(Some(first)) => self.batch(first, &mut ops),
-                Ok(None) => self.guard(Self::settle).map(|()| true),
+                Ok(None) => self.guard(Self::finish).map(|()| true),
                 Err(_) if self.may_pass_mark_sync() => Ok(false),
                 Err(_) => self.guard(Self::settle).map(|()| false),
             };
@@ -242,6 +253,11 @@ impl Writer {
         let begun = Instant::now();
         self.closing.with_room(&self.stall, || self.backend.sync())?;
         let took = begun.elapsed();
+        // A simulation must not depend on how long a real sync took.
+        if !host::is_simulated() {
+            let pause = took.saturating_mul(COMMITTED_AFTER_SYNCS).min(COMMITTED_AFTER_MAX);
+            self.committed_due = Instant::now() + pause;
+        }
         self.meters.log_syncs.add(1);
         self.meters.sync_times.observe(took);
         self.meters.recent_syncs.lock().note(took);
@@ -277,11 +293,18 @@ impl Writer {
     fn settle(&mut self) -> Result<(), LogError> {
         self.join_mark_sync()?;
         self.inner.lock().cache.rest();
-        if self.inner.lock().committed_dirty {
+        if self.committed_due <= Instant::now() && self.inner.lock().committed_dirty {
             self.save_committed()?;
             self.sync()?;
         }
-        if self.mark.position != self.tail { self.move_mark(None) } else { Ok(()) }
+        if self.mark.position != self.tail { self.move_mark_in_background() } else { Ok(()) }
+    }
+
+    /// Settles without a pause, since no write can come any more.
+    fn finish(&mut self) -> Result<(), LogError> {
+        self.committed_due = Instant::now();
+        self.settle()?;
+        self.join_mark_sync()
     }
 
     fn move_mark(&mut self, ballot: Option<Ballot>) -> Result<(), LogError> {
@@ -339,7 +362,10 @@ impl Writer {
         self.stall.stop();
         done.map_err(|error| {
             let text = error.to_string();
-            (self.failed)(text.clone());
+            // A write that waited for room until the stop has changed nothing: that is no damage.
+            if !(matches!(error, LogError::Full(_)) && self.closing.has_begun()) {
+                (self.failed)(text.clone());
+            }
             text
         })
     }

@@ -19,6 +19,7 @@ mod past;
 mod racing;
 mod restart;
 mod silence;
+mod slow_disks;
 mod snapshots;
 mod startup;
 mod storage;

@@ -18,6 +18,7 @@ use proto::raft::v1 as pb;
 use tokio::task::JoinHandle;
 use tonic::{Code, Status};
 
+use crate::election::slow_votes::SlowVotes;
 use crate::log::record::Ballot;
 use crate::member::Member;
 use crate::member_status::MemberStatus;
@@ -47,6 +48,7 @@ pub(crate) struct Network {
     pub(crate) peers: Arc<Peers>,
     pub(crate) status: Arc<MemberStatus>,
     pub(crate) level: Arc<AtomicU32>,
+    pub(crate) slow_votes: Arc<SlowVotes>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -70,6 +72,7 @@ pub(crate) struct Link {
     peers: Arc<Peers>,
     status: Arc<MemberStatus>,
     level: Arc<AtomicU32>,
+    slow_votes: Arc<SlowVotes>,
     to: Member,
     purpose: Purpose,
     /// A heartbeat that has no answer yet.
@@ -82,7 +85,8 @@ impl Link {
     fn new(network: &Network, target: u64, node: &Member, purpose: Purpose) -> Self {
         let to = Member { member: target, ..node.clone() };
         let (peers, status) = (Arc::clone(&network.peers), Arc::clone(&network.status));
-        Self { peers, status, level: Arc::clone(&network.level), to, purpose, under_way: None }
+        let (level, slow_votes) = (Arc::clone(&network.level), Arc::clone(&network.slow_votes));
+        Self { peers, status, level, slow_votes, to, purpose, under_way: None }
     }
 
     /// Where the member is now: openraft keeps its links when addresses change.
@@ -312,6 +316,9 @@ impl RaftNetworkV2<TypeConfig> for Link {
         rpc: VoteRequest,
         option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
+        if self.slow_votes.awaited().is_some() {
+            return Err(network_error(&"not sent: an election on slow disks is under way"));
+        }
         self.ask_vote(&rpc, &option, true).await
     }
 

@@ -269,7 +269,7 @@ impl pb::raft_service_server::RaftService for Service {
         if self.replica.log.stall().current().is_some() {
             return Err(Status::unavailable("this member's disk is stalled: it cannot vote"));
         }
-        let answer = self.raft()?.pre_vote(request).await.map_err(|error| stopped(&error))?;
+        let answer = self.replica.slow_votes.pre_vote(self.raft()?, request).await?;
         Ok(Response::new(pb::VoteResponse { record: wire::encode_vote_reply(&answer) }))
     }
 

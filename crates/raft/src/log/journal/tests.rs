@@ -6,11 +6,14 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use openraft::storage::RaftLogStorage;
 
 use super::Journal;
 use super::files::{Blocks, Folder};
 use crate::log::backend::{LogBackend, LogError, MetaKey};
 use crate::log::memory::MemoryDisk;
+use crate::log::open::open_log;
+use crate::log::store::LogStore;
 use crate::tests::noise::Noise;
 
 const SECTOR: usize = 512;
@@ -308,6 +311,23 @@ fn keys_are_not_written_before_there_is_room() {
         keys.crash();
         assert_eq!(keys.read_meta(key).unwrap().unwrap(), b"record");
     }
+}
+
+#[tokio::test]
+async fn a_stop_that_ends_the_wait_for_room_is_no_failure() {
+    let disk = Disk { left: usize::MAX, room: usize::MAX, ..Disk::default() };
+    let (disk, mut marks) = (Memory(Arc::new(disk.into())), MemoryDisk::default());
+    let journal = Journal::on(Box::new(disk.clone()), Box::new(marks.clone()), 60_000).unwrap();
+    let opened = open_log("log".as_ref(), &journal, &mut marks, None, 1 << 20).unwrap();
+    let (failed, failures) = std::sync::mpsc::sync_channel(1);
+    let failed = move |error| failed.send(error).unwrap();
+    let log = LogStore::start(opened, Arc::new(journal), Box::new(marks), Arc::default(), failed);
+    let (log, vote) = (log.unwrap(), crate::types::vote(2, 1, true));
+    disk.lock().room = 0;
+    let mut voter = log.clone();
+    let (saved, ()) = tokio::join!(biased; voter.save_vote(&vote), log.close());
+    assert!(saved.unwrap_err().to_string().contains("no room"));
+    assert_eq!(failures.try_recv().ok(), None);
 }
 
 #[test]

@@ -1,0 +1,96 @@
+//! Disks that are slow but not stalled: a leader is elected, and writes wait for one sync only.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
+
+use super::group::{Group, stays, wait_beyond, wait_for};
+use crate::MemoryDisk;
+use crate::log::backend::{LogBackend, MetaKey};
+use crate::log::open::open_log;
+use crate::log::store::LogStore;
+use crate::types::{Entry, Payload, log_id};
+
+/// An election takes about eight writes, one after the other, and may have to be repeated.
+const WRITES_MAX: u32 = 20;
+
+/// Loses the leader of a group in which a vote takes so long on each of the other members. Only
+/// the first of them has the last entry, and can win.
+fn fails_over(ahead_ms: u64, behind_ms: u64, is_killed: bool) {
+    let mut group = Group::bare(0, |_| {});
+    group.disks = (0..3).map(|_| MemoryDisk::default()).collect();
+    (1..=3).for_each(|number| group.add(number));
+    group.block(1, async |handle| handle.bootstrap(group.members()).await).unwrap();
+    group.converge(group.propose(1).index);
+    let old = group.leader();
+    let (ahead, behind) = (old % 3 + 1, (old + 1) % 3 + 1);
+    group.faults.cut(old, behind);
+    group.propose_at(old, 2).unwrap();
+    for (member, delay_ms) in [(ahead, ahead_ms), (behind, behind_ms)] {
+        let disk = &group.disks[usize::try_from(member - 1).unwrap()];
+        disk.set_sync_delay(Duration::from_millis(delay_ms));
+    }
+    if is_killed {
+        group.kill(old);
+    } else {
+        group.faults.isolate(old, &[ahead, behind]);
+    }
+    let due = Duration::from_millis(ahead_ms.max(behind_ms)) * WRITES_MAX;
+    wait_beyond(due, "a leader", || group.leader_among(&[ahead]));
+    let leads = group.handle(ahead).who_leads();
+    stays("the leader", Duration::from_secs(2), || {
+        group.propose_at(ahead, 3).is_ok() && group.handle(ahead).who_leads() == leads
+    });
+}
+
+#[test]
+fn a_leader_is_elected_when_two_votes_outlast_the_election_timeout() {
+    fails_over(390, 390, true);
+}
+
+#[test]
+fn a_leader_is_elected_when_one_vote_outlasts_the_election_timeout() {
+    fails_over(1_000, 1_000, true);
+}
+
+#[test]
+fn a_fast_candidate_is_elected_by_a_slow_voter() {
+    fails_over(0, 600, true);
+}
+
+#[test]
+fn a_slow_candidate_is_elected_by_a_fast_voter() {
+    fails_over(1_000, 0, true);
+}
+
+#[test]
+fn a_silent_leader_is_replaced_on_slow_disks() {
+    fails_over(600, 600, false);
+}
+
+#[test]
+fn the_committed_index_alone_is_synced_only_after_a_pause_of_several_syncs() {
+    let (disk, sync) = (MemoryDisk::default(), Duration::from_millis(300));
+    let opened = open_log(Path::new("log"), &disk, &mut disk.clone(), None, 1 << 20).unwrap();
+    let (backend, marks) = (Arc::new(disk.clone()), Box::new(disk.clone()));
+    let log = LogStore::start(opened, backend, marks, Arc::default(), drop).unwrap();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let commit = |index| runtime.block_on(log.clone().save_committed(Some(log_id(index, 1))));
+    let stored = || disk.read_meta(MetaKey::Committed).unwrap();
+    let entry = |index| Entry { log_id: log_id(index, 1), payload: Payload::Blank };
+
+    disk.set_sync_delay(Duration::from_secs(3_600));
+    commit(0).unwrap();
+    let mut writer = log.clone();
+    let appended = runtime.spawn(async move { writer.blocking_append([0, 1].map(entry)).await });
+    let first = Some(wait_for("the write to begin", stored));
+    commit(1).unwrap();
+    stays("the sync", sync, || !appended.is_finished());
+    disk.set_sync_delay(Duration::ZERO);
+    runtime.block_on(appended).unwrap().unwrap();
+
+    stays("a disk that is free for the next write", sync * 2, || stored() == first);
+    wait_for("the committed index", || (stored() != first).then_some(()));
+}
