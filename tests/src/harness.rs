@@ -273,11 +273,9 @@ impl Group {
         .await
     }
 
-    /// Stops a member in order.
-    pub async fn stop(&mut self, at: usize) {
-        if let Some(running) = self.seats[at].running.take() {
-            running.stop().await;
-        }
+    /// Stops a member in order; returns the fault if its log has failed.
+    pub async fn stop(&mut self, at: usize) -> Option<raft::Fault> {
+        self.seats[at].running.take()?.stop().await
     }
 
     /// Starts a member that was stopped, on the data it left.

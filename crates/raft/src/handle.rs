@@ -432,10 +432,17 @@ impl Handle {
         let _ = operate::transfer(replica, None, HAND_OVER).await;
         replica.stopping.store(true, Ordering::Relaxed);
         replica.tasks_end.cancel();
-        if let Some(raft) = replica.raft() {
-            let _ = raft.shutdown().await;
+        let mut flushed = std::pin::pin!(async {
+            if let Some(raft) = replica.raft() {
+                let _ = raft.shutdown().await;
+            }
+            replica.log.close().await;
+        });
+        if tokio::time::timeout(crate::log::stall::STALL_AFTER, &mut flushed).await.is_err() {
+            let data_dir = replica.dir.path().display();
+            tracing::warn!(%data_dir, "shutdown waits for a stalled disk");
+            flushed.await;
         }
-        replica.log.close().await;
         replica.service_end.cancel();
         let mut ended = replica.service_ended.subscribe();
         let _ = tokio::time::timeout(SERVICE_END, ended.wait_for(|ended| *ended)).await;

@@ -39,7 +39,7 @@ use config::{AccessConfig, Config};
 /// replaces that part of its configuration, and has it read its certificates again.
 ///
 /// # Errors
-/// When it cannot start, or had to stop by itself ([`Error::Fault`]).
+/// When it cannot start, had to stop by itself, or could not flush its log ([`Error::Fault`]).
 pub async fn run(
     config: &Config,
     reloads: impl Stream<Item = AccessConfig>,
@@ -79,8 +79,8 @@ async fn run_with(
         }
         () = reloading => Ok(()),
     };
-    coordinator.stop().await;
-    ended
+    let failed = coordinator.stop().await;
+    ended.and(failed.map_or(Ok(()), |fault| Err(Error::Fault(fault))))
 }
 
 /// Does nothing unless systemd asked for it with `NOTIFY_SOCKET`.

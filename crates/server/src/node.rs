@@ -248,8 +248,9 @@ impl Coordinator {
         self.raft.fault()
     }
 
-    /// Hands leadership over, stops accepting, flushes. Bounded by [`shutdown::PATIENCE`].
-    pub async fn stop(mut self) {
+    /// Hands leadership over and stops accepting, each within [`shutdown::PATIENCE`], then waits
+    /// for the log to be flushed. Returns the fault if the log has failed.
+    pub async fn stop(mut self) -> Option<Fault> {
         shutdown::hand_over(&self.raft).await;
         self.stop.cancel();
         let ended = async { while self.tasks.join_next().await.is_some() {} };
@@ -264,6 +265,7 @@ impl Coordinator {
             self.tasks.abort_all();
         }
         self.raft.shutdown().await;
+        self.raft.fault().borrow().clone().filter(|fault| matches!(fault, Fault::Log(_)))
     }
 }
 
