@@ -97,7 +97,27 @@ async fn a_member_that_cannot_store_its_vote_passes_renewals_to_the_new_leader()
     assert!(cut.is_err(), "{cut:?}");
 
     assert_eq!(named(&group, stalled, "disk_stalled", stalled).await, v1::Severity::Unwell);
+    let listed = group.pinned(stalled).list_findings(Default::default()).await.unwrap();
+    let denies_the_leader = |it: &v1::Finding| it.text.contains("there is no leader");
+    assert!(!listed.findings.iter().any(denies_the_leader), "{listed:?}");
     assert_eq!(named(&group, other, "member_disk_stalled", stalled).await, v1::Severity::Warning);
     disks[stalled].set_sync_delay(Duration::ZERO);
+    group.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shutdown_reports_that_its_last_sync_failed() {
+    let (mut group, disks) = leased(3, 600).await;
+    let leader = group.leader().await;
+    let (broken, sound) = ((leader + 1) % 3, (leader + 2) % 3);
+    let raft = group.raft(broken).clone();
+    disks[broken].set_sync_delay(HELD);
+    let fail_the_sync = async {
+        wait_for("the sync to hang", || async { raft.disk_stall() }).await;
+        disks[broken].break_writes();
+    };
+    let (failed, ()) = tokio::join!(group.stop(broken), fail_the_sync);
+    assert!(matches!(failed, Some(raft::Fault::Log(_))), "{failed:?}");
+    assert_eq!(group.stop(sound).await, None);
     group.end().await;
 }

@@ -96,7 +96,11 @@ fn this_member(
         return;
     }
     let health = core.readiness();
-    if !health.writable {
+    if !health.writable && core.raft.disk_stall().is_some() && core.raft.place().leader.is_none() {
+        // The others may well have one: to follow it, this member has to store a vote.
+        let text = format!("member {member} knows no leader while its disk is stalled");
+        verdict.add(Reason::NoQuorum, || (text, "ask another member"));
+    } else if !health.writable {
         verdict.add(Reason::NoQuorum, || ("there is no leader with a quorum", NO_QUORUM_REMEDY));
     } else if let Some(why) = unconfirmed {
         let remedy = "ask again; if it lasts, look at the disks and the network of the members";
