@@ -1,6 +1,5 @@
-//! Elections on disks that take longer to store a vote than raft's timers allow. Only pre-votes
-//! are treated differently, so safety does not depend on anything here. Told by the log, asked by
-//! `transport`.
+//! Elections on disks that take longer to store a vote than raft's timers allow. Told by the log,
+//! asked by `transport`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,7 +11,7 @@ use tonic::Status;
 
 use crate::log::record::Ballot;
 use crate::options::Timers;
-use crate::types::{Raft, TypeConfig, VoteRequest, VoteResponse};
+use crate::types::{Raft, TypeConfig, Vote, VoteRequest, VoteResponse, vote};
 
 /// The last vote of this member, if its disk was slow to store it.
 pub(crate) struct SlowVotes {
@@ -53,10 +52,14 @@ impl SlowVotes {
     /// Answers a pre-vote, and on a slow disk stores the vote first. A candidate waits one election
     /// timeout for a vote, and then asks in a higher term, which needs another write. A pre-vote is
     /// repeated in the same term, so a write that ends too late for one serves the next.
+    ///
+    /// That is safe: raft still gives one vote a term, and checks the candidate's log again when it
+    /// asks for that vote. `may_vote_early`: all members know [`without_early_vote`].
     pub(crate) async fn pre_vote(
         &self,
         raft: &Raft,
         request: VoteRequest,
+        may_vote_early: bool,
     ) -> Result<VoteResponse, Status> {
         let stopped = |error: RaftError<TypeConfig>| Status::unavailable(error.to_string());
         let answer = raft.pre_vote(request.clone()).await.map_err(stopped)?;
@@ -66,6 +69,9 @@ impl SlowVotes {
         }
         if self.awaited().is_some_and(|awaited| awaited != Ballot::of(&request.vote).member) {
             return Err(Status::unavailable("an election on slow disks is under way"));
+        }
+        if !may_vote_early {
+            return Ok(answer);
         }
         raft.vote(VoteRequest { leadership_transfer: false, ..request }).await.map_err(stopped)
     }
@@ -84,6 +90,17 @@ impl SlowVotes {
     fn is_slow(&self) -> bool {
         self.last.lock().is_some()
     }
+}
+
+/// The vote with which member `by` has refused this one, as raft may see it. A vote for this member
+/// becomes one for `by`, who cannot be elected in that term either.
+///
+/// 1. Member 1 is a candidate in term 5, times out, and asks for pre-votes in term 6.
+/// 2. Member 2 stores its vote early. Meanwhile member 1 wins term 5 after all.
+/// 3. Member 2 refuses it with that vote. openraft takes it for its own and never steps down.
+pub(crate) fn without_early_vote(refusal: Vote, me: u64, by: u64) -> Vote {
+    let Ballot { term, member, committed } = Ballot::of(&refusal);
+    if member == me && !committed { vote(term, by, false) } else { refusal }
 }
 
 #[cfg(test)]

@@ -2,16 +2,23 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
+use proto::raft::v1::raft_service_server::RaftService;
+use proto::raft::v1::{self as pb, PeerHeader};
+use tonic::Request;
 
 use super::group::{Group, stays, wait_beyond, wait_for};
 use crate::MemoryDisk;
 use crate::log::backend::{LogBackend, MetaKey};
 use crate::log::open::open_log;
 use crate::log::store::LogStore;
-use crate::types::{Entry, Payload, log_id};
+use crate::membership::probing::EXTENDED_LEVEL;
+use crate::transport::service::Service;
+use crate::transport::wire;
+use crate::types::{Entry, Payload, VoteRequest, log_id, vote};
 
 /// An election takes about eight writes, one after the other, and may have to be repeated.
 const WRITES_MAX: u32 = 20;
@@ -68,6 +75,45 @@ fn a_slow_candidate_is_elected_by_a_fast_voter() {
 #[test]
 fn a_silent_leader_is_replaced_on_slow_disks() {
     fails_over(600, 600, false);
+}
+
+#[test]
+fn a_leader_steps_down_when_it_is_refused_with_a_later_vote_for_itself() {
+    let group = Group::three(|_| {});
+    group.converge(group.propose(1).index);
+    let leader = group.leader();
+    let (voter, term) = (leader % 3 + 1, group.handle(leader).status().term + 1);
+    let last_log_id = Some(log_id(u64::MAX, term));
+    let early =
+        VoteRequest { vote: vote(term, leader, false), last_log_id, leadership_transfer: true };
+    let answer = group.block(voter, async |it| it.replica.raft().unwrap().vote(early).await);
+    assert!(answer.unwrap().vote_granted);
+    wait_for("a later term", || (group.handle(group.leader()).status().term > term).then_some(()));
+    group.converge(group.propose(2).index);
+}
+
+#[test]
+fn a_slow_member_votes_early_only_once_all_members_can_bear_that() {
+    for (level, terms_ahead) in [(EXTENDED_LEVEL - 1, 0), (EXTENDED_LEVEL, 1)] {
+        let group = Group::three(|_| {});
+        group.converge(group.propose(1).index);
+        let voter = group.leader() % 3 + 1;
+        let (handle, candidate) = (group.handle(voter), voter % 3 + 1);
+        handle.replica.options.level.store(level, Ordering::Relaxed);
+        group.faults.isolate(voter, &[1, 2, 3]);
+        let term = handle.status().term;
+        let asked = VoteRequest::new(vote(term + 1, candidate, false), Some(log_id(99, term)));
+        let header = Some(PeerHeader { from_member: 9, ..handle.replica.peers.header(voter) });
+        let asked = pb::VoteRequest { header, record: wire::encode_vote(&asked) };
+        let service = Service { replica: Arc::clone(&handle.replica) };
+        wait_for("the lease of the leader to expire", || {
+            handle.replica.slow_votes.stored(candidate, Duration::from_secs(1));
+            let answer = group.block(voter, |_| service.pre_vote(Request::new(asked.clone())));
+            let answer = wire::decode_vote_reply(&answer.ok()?.into_inner().record).unwrap();
+            answer.vote_granted.then_some(())
+        });
+        assert_eq!(handle.replica.log.voted_term(), term + terms_ahead, "level {level}");
+    }
 }
 
 #[test]

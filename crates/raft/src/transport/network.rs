@@ -18,7 +18,7 @@ use proto::raft::v1 as pb;
 use tokio::task::JoinHandle;
 use tonic::{Code, Status};
 
-use crate::election::slow_votes::SlowVotes;
+use crate::election::slow_votes::{SlowVotes, without_early_vote};
 use crate::log::record::Ballot;
 use crate::member::Member;
 use crate::member_status::MemberStatus;
@@ -162,7 +162,16 @@ impl Link {
         if answer.is_watched {
             self.peers.askers.note(self.to.member);
         }
-        wire::decode_append_result(&answer.record).map_err(|error| network_error(&error))
+        match wire::decode_append_result(&answer.record).map_err(|error| network_error(&error))? {
+            Err(StreamAppendError::HigherVote(vote)) => {
+                Ok(Err(StreamAppendError::HigherVote(self.refusal(vote))))
+            }
+            result @ (Ok(_) | Err(StreamAppendError::Conflict(_))) => Ok(result),
+        }
+    }
+
+    fn refusal(&self, vote: Vote) -> Vote {
+        without_early_vote(vote, self.peers.me(), self.to.member)
     }
 
     async fn ask_vote(
@@ -179,7 +188,11 @@ impl Link {
         } else {
             self.call(option, RPCTypes::Vote, client.vote(message)).await?
         };
-        wire::decode_vote_reply(&answer.record).map_err(|error| network_error(&error))
+        let mut reply = wire::decode_vote_reply(&answer.record).map_err(|it| network_error(&it))?;
+        if !reply.vote_granted {
+            reply.vote = self.refusal(reply.vote);
+        }
+        Ok(reply)
     }
 
     async fn stream<S>(&self, mut input: S) -> Result<ResponseStream<'_>, RpcError>
@@ -359,7 +372,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         let vote = wire::decode_ballot(&answer.into_inner().record)
             .map_err(|error| network_error(&error))?;
         self.peers.followers.holds(self.to.member, index);
-        Ok(SnapshotResponse::new(vote))
+        Ok(SnapshotResponse::new(self.refusal(vote)))
     }
 
     async fn transfer_leader(

@@ -269,7 +269,8 @@ impl pb::raft_service_server::RaftService for Service {
         if self.replica.log.stall().current().is_some() {
             return Err(Status::unavailable("this member's disk is stalled: it cannot vote"));
         }
-        let answer = self.replica.slow_votes.pre_vote(self.raft()?, request).await?;
+        let early = crate::membership::probing::is_extended(&self.replica);
+        let answer = self.replica.slow_votes.pre_vote(self.raft()?, request, early).await?;
         Ok(Response::new(pb::VoteResponse { record: wire::encode_vote_reply(&answer) }))
     }
 
