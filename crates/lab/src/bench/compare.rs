@@ -95,7 +95,7 @@ impl Contest<'_> {
                 Row::Quiet => found.quiet = Some(self.alone(1, &Self::quiet).await?),
                 Row::Longest => {
                     let rounds = self.long_rounds(row, Self::long, |it| it.puts.max_us).await?;
-                    found.long = found.median(row, rounds);
+                    found.note_long(rounds);
                 }
                 Row::Idle => found.idle = found.median(row, self.memory(row, 0).await?),
                 _ => {

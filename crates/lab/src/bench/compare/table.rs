@@ -32,10 +32,13 @@ pub(super) struct Comparison {
     pub(super) memory: Option<Pair<Memory>>,
     /// By row, the ratio of each of `--long-rounds`; the fields above have the median round.
     pub(super) long_round_ratios: BTreeMap<String, Vec<f64>>,
+    /// Of all rounds of `long` together: the median one must not hide what went wrong in another.
+    pub(super) long_errors: Option<Pair<f64>>,
+    pub(super) long_elections: Option<Pair<f64>>,
 }
 
 /// The same figure of both servers.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Copy, Serialize)]
 pub(super) struct Pair<T> {
     pub(super) quorate: T,
     pub(super) etcd: T,
@@ -83,6 +86,15 @@ pub(super) struct Long {
 }
 
 impl Comparison {
+    pub(super) fn note_long(&mut self, rounds: Vec<(f64, Pair<Long>)>) {
+        let total = |figure: fn(&Long) -> f64| {
+            Some(Pair::fold(rounds.iter().map(|round| round.1.map(figure)), |all, one| all + one))
+        };
+        self.long_errors = total(|long| float(long.puts.errors));
+        self.long_elections = total(|long| float(long.elections));
+        self.long = self.median(Row::Longest, rounds);
+    }
+
     /// Notes the ratios, and returns the median round: of two, the one that is worse for Quorate.
     pub(super) fn median<T>(&mut self, row: Row, mut rounds: Vec<(f64, T)>) -> Option<T> {
         self.long_round_ratios.insert(row.name(), rounds.iter().map(|round| round.0).collect());
@@ -162,7 +174,7 @@ impl Pair<f64> {
 
 /// For people.
 pub(super) fn text(comparison: &Comparison) -> String {
-    let Comparison { etcd_version, floor, ratios, ratios_elsewhere, long, .. } = comparison;
+    let Comparison { etcd_version, floor, ratios, ratios_elsewhere, long_errors, .. } = comparison;
     let ratios: Vec<&Ratio> = ratios.iter().chain(ratios_elsewhere).collect();
     let mut parts = vec![format!("All pairs and ratios are Quorate / etcd {etcd_version}.")];
     let rounds = || ratios.iter().flat_map(|ratio| &ratio.rounds);
@@ -189,7 +201,7 @@ pub(super) fn text(comparison: &Comparison) -> String {
          {write_at_follower_us:.0} us at a follower (a sync, 3 round trips)"
     ));
     let errors = rounds().map(|pair| pair.map(|turn| float(turn.measured.errors)));
-    let errors = errors.chain(long.iter().map(|pair| pair.map(|long| float(long.puts.errors))));
+    let errors = errors.chain(*long_errors);
     let Pair { quorate, etcd } = Pair::fold(errors, |all, one| all + one);
     parts.push(format!("failed requests: Quorate {quorate}, etcd {etcd}"));
     parts.join("\n\n")
@@ -211,8 +223,11 @@ fn measured_once(comparison: &Comparison) -> Vec<[String; 3]> {
             long.map(|long| float(long.puts.max_us) / 1e3).row(&what, 1),
             long.map(|long| float(long.puts.p99_us) / 1e3).row("  p99, ms", 1),
             long.map(|long| long.puts.operations_per_second).row("  puts/s", 0),
-            long.map(|long| float(long.elections)).row("  elections", 0),
         ]);
+        let has_rounds =
+            comparison.long_round_ratios.get(&Row::Longest.name()).is_some_and(|it| it.len() > 1);
+        let what = if has_rounds { "  elections in all rounds" } else { "  elections" };
+        rows.extend(comparison.long_elections.map(|all| all.row(what, 0)));
     }
     for memory in comparison.idle.iter().chain(&comparison.memory) {
         let what = match memory.quorate.keys {
@@ -248,6 +263,18 @@ mod tests {
         let even = ratio(&[(10, 10), (20, 10)]).unwrap();
         assert_eq!(even.row()[2], "1.50 (1.00 to 2.00)");
         assert!(ratio(&[]).is_none());
+    }
+
+    #[test]
+    fn errors_and_elections_count_in_every_long_round() {
+        let long =
+            |errors, elections| Long { puts: Measured { errors, ..Default::default() }, elections };
+        let round = |ratio, bad| (ratio, Pair { quorate: long(bad, bad * 2), etcd: long(1, 0) });
+        let mut found = Comparison::default();
+        found.note_long(vec![round(0.5, 1), round(1.0, 0), round(2.0, 3)]);
+        let text = text(&found);
+        assert!(text.contains("failed requests: Quorate 4, etcd 3"), "{text}");
+        assert!(text.lines().any(|it| it.contains("elections") && it.contains("8 / 0")), "{text}");
     }
 
     #[test]
