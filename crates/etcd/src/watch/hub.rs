@@ -23,6 +23,8 @@ use crate::wire::SLICE;
 /// always the history has them too, and they share its memory.
 const KEPT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(30));
 const KEPT_BYTES: usize = 128 << 20;
+/// So many watches send an event within a few milliseconds. More have to take turns.
+const FEW_WATCHES: usize = 256;
 
 #[derive(Debug)]
 pub(crate) struct Hub {
@@ -44,9 +46,17 @@ struct Shared {
 
 #[derive(Debug)]
 struct Inbox {
-    /// Watches, each with a revision before which nothing new concerns it.
-    concerned: BTreeMap<i64, KeyRevision>,
+    news: News,
     wake: Arc<Notify>,
+}
+
+/// What a stream has not taken yet.
+#[derive(Debug, Default)]
+pub(super) struct News {
+    /// Watches, each with a revision before which nothing new concerns it.
+    pub(super) concerned: BTreeMap<i64, KeyRevision>,
+    /// There is news, and all of it concerned few watches of this member.
+    pub(super) is_for_few: bool,
 }
 
 /// The watches of one stream, for as long as this lives.
@@ -72,9 +82,7 @@ impl Hub {
         let (mut shared, wake) = (self.shared.lock(), Arc::new(Notify::new()));
         shared.streams += 1;
         let stream = shared.streams;
-        shared
-            .inboxes
-            .insert(stream, Inbox { concerned: BTreeMap::new(), wake: Arc::clone(&wake) });
+        shared.inboxes.insert(stream, Inbox { news: News::default(), wake: Arc::clone(&wake) });
         Subscription { hub: Arc::clone(self), stream, ranges: BTreeMap::new(), wake }
     }
 
@@ -155,11 +163,12 @@ impl Hub {
                 tokio::task::yield_now().await;
             }
         }
-        let mut shared = self.shared.lock();
+        let (mut shared, is_for_few) = (self.shared.lock(), concerned.len() <= FEW_WATCHES);
         for (stream, watch) in concerned {
-            let Some(inbox) = shared.inboxes.get_mut(&stream) else { continue };
-            inbox.concerned.entry(watch).or_insert(first);
-            inbox.wake.notify_one();
+            let Some(Inbox { news, wake }) = shared.inboxes.get_mut(&stream) else { continue };
+            news.is_for_few = is_for_few && (news.is_for_few || news.concerned.is_empty());
+            news.concerned.entry(watch).or_insert(first);
+            wake.notify_one();
         }
         self.announced.send_replace(applied.key_revision);
         bytes
@@ -190,12 +199,12 @@ impl Subscription {
         self.ranges.len()
     }
 
-    /// A revision, and the watches that something up to it concerns: see [`Inbox::concerned`].
-    pub(super) fn take(&self) -> (KeyRevision, BTreeMap<i64, KeyRevision>) {
+    /// A revision, and the news up to it.
+    pub(super) fn take(&self) -> (KeyRevision, News) {
         let mut shared = self.hub.shared.lock();
         let inbox = shared.inboxes.get_mut(&self.stream);
-        let concerned = inbox.map(|inbox| std::mem::take(&mut inbox.concerned));
-        (*self.hub.announced.borrow(), concerned.unwrap_or_default())
+        let news = inbox.map(|inbox| std::mem::take(&mut inbox.news));
+        (*self.hub.announced.borrow(), news.unwrap_or_default())
     }
 }
 
@@ -249,8 +258,27 @@ mod tests {
                 applied.send(Applied { entries, key_revision }.into()).unwrap();
             }
             hub.reach(last).await;
-            assert_eq!(subscription.take().1.get(&7), is_gap.then_some(&first));
+            assert_eq!(subscription.take().1.concerned.get(&7), is_gap.then_some(&first));
             assert_eq!(hub.recent(first).is_none(), is_gap);
+        }
+    }
+
+    #[tokio::test]
+    async fn news_is_for_few_only_if_all_of_it_is() {
+        let (_publisher, views) = Publisher::new(state::State::new(0));
+        let hub = Hub::start(&views, CancellationToken::new());
+        let for_all = Applied { entries: Vec::new(), key_revision: KeyRevision(2) };
+        let mut subscription = hub.subscribe();
+        subscription.add(0, &KeyRange::one(b"k"));
+        for (others, is_for_few) in
+            [(&[FEW_WATCHES - 1, 0][..], true), (&[], false), (&[0, FEW_WATCHES, 0], false)]
+        {
+            for others in others {
+                let mut crowd = hub.subscribe();
+                (0..).take(*others).for_each(|watch| crowd.add(watch, &KeyRange::one(b"k")));
+                hub.announce(&for_all, true).await;
+            }
+            assert_eq!(subscription.take().1.is_for_few, is_for_few, "{others:?}");
         }
     }
 }

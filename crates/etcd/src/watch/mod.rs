@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::FutureExt;
+use futures::{FutureExt, TryStreamExt};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::watch_create_request::FilterType;
 use proto::etcdserverpb::watch_request::RequestUnion;
@@ -24,7 +24,7 @@ use tonic::codegen::http::Request;
 
 use self::events::{ANSWER_EVENTS_AIM, Events, Wanted};
 pub(crate) use self::hub::Hub;
-use self::hub::Subscription;
+use self::hub::{News, Subscription};
 use crate::wire::{Incoming, Message, Methods, Outgoing, Piece, Served, decode};
 use crate::{Etcd, response};
 
@@ -98,13 +98,14 @@ impl Methods for Watch {
 
 impl Stream {
     /// A client that closes its side goes on hearing.
-    async fn serve(mut self, mut incoming: Incoming) -> Result<(), Status> {
+    async fn serve(mut self, incoming: Incoming) -> Result<(), Status> {
+        let mut incoming = incoming.polled_when_woken();
         let _watcher = self.etcd.core.raft.watcher();
         let (mut is_open, mut look_at) = (true, Instant::now());
         loop {
             let mut next = tokio::select! {
                 biased;
-                asked = incoming.next(), if is_open => Some(asked),
+                asked = incoming.try_next(), if is_open => Some(asked),
                 () = self.subscription.wake.notified() => None,
                 () = async {}, if !self.due.is_empty() => None,
                 () = sleep_until(look_at), if !self.notified.is_empty() => None,
@@ -115,7 +116,7 @@ impl Stream {
                 let Some(asked) = asked else { break };
                 self.hear(asked).await?;
                 if left > 0 && self.progress_requests == 0 {
-                    next = incoming.next().now_or_never();
+                    next = incoming.try_next().now_or_never();
                 }
             }
             let revision = self.round().await?;
@@ -219,7 +220,10 @@ impl Stream {
     /// Sends one answer for each watch that has news. Those that are not due afterwards have heard
     /// all up to the returned revision, and none has heard of a later one.
     async fn round(&mut self) -> Result<KeyRevision, Status> {
-        let (revision, concerned) = self.subscription.take();
+        let (revision, News { concerned, is_for_few }) = self.subscription.take();
+        if is_for_few {
+            self.out.pace.rest();
+        }
         self.etcd.present()?;
         for (watch_id, first) in concerned {
             if let Some(Some(watched)) = self.watches.get_mut(&watch_id)

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use coordinator::access::caller;
 use net::Remote;
@@ -52,6 +52,8 @@ pub(crate) struct Budget {
     address: IpAddr,
     port: u16,
     user: Option<String>,
+    /// The caller's and the member's, kept so that a stream does not look them up for each event.
+    chunks: OnceLock<[Arc<Semaphore>; 2]>,
 }
 
 /// Bytes that count until this is dropped.
@@ -62,7 +64,7 @@ impl Budgets {
     pub(crate) fn of(self: &Arc<Self>, remote: &Remote) -> Budget {
         let Remote { address, port, .. } = *remote;
         let (budgets, user) = (Arc::clone(self), caller::name());
-        Budget { budgets, address, port, user }
+        Budget { budgets, address, port, user, chunks: OnceLock::new() }
     }
 
     fn open(&self, owner: Owner, bytes: usize) -> Arc<Semaphore> {
@@ -90,7 +92,17 @@ impl Budget {
         }
     }
 
-    /// The same for what is kept while chunks are sent.
+    /// The same without a wait, if the caller and the member both have room.
+    pub(super) fn try_for_chunk(&self, bytes: usize) -> Option<Held> {
+        let bytes = bytes.min(CHUNK_BYTES).try_into().ok()?;
+        let [caller, member] = self.chunks.get_or_init(|| {
+            self.owners(Purpose::Chunks).map(|(owner, size)| self.budgets.open(owner, size))
+        });
+        let take = |from: &Arc<Semaphore>| Arc::clone(from).try_acquire_many_owned(bytes).ok();
+        Some([Some(take(caller)?), Some(take(member)?)])
+    }
+
+    /// Waits for room for what is kept while chunks are sent.
     pub(super) async fn beside_chunks(&self, purpose: Purpose, bytes: usize) -> Held {
         if bytes <= FREE_BYTES { [None, None] } else { Box::pin(self.shared(purpose, bytes)).await }
     }
@@ -103,11 +115,14 @@ impl Budget {
 
     async fn shared(&self, purpose: Purpose, bytes: usize) -> Held {
         let bytes = bytes.min(CALLER_BYTES / 2);
+        let [caller, member] = self.owners(purpose);
+        [self.take(caller.0, caller.1, bytes).await, self.take(member.0, member.1, bytes).await]
+    }
+
+    /// Whose budgets a call takes from, with their sizes.
+    fn owners(&self, purpose: Purpose) -> [(Owner, usize); 2] {
         let caller = Owner::Caller(purpose, self.address, self.user.clone());
-        [
-            self.take(caller, CALLER_BYTES, bytes).await,
-            self.take(Owner::Member(purpose), MEMBER_BYTES, bytes).await,
-        ]
+        [(caller, CALLER_BYTES), (Owner::Member(purpose), MEMBER_BYTES)]
     }
 
     async fn take(&self, owner: Owner, size: usize, bytes: usize) -> Option<OwnedSemaphorePermit> {
@@ -127,6 +142,9 @@ mod tests {
         let mut hoard = |host: u32, port| {
             let remote = Remote { address: IpAddr::V4(host.into()), port, ..Remote::UNKNOWN };
             let (budget, before) = (budgets.of(&remote), held.len());
+            // Both ways draw on the same budgets, whichever comes first.
+            let at_once = std::iter::from_fn(|| budget.try_for_chunk(CHUNK_BYTES));
+            held.extend(at_once.take(if host % 2 == 1 { usize::MAX } else { 3 }));
             held.extend(std::iter::from_fn(|| budget.for_chunk(CHUNK_BYTES).now_or_never()));
             (held.len() - before) * CHUNK_BYTES
         };

@@ -1,6 +1,7 @@
 //! The messages of a request. The port has bounded them, and put each into a frame of its own.
 
 use bytes::{Buf, Bytes};
+use futures::stream::{self, Stream};
 use http_body_util::BodyExt;
 use tonic::Status;
 use tonic::body::Body;
@@ -17,6 +18,13 @@ impl Incoming {
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         let frame = self.0.frame().await.transpose()?;
         frame.and_then(|frame| frame.into_data().ok()).map(unframed).transpose()
+    }
+
+    /// For a task that mostly wakes for other reasons: the many layers of a request are polled only
+    /// after they have woken it themselves.
+    pub(crate) fn polled_when_woken(self) -> impl Stream<Item = Result<Bytes, Status>> + Unpin {
+        let next = async |mut incoming: Self| Ok(incoming.next().await?.map(|it| (it, incoming)));
+        stream::select_all([Box::pin(stream::try_unfold(self, next))])
     }
 
     /// The message of a call that has one. Clients take it for an error if their request is not

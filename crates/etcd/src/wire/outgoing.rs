@@ -152,12 +152,17 @@ impl Outgoing {
             return Ok(());
         };
         let bytes = std::mem::take(&mut self.buffer);
-        let held = match self.held.take() {
+        let held = match self.held.take().or_else(|| self.budget.try_for_chunk(bytes.capacity())) {
             Some(held) => held,
             None => self.patiently(self.budget.for_chunk(bytes.capacity())).await?,
         };
         let chunk = Bytes::from_owner(Chunk { bytes, _held: held });
-        self.patiently(sender.send(Ok(chunk))).await?.map_err(|_| errors::stopped())
+        let room = match sender.try_reserve() {
+            Ok(room) => room,
+            Err(_) => self.patiently(sender.reserve()).await?.map_err(|_| errors::stopped())?,
+        };
+        room.send(Ok(chunk));
+        Ok(())
     }
 
     /// Boxed, or every small answer would carry what only a large one needs.

@@ -12,6 +12,8 @@ use crate::errors;
 
 /// Records that are looked at without a break.
 pub(crate) const SLICE: usize = 1_024;
+/// What a stream may look at each time that it is woken, without it adding up to long work.
+const WAKE_RECORDS: usize = 64;
 
 /// Of large writes that one member has under way, and from which size on one counts.
 const WRITES_BYTES: usize = 4 << 20;
@@ -67,6 +69,12 @@ impl Pace {
         }
     }
 
+    /// For a stream that is woken with few others. All watchers of a key would otherwise use up
+    /// their slices with the same event, and then send it one turn after the other.
+    pub(crate) const fn rest(&mut self) {
+        self.records = self.records.saturating_sub(WAKE_RECORDS);
+    }
+
     /// See [`Scan::narrow`].
     pub(crate) async fn narrow(&mut self, mut scan: Scan) -> Result<Scan, Status> {
         let records = scan.narrow_cost().saturating_add(64);
@@ -90,5 +98,26 @@ impl Pace {
         let turn = Arc::clone(&self.turns.blocking).acquire_owned().await;
         let done = net::host::spawn_blocking(move || (work(), turn).0).await;
         done.map_err(|_| errors::stopped())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_stream_that_does_much_between_waits_queues_for_a_turn() {
+        let turns = Turns::default();
+        let _all = turns.sliced.forget_permits(usize::MAX);
+        for (records, queues) in [(1, false), (WAKE_RECORDS, false), (WAKE_RECORDS * 2, true)] {
+            let mut pace = turns.pace();
+            let queued = (0..SLICE * 2).any(|_| {
+                pace.rest();
+                pace.step(records).now_or_never().is_none()
+            });
+            assert_eq!(queued, queues, "{records}");
+        }
     }
 }
