@@ -8,17 +8,29 @@ use std::process::Command;
 
 use anyhow::Context;
 
+use crate::pgo;
 use crate::workspace::{Workspace, output, run as run_command};
 
 /// Builds both files, and prints where they are.
-pub(crate) fn run(workspace: &Workspace) -> anyhow::Result<()> {
-    let build = ["build", "--locked", "--profile", "dist", "--package", "quorate"];
-    run_command(workspace.cargo().args(build))?;
+pub(crate) fn run(workspace: &Workspace, with_pgo: bool) -> anyhow::Result<()> {
     let folder = workspace.target.join("dist");
-    for file in split(workspace, &folder.join("quorate"), &folder.join("handout"))? {
+    let built = if with_pgo {
+        pgo::build(workspace)?
+    } else {
+        run_command(&mut build(workspace))?;
+        folder.join("quorate")
+    };
+    for file in split(workspace, &built, &folder.join("handout"))? {
         println!("{} bytes  {}", file.metadata()?.len(), file.display());
     }
     Ok(())
+}
+
+/// The command that compiles the program.
+pub(crate) fn build(workspace: &Workspace) -> Command {
+    let mut cargo = workspace.cargo();
+    cargo.args(["build", "--locked", "--profile", "dist", "--package", "quorate"]);
+    cargo
 }
 
 /// Parts a binary into what runs and what a debugger reads, both in this folder.
@@ -34,13 +46,19 @@ fn split(workspace: &Workspace, built: &Path, folder: &Path) -> anyhow::Result<[
 
 /// The tool of the Rust tool chain, so that nothing else has to be installed.
 fn objcopy(workspace: &Workspace) -> anyhow::Result<Command> {
-    let rustc = |what: &str| output(workspace.command("rustc").args(["--print", what]));
-    let sysroot = PathBuf::from(rustc("sysroot")?.trim_end());
-    let libraries = PathBuf::from(rustc("target-libdir")?.trim_end());
-    let tools = libraries.parent().context("the tool chain has no folder of tools")?.join("bin");
-    let mut command = workspace.command(tools.join("rust-objcopy"));
-    command.env("LD_LIBRARY_PATH", sysroot.join("lib"));
+    let mut command = workspace.command(tools(workspace)?.join("rust-objcopy"));
+    command.env("LD_LIBRARY_PATH", ask_rustc(workspace, "sysroot")?.join("lib"));
     Ok(command)
+}
+
+/// Where the tool chain keeps its LLVM tools.
+pub(crate) fn tools(workspace: &Workspace) -> anyhow::Result<PathBuf> {
+    let libraries = ask_rustc(workspace, "target-libdir")?;
+    Ok(libraries.parent().context("the tool chain has no folder of tools")?.join("bin"))
+}
+
+fn ask_rustc(workspace: &Workspace, folder: &str) -> anyhow::Result<PathBuf> {
+    Ok(output(workspace.command("rustc").args(["--print", folder]))?.trim_end().into())
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ mod etcd;
 mod fuzz;
 mod milvus;
 mod page;
+mod pgo;
 mod python;
 mod release;
 mod settings_page;
@@ -70,7 +71,11 @@ enum Command {
         check: bool,
     },
     /// Builds the binary to hand out, with its debug information in a file beside it
-    Dist,
+    Dist {
+        /// Build twice, the second time optimised with a profile of the first; needs llvm-profdata
+        #[arg(long)]
+        pgo: bool,
+    },
     /// Writes docs/settings.md from the table of settings
     SettingsPage {
         /// Write nothing; fail when the committed page is not what would be written
@@ -157,7 +162,7 @@ fn run(command: &Command) -> anyhow::Result<()> {
         }
         Command::Codegen { check: false } => codegen::write(&workspace),
         Command::Codegen { check: true } => codegen::check(&workspace),
-        Command::Dist => dist::run(&workspace),
+        Command::Dist { pgo } => dist::run(&workspace, *pgo),
         Command::SettingsPage { check: false } => settings_page::write(&workspace),
         Command::SettingsPage { check: true } => settings_page::check(&workspace),
         Command::PythonEnv => python::print(&workspace),
