@@ -6,6 +6,7 @@ use client::WatchItem;
 use client::proto as v1;
 use client::proto::event_service_client::EventServiceClient;
 use client::proto::watch_response::Body;
+use coordinator::history::files::HistoryFiles;
 use tests::harness::{Group, wait_for};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -147,4 +148,42 @@ async fn the_http_port_tells_readiness_and_numbers() {
     }
     assert!(page(&group, 0, "/nothing").await.starts_with("HTTP/1.1 404"));
     group.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_member_applies_while_a_client_delays_its_shutdown_is_filed() {
+    let mut group = Group::start(3).await;
+    group.watch(&["before"]).await;
+    let leader = group.leader().await;
+    let (at, operator) = ((leader + 1) % 3, group.pinned(leader));
+    let (address, raft) = (group.client_address(at), group.raft(at).clone());
+    let leader = group.raft(leader).clone();
+    // It never answers the ping of a graceful shutdown.
+    let mut silent = TcpStream::connect(&address).await.unwrap();
+    silent.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
+    let mut frame_type = async || {
+        let mut head = [0; 9];
+        silent.read_exact(&mut head).await.unwrap();
+        let length = u16::from_be_bytes([head[1], head[2]]);
+        silent.read_exact(&mut vec![0; length.into()]).await.unwrap();
+        head[3]
+    };
+    frame_type().await;
+    let write = async {
+        const GOAWAY: u8 = 7;
+        while frame_type().await != GOAWAY {}
+        let mut revision = 0;
+        for name in ["a", "b", "c"] {
+            let spec = v1::ChannelSpec { name: name.into(), collection: 1, ..Default::default() };
+            let request = v1::WatchChannelsRequest { write: None, channels: vec![spec] };
+            revision = operator.watch_channels(request).await.unwrap().receipt.unwrap().revision;
+        }
+        let applied = leader.status().applied;
+        wait_for("the follower", || async { (raft.status().applied >= applied).then_some(()) })
+            .await;
+        revision
+    };
+    let (_, revision) = tokio::join!(group.stop(at), write);
+    let filed = HistoryFiles::open(group.data_dir(at).join("events")).unwrap().last().unwrap();
+    assert!(filed.0 >= revision, "{filed} of {revision}");
 }

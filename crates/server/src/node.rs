@@ -12,6 +12,7 @@ use coordinator::access::Gate;
 use coordinator::door::Door;
 use coordinator::history::History;
 use coordinator::history::files::HistoryFiles;
+use coordinator::history::records::file_the_rest;
 use coordinator::machine::StateMachine;
 use coordinator::view::Publisher;
 use coordinator::{Core, Setup};
@@ -61,6 +62,7 @@ pub struct Coordinator {
     raft: raft::Handle,
     log: raft::ProposeHandle,
     gate: Arc<Gate>,
+    events: (Arc<History>, Arc<HistoryFiles>),
     stop: CancellationToken,
     tasks: JoinSet<()>,
 }
@@ -207,6 +209,7 @@ impl Coordinator {
             quorum_fresh: Duration::from_millis(config.raft.election_max_ms),
             doors: [doors(config, bound), standalone.iter().map(Duties::door).collect()].concat(),
         };
+        let events = (Arc::clone(&setup.history), Arc::clone(&setup.files));
         let (stop, mut tasks) = (CancellationToken::new(), JoinSet::new());
         let core = Core::start(setup, &stop, &mut tasks);
         listeners.serve(config, &core, standalone.is_some(), &mut tasks);
@@ -214,7 +217,7 @@ impl Coordinator {
             duties.start(config, bound, core, &mut tasks);
         }
         log_start(config, bound);
-        Ok(Self { bound, raft, log, gate, stop, tasks })
+        Ok(Self { bound, raft, log, gate, events, stop, tasks })
     }
 
     /// Where it listens.
@@ -265,6 +268,7 @@ impl Coordinator {
             self.tasks.abort_all();
         }
         self.raft.shutdown().await;
+        file_the_rest(&self.events.0, &self.events.1).await;
         self.raft.fault().borrow().clone().filter(|fault| matches!(fault, Fault::Log(_)))
     }
 }

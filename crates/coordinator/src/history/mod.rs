@@ -5,7 +5,7 @@
 pub mod ended;
 pub mod files;
 mod kept;
-pub(crate) mod records;
+pub mod records;
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -54,6 +54,15 @@ pub(crate) async fn keep(
     }
 }
 
+/// Files what was applied after [`keep`] ended: a client can delay a shutdown by seconds, and what
+/// a snapshot covers meanwhile is never applied again.
+pub async fn file_the_rest(history: &Arc<History>, files: &Arc<HistoryFiles>) {
+    let mut written = files.last().unwrap_or_default();
+    while let Some(next) = write(history, files, written).await.filter(|next| *next > written) {
+        written = next;
+    }
+}
+
 /// Writes what follows `written`; answers how far the files are then. None: the disk refuses.
 pub(crate) async fn write(
     history: &Arc<History>,
