@@ -120,8 +120,8 @@ fn verdict(name: &str, result: anyhow::Result<()>, start: Instant) -> anyhow::Re
 fn package(workspace: &Workspace) -> anyhow::Result<()> {
     // They are never published, and need packages that no registry has, or files of others.
     let ours = "--workspace --exclude tests --exclude raft-tests --exclude xtask";
-    // All is fetched by now. Online, cargo asks the registry again for each package.
-    cargo(workspace, &format!("package {ours} --frozen --no-verify --allow-dirty -q"))
+    // Not offline: `fetch` leaves out the index entry of a crate that we patch.
+    cargo(workspace, &format!("package {ours} --locked --no-verify --allow-dirty -q"))
 }
 
 fn build_and_lint(workspace: &Workspace) -> anyhow::Result<()> {
