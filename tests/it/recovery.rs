@@ -35,6 +35,7 @@ fn the_last_of_three_becomes_a_group_and_grows_to_three_again() {
         group.must(&format!("member add {}", group.listed(&[number])));
     }
     group.must_have(acknowledged.iter());
+    assert!(group.member(2).log().contains("installed a snapshot from the leader"));
     assert_eq!(group.must("member witness")["equal"], true);
     group.member(1).kill();
     group.must("channel watch --collection 1 a");

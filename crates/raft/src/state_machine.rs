@@ -201,12 +201,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let kept = host::spawn_blocking(move || snapshots.keep(snapshot))
             .await
             .map_err(io::Error::other)??;
+        let index = kept.info.index;
         if let Err(error) = self.restore(kept).await {
             self.status.raise(Fault::Snapshot(error.to_string()));
             return Err(io::Error::other(error.to_string()));
         }
         self.log.forget_growth();
         self.meters.snapshots_installed.add(1);
+        tracing::info!(index, "installed a snapshot from the leader");
         Ok(())
     }
 
