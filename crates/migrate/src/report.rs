@@ -127,7 +127,8 @@ impl Report {
 
 impl Found {
     fn text(&self) -> String {
-        let sessions = (self.sessions > 0).then(|| format!("{} sessions", self.sessions));
+        let noun = if self.sessions == 1 { "session" } else { "sessions" };
+        let sessions = (self.sessions > 0).then(|| format!("{} {noun}", self.sessions));
         let versions = self.versions.iter().map(|version| format!("version {version}"));
         Vec::from_iter([self.root.clone()].into_iter().chain(versions).chain(sessions)).join(", ")
     }
