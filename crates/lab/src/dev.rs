@@ -49,7 +49,8 @@ const CLEANER: [&str; 4] = ["--cleaner", "dev", "--clean-time", "5ms"];
 /// Arguments of `dev`.
 #[derive(Debug, Args)]
 pub struct Dev {
-    /// Directory for the data and logs of all processes; emptied first, and kept after a failure.
+    /// Directory for the data and logs of all processes. What an earlier run left there is deleted;
+    /// it is kept after a failure.
     #[arg(long, default_value = "quorate-dev", value_name = "DIR")]
     data_dir: PathBuf,
     /// Keep what is in the directory, and do not remove it at the end.

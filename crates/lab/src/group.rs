@@ -278,7 +278,12 @@ impl Group {
             self.home.keep();
             *reason = format!("{reason}; logs are kept in {}", self.home.directory().display());
         }
-        self.stop().await;
+        // A leader that stops together with its followers can try for seconds to hand over.
+        if self.home.is_kept() {
+            self.stop().await;
+        } else {
+            self.discard().await;
+        }
         ended
     }
 

@@ -107,12 +107,13 @@ impl Home {
         self.keep = true;
     }
 
+    pub(crate) fn is_kept(&self) -> bool {
+        self.keep || self.directory.join(IMPORTED).exists()
+    }
+
     /// Removes everything unless it is kept. Call it when nothing runs any more.
     pub(crate) fn leave(self) {
-        if !self.keep
-            && !self.directory.join(IMPORTED).exists()
-            && empty_out(&self.directory).is_ok()
-        {
+        if !self.is_kept() && empty_out(&self.directory).is_ok() {
             // What stays behind would be taken over by the next run: it is marked as ours.
             let _left = std::fs::remove_file(self.directory.join(MARKER))
                 .and_then(|()| std::fs::remove_dir(&self.directory));

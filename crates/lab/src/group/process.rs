@@ -89,9 +89,8 @@ impl Process {
         let Some(child) = self.child.as_mut() else { return Ok(()) };
         let Ok(Some(status)) = child.try_wait() else { return Ok(()) };
         let last = std::fs::read_to_string(&self.log).unwrap_or_default();
-        let last = last.lines().last().unwrap_or("it wrote nothing").to_owned();
-        let log = self.log.display();
-        let reason = format!("{} ended with {status}: {last} (all of it: {log})", self.name);
+        let (last, log) = (last.lines().last().unwrap_or("none"), self.log.display());
+        let reason = format!("{} ended with {status}; last line of {log}: {last}", self.name);
         Err(Failure::failed(reason))
     }
 
