@@ -38,6 +38,21 @@ fn both_protocols_are_measured() {
 }
 
 #[test]
+fn the_workers_of_one_measurement_do_not_disturb_the_next() {
+    let size = "--clients 1,32 --duration 100ms --warm-up 0s";
+    let report = json(&bench(&format!("--spawn --kind acks,reads {size}")));
+    assert_eq!(report["loads"].as_array().unwrap().len(), 4, "{report}");
+}
+
+/// A worker that could still say goodbye would race with its revocation, in about one of five.
+#[test]
+fn growth_is_measured_with_a_worker_that_dies() {
+    let report = json(&bench(&format!("--spawn --growth-nodes 5 --growth 20{}", ",20".repeat(7))));
+    let sizes = report["growth"].as_array().unwrap();
+    assert!(sizes.len() == 8 && sizes.iter().all(|size| size["loss_moves"] == 4), "{report}");
+}
+
+#[test]
 fn what_cannot_be_measured_is_refused_with_the_cause() {
     for (arguments, cause) in [
         ("--kind puts", "--etcd-endpoints or --spawn"),
@@ -48,6 +63,10 @@ fn what_cannot_be_measured_is_refused_with_the_cause() {
         ("--spawn --against-etcd --round-duration 0s", "at least 100ms"),
         ("--spawn --against-etcd --rows puts", "puts-1-follower"),
         ("--spawn --short", "--against-etcd"),
+        ("--spawn --short --duration 200ms", "--short"),
+        ("--spawn --rows watch --duration 200ms", "--rows"),
+        ("--spawn --memory-keys 5 --no-load", "--memory-keys"),
+        ("--spawn --long-rounds 2 --no-load", "--long-rounds"),
         ("--spawn --program true", "it is not quorate"),
         ("--spawn --duration 500000000000y", "at most"),
     ] {
@@ -81,14 +100,15 @@ fn no_key_stays_however_a_run_ends() {
         let (leader, _) = group.agreed();
         let [follower, _] = others(leader);
         let mut command = Command::new(quorate());
-        command.args(["bench", "--duration", "60s"]).args(load.split(' ')).stderr(Stdio::null());
-        let mut running = command.spawn().unwrap();
+        command.args(["bench", "--duration", "60s"]).args(load.split(' ')).stderr(Stdio::piped());
+        let running = command.spawn().unwrap();
         wait_for("keys", || keys(&mut group, follower) > 0);
         match signal {
             Some(signal) => kill_process(Pid::from_child(&running), signal).unwrap(),
             None => group.member(leader).kill(),
         }
-        running.wait().unwrap();
+        let said = String::from_utf8(running.wait_with_output().unwrap().stderr).unwrap();
+        assert_eq!(said.contains("interrupted before"), signal.is_some(), "{said}");
         assert_eq!(keys(&mut group, follower), 0, "after {signal:?}");
     }
 }

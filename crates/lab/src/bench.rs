@@ -47,6 +47,19 @@ const ETCD: Service = Service { flag: "--etcd-listen", port: None };
 /// The behaviour level from which a group has keys.
 const KEYS_LEVEL: u32 = 6;
 const PATIENCE: Duration = Duration::from_secs(30);
+/// What excludes `--against-etcd`. Its own flags repeat these conflicts, since clap drops a
+/// requirement that conflicts with a flag that is given.
+const NOT_AGAINST_ETCD: [&str; 9] = [
+    "kind",
+    "clients",
+    "duration",
+    "batch",
+    "growth",
+    "failover_trials",
+    "no_load",
+    "against_plain",
+    "tls",
+];
 
 /// Arguments of `bench`.
 #[derive(Debug, Args)]
@@ -90,21 +103,20 @@ pub struct Bench {
     /// Start three processes of etcd as well, measure both in turns, and print ratios. Takes about
     /// 30 minutes. Of several programs, the newest 3.5 is used.
     #[arg(long, value_name = "PROGRAM", num_args = 0.., default_missing_value = "etcd")]
-    #[arg(requires = "spawn", conflicts_with_all = ["kind", "clients", "duration", "batch"])]
-    #[arg(conflicts_with_all = ["growth", "failover_trials", "no_load"])]
-    #[arg(group = "against")]
+    #[arg(requires = "spawn", conflicts_with_all = NOT_AGAINST_ETCD, group = "against")]
     against_etcd: Vec<PathBuf>,
     /// Compare with etcd within 5 minutes: the main rows, in shorter measurements.
-    #[arg(long, requires = "against_etcd", conflicts_with = "against_plain")]
+    #[arg(long, requires = "against_etcd", conflicts_with_all = NOT_AGAINST_ETCD)]
     short: bool,
     /// Compare only these with etcd. A number counts clients; they ask the leader unless the name
     /// says otherwise.
     #[arg(long, value_enum, value_delimiter = ',', value_name = "ROW,...")]
-    #[arg(requires = "against_etcd", conflicts_with = "against_plain")]
+    #[arg(requires = "against_etcd", conflicts_with_all = NOT_AGAINST_ETCD)]
     rows: Vec<compare::Row>,
     /// Number of keys of 350 bytes with which memory is compared.
     #[arg(long, default_value_t = 1_000_000, value_name = "N", requires = "against_etcd")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=4_000_000))]
+    #[arg(conflicts_with_all = NOT_AGAINST_ETCD)]
     memory_keys: u32,
     /// Measure a group with TLS and tokens and one without in turns, and print ratios.
     #[arg(long, group = "against", requires = "spawn")]
@@ -130,6 +142,7 @@ pub struct Bench {
     /// Number of rounds of the rows longest, idle and memory; the median round is shown.
     #[arg(long, default_value_t = 1, value_name = "N", requires = "against_etcd")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
+    #[arg(conflicts_with_all = NOT_AGAINST_ETCD)]
     long_rounds: u32,
     /// Start a group of three processes for the measurement, and stop it afterwards.
     #[arg(long)]
@@ -258,22 +271,29 @@ pub async fn run(mut arguments: Bench, global: &Global, output: &Output) -> Resu
     if !arguments.growth.is_empty() {
         return tokio::select! {
             ended = grow(&arguments, global, output) => ended,
-            stopped = stop::requested(false) => stopped,
+            stopped = interrupted(output) => stopped,
         };
     }
     let progress = Progress::spinner(output, "starting three coordinators");
     let mut group = tokio::select! {
         group = spawn(&arguments.data_dir, global) => group?,
-        stopped = stop::requested(false) => return stopped,
+        stopped = interrupted(output) => return stopped,
     };
     drop(progress);
     let addresses = group.endpoints()?;
     let ended = tokio::select! {
         ended = measure(&arguments, Some(&mut group), &addresses, global, output) => ended,
-        stopped = stop::requested(false) => stopped,
+        stopped = interrupted(output) => stopped,
     };
     group.discard().await;
     ended
+}
+
+/// Resolves when a measurement is to end early. That is no failure, since scripts end a load so.
+pub(crate) async fn interrupted(output: &Output) -> Result<(), Failure> {
+    stop::requested(false).await?;
+    output.note("interrupted before the measurement was complete");
+    Ok(())
 }
 
 /// Measures servers that somebody else started. However that ends, its keys, channels and workers
@@ -291,7 +311,7 @@ async fn on_running(arguments: &Bench, global: &Global, output: &Output) -> Resu
     }
     let ended = tokio::select! {
         ended = measure(arguments, None, &addresses, global, output) => ended,
-        stopped = stop::requested(false) => stopped,
+        stopped = interrupted(output) => stopped,
     };
     if let Some(endpoints) = &etcd
         && let Err(failure) = etcd::delete_keys(arguments.key_space(), endpoints).await
@@ -332,7 +352,9 @@ async fn grow(arguments: &Bench, global: &Global, output: &Output) -> Result<(),
         let nodes = arguments.growth_nodes;
         let measured = growth::run(*channels, nodes, &addresses, &operator, &progress).await;
         drop(progress);
-        group.stop().await;
+        group.discard().await;
+        // It fails, as it should, if the directory holds anything else.
+        let _left = std::fs::remove_dir(&arguments.data_dir);
         report.growth.push(measured?);
     }
     output.show(&report, report::text)

@@ -10,7 +10,7 @@ mod table;
 use std::path::Path;
 use std::time::Duration;
 
-use console::{Code, Failure, Global, Output, Progress, stop};
+use console::{Code, Failure, Global, Output, Progress};
 
 use self::memory::Memory;
 use self::rows::Load;
@@ -58,10 +58,7 @@ pub(super) async fn run(
     let mut contest = Contest { arguments, global, output, etcd_program, running: Vec::new() };
     let ended = tokio::select! {
         ended = Box::pin(contest.run(version)) => ended,
-        stopped = stop::requested(false) => {
-            output.note("interrupted before the comparison was complete");
-            stopped
-        }
+        stopped = super::interrupted(output) => stopped,
     };
     // A member that has exited explains whatever else failed.
     let ended = contest.stop().await.and(ended);

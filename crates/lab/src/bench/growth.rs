@@ -26,23 +26,22 @@ fn worker_name(number: u32) -> String {
     format!("bench-{number:05}")
 }
 
-/// Workers that accept everything, each with a stop of its own.
+/// Workers that accept everything.
 struct Workers {
-    running: Vec<(CancellationToken, JoinHandle<Result<(), client::Error>>)>,
+    running: Vec<JoinHandle<Result<(), client::Error>>>,
 }
 
 impl Workers {
     fn start(&mut self, addresses: &Endpoints, number: u32) {
         let options = agent(addresses, worker_name(number));
         let (idle, _) = Idle::new();
-        let stop = CancellationToken::new();
-        let running = net::host::spawn(client::agent::run(options, idle, stop.clone()));
-        self.running.push((stop, running));
+        let agent = client::agent::run(options, idle, CancellationToken::new());
+        self.running.push(net::host::spawn(agent));
     }
 
-    async fn stop(self) {
-        for (stop, running) in self.running {
-            stop.cancel();
+    /// They end as in a crash. One that was asked to stop would end its session by itself.
+    async fn kill_first(&mut self, count: usize) {
+        for running in self.running.drain(..count.min(self.running.len())) {
             running.abort();
             let _ended = running.await;
         }
@@ -74,16 +73,17 @@ pub(super) async fn run(
     let placed = begun.elapsed();
 
     let victim = NodeRef { node_id: 0, name: worker_name(0) };
-    if let Some((stop, running)) = workers.running.first_mut() {
-        stop.cancel();
-        running.abort();
-    }
+    let known = operator.all_nodes(None).await?;
+    let owns_any = known.iter().any(|node| node.name == victim.name && node.watched > 0);
+    workers.kill_first(1).await;
     let lost = Instant::now();
     let before = last_revision(&status(operator).await?);
     let request = RevokeNodeRequest { write: None, node: Some(victim) };
     let asked = Instant::now();
     operator.revoke_node(request).await?;
-    let done = |status: &GetStatusResponse| status.channels_buffered == 0;
+    // The leader notes the time of a decision only after it is applied.
+    let is_timed = |status: &_| !owns_any || Decided::of(status, before, |it| it.moves).moves > 0;
+    let done = |status: &GetStatusResponse| status.channels_buffered == 0 && is_timed(status);
     let after = until(operator, done, "the lost channels to be placed").await?;
     let loss = Decided::of(&after, before, |time| time.moves);
     let replanned = asked.elapsed().min(lost.elapsed());
@@ -98,7 +98,7 @@ pub(super) async fn run(
     };
     let after = until(operator, balanced, "a balance round").await?;
     let balance = Decided::of(&after, before, |time| time.balance_moves);
-    workers.stop().await;
+    workers.kill_first(usize::MAX).await;
     Ok(Growth {
         channels,
         nodes,

@@ -157,7 +157,9 @@ impl Session {
         // Without it the session ends by silence.
         let _left =
             send(&self.sender, self.seq, Ask::Goodbye(Goodbye { node_id, node_epoch })).await;
-        let _ended = timeout(Duration::from_secs(1), self.answers.message()).await;
+        // Dropping the stream before the server has ended it could cancel the goodbye.
+        let ended = async { while let Ok(Some(_)) = self.answers.message().await {} };
+        let _ended = timeout(PATIENCE, ended).await;
     }
 
     async fn report(&mut self, acks: Vec<Ack>) -> Result<u64, Failure> {

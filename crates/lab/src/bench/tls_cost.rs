@@ -1,6 +1,6 @@
 //! `bench --against-plain`: a group with TLS and tokens and one without, driven in turns.
 
-use console::{Failure, Global, Output, Progress, stop, table};
+use console::{Failure, Global, Output, Progress, table};
 use serde::Serialize;
 
 use super::closed_loop::{Shape, in_turns};
@@ -34,7 +34,7 @@ pub(super) async fn run(bench: &Bench, global: &Global, output: &Output) -> Resu
     let secured = spawn(&bench.data_dir.join("secured"), &with_tls).await?;
     let ended = tokio::select! {
         ended = compare(bench, [&secured, &plain], output) => ended,
-        stopped = stop::requested(false) => stopped,
+        stopped = super::interrupted(output) => stopped,
     };
     secured.discard().await;
     plain.discard().await;

@@ -10,10 +10,10 @@ mod scale;
 use std::path::PathBuf;
 
 use clap::Args;
-use console::{Failure, Global, Output, Progress, stop, table};
+use console::{Failure, Global, Output, Progress, table};
 use serde::Serialize;
 
-use crate::bench::SERVE_FLAGS;
+use crate::bench::{SERVE_FLAGS, interrupted};
 use crate::group::{Group, Service};
 
 /// Arguments of `bench-query`.
@@ -34,7 +34,7 @@ pub struct QueryBench {
     /// Number of times to kill the leader, both of the empty and of the full group.
     #[arg(long, default_value_t = 3, value_name = "N")]
     failover_trials: u32,
-    /// Directory of the group; emptied first.
+    /// Directory of the group; what an earlier run left there is deleted.
     #[arg(long, default_value = "quorate-bench", value_name = "DIR")]
     data_dir: PathBuf,
     /// Start the group with TLS and tokens.
@@ -72,12 +72,12 @@ pub async fn run(arguments: QueryBench, global: &Global, output: &Output) -> Res
         Group::found_with(&arguments.data_dir, false, &SERVE_FLAGS, etcd.as_slice(), 0, global);
     let mut group = tokio::select! {
         group = found => group?,
-        stopped = stop::requested(false) => return stopped,
+        stopped = interrupted(output) => return stopped,
     };
     drop(progress);
     let measured = tokio::select! {
         measured = scale::run(&arguments, &mut group, output) => measured.map(Some),
-        stopped = stop::requested(false) => stopped.map(|()| None),
+        stopped = interrupted(output) => stopped.map(|()| None),
     };
     group.stop().await;
     match measured? {

@@ -17,9 +17,9 @@ pub(in crate::bench) enum Row {
     Puts256,
     #[value(name = "puts-1024")]
     Puts1024,
-    /// Commits of positions, against etcd's puts.
+    /// Commits of positions by 64 clients, against etcd's puts.
     Commits,
-    /// Acknowledgements of workers, against etcd's puts.
+    /// Acknowledgements of 64 workers, against etcd's puts.
     Acks,
     #[value(name = "gets-64")]
     Gets64,
