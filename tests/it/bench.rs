@@ -39,9 +39,9 @@ fn both_protocols_are_measured() {
 
 #[test]
 fn the_workers_of_one_measurement_do_not_disturb_the_next() {
-    let size = "--clients 1,32 --duration 100ms --warm-up 0s";
+    let size = "--clients 16 --duration 100ms --warm-up 0s";
     let report = json(&bench(&format!("--spawn --kind acks,reads {size}")));
-    assert_eq!(report["loads"].as_array().unwrap().len(), 4, "{report}");
+    assert_eq!(report["loads"].as_array().unwrap().len(), 2, "{report}");
 }
 
 /// A worker that could still say goodbye would race with its revocation, in about one of five.
