@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use proto::etcdserverpb::RangeRequest;
@@ -67,6 +68,7 @@ fn what_cannot_be_measured_is_refused_with_the_cause() {
         ("--spawn --rows watch --duration 200ms", "--rows"),
         ("--spawn --memory-keys 5 --no-load", "--memory-keys"),
         ("--spawn --long-rounds 2 --no-load", "--long-rounds"),
+        ("--spawn --growth 1000,4 --growth-nodes 5", "--growth 4 leaves nothing to balance"),
         ("--spawn --program true", "it is not quorate"),
         ("--spawn --duration 500000000000y", "at most"),
     ] {
@@ -74,6 +76,69 @@ fn what_cannot_be_measured_is_refused_with_the_cause() {
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.code() == Some(2) && said.contains(cause), "{arguments}: {said}");
     }
+}
+
+#[test]
+fn flags_without_effect_are_named() {
+    // Each run fails at once, on a program that is not Quorate.
+    let elsewhere = "--kind puts --etcd-endpoints 127.0.0.1:1";
+    let of_loads = "--kind reads --clients 2 --duration 1s --batch 2 --quiet-sessions 1";
+    for (used, ignored) in [
+        (elsewhere, "--program true --tls --failover-trials 2 --growth 20 --data-dir x"),
+        ("--program true --spawn --growth", &format!("{of_loads} --failover-trials 2")),
+        ("--program true --spawn --no-load", "--long-duration 1s --growth-nodes 3"),
+        ("--program true --spawn --against-plain --rounds 2", "--long-duration 1s"),
+    ] {
+        let said = String::from_utf8(bench(&format!("{used} {ignored}")).stderr).unwrap();
+        let flags: Vec<_> = ignored.split(' ').filter(|word| word.starts_with("--")).collect();
+        assert!(flags.iter().all(|flag| said.contains(&format!("{flag} is ignored"))), "{said}");
+        assert_eq!(said.matches("is ignored").count(), flags.len(), "{said}");
+    }
+}
+
+#[test]
+fn a_group_that_is_interrupted_while_it_starts_leaves_nothing() {
+    for (line, log) in [
+        ("dev --port 0", "member-1.log"),
+        ("bench --spawn", "member-1.log"),
+        ("bench --spawn --growth", "1000/member-1.log"),
+        ("bench --spawn --against-plain", "member-1.log"),
+        ("bench --spawn --against-plain", "secured/member-1.log"),
+        ("bench-query", "member-1.log"),
+        ("bench-query --hold", "member-1.log"),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = folder.path().join("group");
+        let mut command = Command::new(quorate());
+        command.args(line.split(' ')).arg("--data-dir").arg(&directory);
+        let running = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        wait_for(log, || directory.join(log).exists());
+        kill_process(Pid::from_child(&running), Signal::TERM).unwrap();
+        let ended = running.wait_with_output().unwrap();
+        assert!(ended.status.success() && !directory.exists(), "{line}: {ended:?}");
+        let is_incomplete = String::from_utf8_lossy(&ended.stderr).contains("interrupted before");
+        assert_eq!(is_incomplete, line.starts_with("bench") && !line.ends_with("--hold"), "{line}");
+    }
+}
+
+#[test]
+fn the_log_of_an_etcd_that_exits_is_kept() {
+    let folder = tempfile::tempdir().unwrap();
+    let output = against_script(folder.path(), "echo broken").output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    let log = said.split_once("last line of ").and_then(|(_, rest)| rest.split_once(": "));
+    assert_eq!(fs::read_to_string(log.expect(&said).0).unwrap(), "broken\n");
+}
+
+/// A comparison with an etcd that tells its version, and otherwise runs `script`.
+fn against_script(folder: &Path, script: &str) -> Command {
+    let etcd = folder.join("etcd");
+    let text = format!("#!/bin/sh\n[ $1 = --version ] && exec echo 'etcd Version: 0'\n{script}\n");
+    fs::write(&etcd, text).unwrap();
+    fs::set_permissions(&etcd, fs::Permissions::from_mode(0o755)).unwrap();
+    let mut command = Command::new(quorate());
+    command.current_dir(folder).args(["bench", "--spawn", "--against-etcd", "./etcd"]);
+    command
 }
 
 /// Keys of benchmarks, as this member counts them.
@@ -115,16 +180,10 @@ fn no_key_stays_however_a_run_ends() {
 
 #[test]
 fn no_etcd_outlives_a_comparison() {
-    // It notes its process, and never becomes ready.
-    const ETCD: &str = "#!/bin/sh\n[ $1 = --version ] && exec echo 'etcd Version: 0'\n\
-                        echo $$ >>pids; exec sleep 90\n";
     for signal in [Signal::INT, Signal::KILL] {
         let folder = tempfile::tempdir().unwrap();
-        let etcd = folder.path().join("etcd");
-        fs::write(&etcd, ETCD).unwrap();
-        fs::set_permissions(&etcd, fs::Permissions::from_mode(0o755)).unwrap();
-        let mut command = Command::new(quorate());
-        command.current_dir(folder.path()).args(["bench", "--spawn", "--against-etcd", "./etcd"]);
+        // It notes its process, and never becomes ready.
+        let mut command = against_script(folder.path(), "echo $$ >>pids; exec sleep 90");
         let mut running = command.spawn().unwrap();
         let pids = || fs::read_to_string(folder.path().join("pids")).unwrap_or_default();
         wait_for("three processes", || pids().lines().count() == 3);

@@ -121,7 +121,7 @@ pub(crate) enum Command {
     Settings(settings::Settings),
     /// Measure a group: under load, in a failover and when idle.
     Bench(bench::Bench),
-    /// Measure a large group of query nodes: past, placement, memory, failover and restart.
+    /// Measure a large group of query nodes: placement, memory, failover and restart.
     BenchQuery(query_bench::QueryBench),
     /// Check and show the configuration of a coordinator.
     #[command(subcommand)]

@@ -9,6 +9,7 @@ mod connection;
 mod etcd;
 mod failover;
 mod growth;
+mod ignored;
 mod leftovers;
 mod load;
 mod owner;
@@ -187,7 +188,8 @@ pub struct Bench {
 enum Kind {
     /// Durable writes: commits of positions by the owner of a channel.
     Writes,
-    /// Acknowledgements of workers, in reports.
+    /// Acknowledgements of workers, in reports. Outside --duration, 10,000 channels are created and
+    /// removed for them, once or twice.
     Acks,
     /// Linearizable reads of who owns a channel.
     Reads,
@@ -230,6 +232,15 @@ impl Bench {
         if has_keys && !has_batches && self.batch.is_some() {
             return Err(Failure::usage("--batch is for writes and acks, not for puts and gets"));
         }
+        // The new worker gets a channel only from one that has two.
+        let too_few = self.growth.iter().find(|channels| **channels < self.growth_nodes);
+        if let Some(channels) = too_few.filter(|_| self.spawn) {
+            return Err(Failure::usage(format!(
+                "--growth {channels} leaves nothing to balance: it must be at least \
+                 --growth-nodes, which is {}",
+                self.growth_nodes
+            )));
+        }
         match (has_keys, self.etcd_endpoints.is_empty()) {
             (true, true) if !self.spawn => {
                 Err(Failure::usage("puts and gets need --etcd-endpoints or --spawn"))
@@ -252,6 +263,9 @@ fn length(text: &str) -> Result<Duration, String> {
 /// Runs it.
 pub async fn run(mut arguments: Bench, global: &Global, output: &Output) -> Result<(), Failure> {
     arguments.check()?;
+    for warning in ignored::warnings(&arguments)? {
+        output.note(&warning);
+    }
     arguments.key_prefix = format!("bench-{}", leftovers::run_name()?);
     let spawned_program = arguments.program.clone();
     if let Some(program) = &spawned_program {
@@ -260,7 +274,8 @@ pub async fn run(mut arguments: Bench, global: &Global, output: &Output) -> Resu
     let global = &Global { spawns_with_tls: arguments.tls, spawned_program, ..global.clone() };
     arguments.etcd_endpoints = global.bare(&arguments.etcd_endpoints)?;
     if arguments.against_plain {
-        return tls_cost::run(&arguments, global, output).await;
+        return until_interrupted(Box::pin(tls_cost::run(&arguments, global, output)), output)
+            .await;
     }
     if !arguments.against_etcd.is_empty() {
         return compare::run(&arguments, global, output).await;
@@ -269,31 +284,34 @@ pub async fn run(mut arguments: Bench, global: &Global, output: &Output) -> Resu
         return on_running(&arguments, global, output).await;
     }
     if !arguments.growth.is_empty() {
-        return tokio::select! {
-            ended = grow(&arguments, global, output) => ended,
-            stopped = interrupted(output) => stopped,
-        };
+        let ended = until_interrupted(grow(&arguments, global, output), output).await;
+        // It fails, as it should, if the directory holds anything else.
+        let _left = std::fs::remove_dir(&arguments.data_dir);
+        return ended;
     }
-    let progress = Progress::spinner(output, "starting three coordinators");
-    let mut group = tokio::select! {
-        group = spawn(&arguments.data_dir, global) => group?,
-        stopped = interrupted(output) => return stopped,
+    let on_spawned = async {
+        let progress = Progress::spinner(output, "starting three coordinators");
+        let mut group = spawn(&arguments.data_dir, global).await?;
+        drop(progress);
+        let addresses = group.endpoints()?;
+        measure(&arguments, Some(&mut group), &addresses, global, output).await
     };
-    drop(progress);
-    let addresses = group.endpoints()?;
-    let ended = tokio::select! {
-        ended = measure(&arguments, Some(&mut group), &addresses, global, output) => ended,
-        stopped = interrupted(output) => stopped,
-    };
-    group.discard().await;
-    ended
+    until_interrupted(Box::pin(on_spawned), output).await
 }
 
-/// Resolves when a measurement is to end early. That is no failure, since scripts end a load so.
-pub(crate) async fn interrupted(output: &Output) -> Result<(), Failure> {
-    stop::requested(false).await?;
-    output.note("interrupted before the measurement was complete");
-    Ok(())
+/// Drops a measurement when a signal comes. That is no failure, since scripts end a load so.
+pub(crate) async fn until_interrupted(
+    measurement: impl Future<Output = Result<(), Failure>>,
+    output: &Output,
+) -> Result<(), Failure> {
+    tokio::select! {
+        // The signals are caught before anything is started.
+        biased;
+        stopped = stop::requested(false) => {
+            stopped.inspect(|()| output.note("interrupted before the measurement was complete"))
+        }
+        ended = measurement => ended,
+    }
 }
 
 /// Measures servers that somebody else started. However that ends, its keys, channels and workers
@@ -309,10 +327,8 @@ async fn on_running(arguments: &Bench, global: &Global, output: &Output) -> Resu
     if let Some(operator) = &operator {
         operator.list_nodes(ListNodesRequest { page_size: 1, ..Default::default() }).await?;
     }
-    let ended = tokio::select! {
-        ended = measure(arguments, None, &addresses, global, output) => ended,
-        stopped = interrupted(output) => stopped,
-    };
+    let measurement = measure(arguments, None, &addresses, global, output);
+    let ended = until_interrupted(Box::pin(measurement), output).await;
     if let Some(endpoints) = &etcd
         && let Err(failure) = etcd::delete_keys(arguments.key_space(), endpoints).await
     {
@@ -353,9 +369,7 @@ async fn grow(arguments: &Bench, global: &Global, output: &Output) -> Result<(),
         let measured = growth::run(*channels, nodes, &addresses, &operator, &progress).await;
         drop(progress);
         group.discard().await;
-        // It fails, as it should, if the directory holds anything else.
-        let _left = std::fs::remove_dir(&arguments.data_dir);
-        report.growth.push(measured?);
+        report.growth.push(measured.inspect_err(|_| output.note(&format!("failed at {what}")))?);
     }
     output.show(&report, report::text)
 }

@@ -130,8 +130,10 @@ pub async fn run(arguments: Dev, global: &Global, output: &Output) -> Result<(),
     let found =
         Group::found_with(&arguments.data_dir, arguments.keep, &CONSENT, &etcd, port, global);
     let mut group = tokio::select! {
-        group = found => group?,
+        // The signals are caught before anything is started.
+        biased;
         stopped = stop::requested(false) => return stopped,
+        group = found => group?,
     };
     drop(progress);
     let is_kept = group.keep_if_imported();

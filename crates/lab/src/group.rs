@@ -54,7 +54,7 @@ pub(crate) struct Service {
     pub(crate) port: Option<u16>,
 }
 
-/// The group.
+/// The group. Dropping it kills its processes, and removes its directory unless that is kept.
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) coordinators: Vec<Coordinator>,
@@ -63,6 +63,7 @@ pub(crate) struct Group {
     pub(crate) operator: Operator,
     /// None: it runs without TLS.
     pub(crate) secrets: Option<Secrets>,
+    /// Last, so that it is dropped after the processes.
     home: Home,
 }
 
@@ -295,7 +296,6 @@ impl Group {
         let _ended = futures::future::join_all(workers).await;
         let processes = self.coordinators.iter_mut().map(|one| one.process.stop(patience));
         let _ended = futures::future::join_all(processes).await;
-        self.home.leave();
     }
 
     /// The same for a group whose data nobody needs: no member hands over or flushes.

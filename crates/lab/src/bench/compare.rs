@@ -56,17 +56,13 @@ pub(super) async fn run(
     let (etcd_program, version) = programs::choose_etcd(&arguments.against_etcd).await?;
     let mut home = Home::take(&arguments.data_dir, false, &[])?;
     let mut contest = Contest { arguments, global, output, etcd_program, running: Vec::new() };
-    let ended = tokio::select! {
-        ended = Box::pin(contest.run(version)) => ended,
-        stopped = super::interrupted(output) => stopped,
-    };
+    let ended = super::until_interrupted(Box::pin(contest.run(version)), output).await;
     // A member that has exited explains whatever else failed.
     let ended = contest.stop().await.and(ended);
     let names_a_log = |reason: &str| reason.contains(&*home.directory().to_string_lossy());
     if ended.as_ref().err().and_then(Failure::reason).is_some_and(names_a_log) {
         home.keep();
     }
-    home.leave();
     ended
 }
 

@@ -32,13 +32,7 @@ pub(super) async fn run(bench: &Bench, global: &Global, output: &Output) -> Resu
     let plain = spawn(&bench.data_dir, global).await?;
     let with_tls = Global { spawns_with_tls: true, ..global.clone() };
     let secured = spawn(&bench.data_dir.join("secured"), &with_tls).await?;
-    let ended = tokio::select! {
-        ended = compare(bench, [&secured, &plain], output) => ended,
-        stopped = super::interrupted(output) => stopped,
-    };
-    secured.discard().await;
-    plain.discard().await;
-    ended
+    compare(bench, [&secured, &plain], output).await
 }
 
 async fn compare(bench: &Bench, groups: [&Group; 2], output: &Output) -> Result<(), Failure> {

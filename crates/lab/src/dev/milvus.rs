@@ -26,8 +26,10 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     let progress = Progress::spinner(output, "starting three coordinators");
     let mut group = tokio::select! {
-        group = Group::found_with(directory, keep, &[], &SERVICES, port, global) => group?,
+        // The signals are caught before anything is started.
+        biased;
         stopped = stop::requested(false) => return stopped,
+        group = Group::found_with(directory, keep, &[], &SERVICES, port, global) => group?,
     };
     drop(progress);
     let ended = tokio::select! {

@@ -16,11 +16,12 @@ const MARKER: &str = "quorate-group.json";
 /// This file says that an etcd was imported. The group may be all that is left of it.
 pub(crate) const IMPORTED: &str = "imported";
 
-/// The directory, locked while it lives.
+/// The directory, locked while it lives. Dropping it removes everything unless it is kept, so it
+/// has to outlive the processes that write there.
 #[derive(Debug)]
 pub(crate) struct Home {
     directory: PathBuf,
-    marker: File,
+    _lock: File,
     keep: bool,
     ports: Vec<u16>,
     _claims: Vec<Port>,
@@ -91,7 +92,7 @@ impl Home {
         let text = serde_json::to_string(&Marker { ports: ports.clone() }).unwrap_or_default();
         marker.set_len(0).and_then(|()| marker.rewind()).map_err(broken)?;
         marker.write_all(text.as_bytes()).map_err(broken)?;
-        Ok(Self { directory, marker, keep, ports, _claims: claims })
+        Ok(Self { directory, _lock: marker, keep, ports, _claims: claims })
     }
 
     pub(crate) fn directory(&self) -> &Path {
@@ -110,15 +111,15 @@ impl Home {
     pub(crate) fn is_kept(&self) -> bool {
         self.keep || self.directory.join(IMPORTED).exists()
     }
+}
 
-    /// Removes everything unless it is kept. Call it when nothing runs any more.
-    pub(crate) fn leave(self) {
+impl Drop for Home {
+    fn drop(&mut self) {
         if !self.is_kept() && empty_out(&self.directory).is_ok() {
             // What stays behind would be taken over by the next run: it is marked as ours.
             let _left = std::fs::remove_file(self.directory.join(MARKER))
                 .and_then(|()| std::fs::remove_dir(&self.directory));
         }
-        drop(self.marker);
     }
 }
 

@@ -8,7 +8,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use console::Failure;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::io::retry_on_intr;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tokio::process::{Child, Command};
 
 /// Becomes another program, and watches standard input on its behalf: when that closes, the child's
@@ -34,8 +35,9 @@ impl Process {
     }
 
     /// The same with another program.
-    pub(crate) fn of_program(self, program: &Path) -> Self {
-        Self { program: Some(program.to_owned()), ..self }
+    pub(crate) fn of_program(mut self, program: &Path) -> Self {
+        self.program = Some(program.to_owned());
+        self
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -78,8 +80,7 @@ impl Process {
             .stdout(log.try_clone().map_err(failed)?)
             .stderr(log)
             // Ctrl-C is for us: we stop the children in order.
-            .process_group(0)
-            .kill_on_drop(true);
+            .process_group(0);
         self.child = Some(command.spawn().map_err(failed)?);
         Ok(())
     }
@@ -105,19 +106,19 @@ impl Process {
 
     /// Sends SIGSTOP: the process is there, and does nothing.
     pub(crate) fn pause(&self) -> Result<(), Failure> {
-        self.signal(Signal::STOP)
+        self.signal(Signal::STOP).map(drop)
     }
 
     /// Takes a pause back.
     pub(crate) fn resume(&self) -> Result<(), Failure> {
-        self.signal(Signal::CONT)
+        self.signal(Signal::CONT).map(drop)
     }
 
     /// Asks it to end, kills it after `patience`, and waits until it is gone.
     pub(crate) async fn stop(&mut self, patience: Duration) -> Result<(), Failure> {
         // A paused process hears nothing else.
         let asked = self.resume().and_then(|()| self.signal(Signal::TERM));
-        if let (Ok(()), Some(child)) = (asked, self.child.as_mut())
+        if let (Ok(_), Some(child)) = (asked, self.child.as_mut())
             && tokio::time::timeout(patience, child.wait()).await.is_ok()
         {
             self.child = None;
@@ -126,12 +127,25 @@ impl Process {
         self.kill().await
     }
 
-    fn signal(&self, signal: Signal) -> Result<(), Failure> {
+    /// Returns who got it.
+    fn signal(&self, signal: Signal) -> Result<Pid, Failure> {
         let pid = self.pid().and_then(|pid| i32::try_from(pid).ok()).and_then(Pid::from_raw);
         let Some(pid) = pid else {
             return Err(Failure::failed(format!("{} does not run", self.name)));
         };
         kill_process(pid, signal)
+            .map(|()| pid)
             .map_err(|error| Failure::failed(format!("cannot signal {}: {error}", self.name)))
+    }
+}
+
+/// Waits for the exit: until then the process could write to a directory that is being removed.
+impl Drop for Process {
+    fn drop(&mut self) {
+        if let Ok(pid) = self.signal(Signal::KILL) {
+            // Tokio reaps it.
+            let exited = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            let _gone = retry_on_intr(|| waitid(WaitId::Pid(pid), exited));
+        }
     }
 }

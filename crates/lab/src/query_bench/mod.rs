@@ -10,10 +10,10 @@ mod scale;
 use std::path::PathBuf;
 
 use clap::Args;
-use console::{Failure, Global, Output, Progress, table};
+use console::{Failure, Global, Output, Progress, stop, table};
 use serde::Serialize;
 
-use crate::bench::{SERVE_FLAGS, interrupted};
+use crate::bench::{SERVE_FLAGS, until_interrupted};
 use crate::group::{Group, Service};
 
 /// Arguments of `bench-query`.
@@ -66,23 +66,24 @@ struct Report {
 /// Runs it.
 pub async fn run(arguments: QueryBench, global: &Global, output: &Output) -> Result<(), Failure> {
     let global = &Global { spawns_with_tls: arguments.tls, ..global.clone() };
-    let progress = Progress::spinner(output, "starting three coordinators");
-    let etcd = arguments.hold.then_some(Service { flag: "--etcd-listen", port: None });
-    let found =
-        Group::found_with(&arguments.data_dir, false, &SERVE_FLAGS, etcd.as_slice(), 0, global);
-    let mut group = tokio::select! {
-        group = found => group?,
-        stopped = interrupted(output) => return stopped,
-    };
-    drop(progress);
-    let measured = tokio::select! {
-        measured = scale::run(&arguments, &mut group, output) => measured.map(Some),
-        stopped = interrupted(output) => stopped.map(|()| None),
-    };
-    group.stop().await;
-    match measured? {
-        Some(report) => output.show(&report, text),
-        None => Ok(()),
+    let measurement = Box::pin(async {
+        let progress = Progress::spinner(output, "starting three coordinators");
+        let etcd = arguments.hold.then_some(Service { flag: "--etcd-listen", port: None });
+        let (directory, services) = (&arguments.data_dir, etcd.as_slice());
+        let mut group =
+            Group::found_with(directory, false, &SERVE_FLAGS, services, 0, global).await?;
+        drop(progress);
+        let report = scale::run(&arguments, &mut group, output).await?;
+        output.show(&report, text)
+    });
+    if !arguments.hold {
+        return until_interrupted(measurement, output).await;
+    }
+    // A signal is how this is meant to end.
+    tokio::select! {
+        biased;
+        stopped = stop::requested(false) => stopped,
+        ended = measurement => ended,
     }
 }
 

@@ -81,7 +81,7 @@ impl Store {
                 checked
             }
             Self::Etcd(mut cluster) => {
-                cluster.processes.iter_mut().try_for_each(Process::check)?;
+                cluster.check()?;
                 cluster.stop().await;
                 Ok(())
             }

@@ -29,6 +29,7 @@ pub(in crate::bench) struct Cluster {
     /// Where clients connect.
     pub(in crate::bench) addresses: client::Endpoints,
     pub(in crate::bench) processes: Vec<Process>,
+    /// Last, so that it is dropped after the processes.
     home: Home,
 }
 
@@ -69,10 +70,15 @@ impl Cluster {
         self.processes.iter_mut().try_for_each(Process::start)?;
         let until = Instant::now() + PATIENCE;
         while leader(&self.addresses).await.is_err() {
-            self.processes.iter_mut().try_for_each(Process::check)?;
+            self.check()?;
             wait(until, "a leader of etcd").await?;
         }
         Ok(())
+    }
+
+    /// Fails if a member has exited. The error names its log, so the directory is kept.
+    pub(in crate::bench) fn check(&mut self) -> Result<(), Failure> {
+        self.processes.iter_mut().try_for_each(Process::check).inspect_err(|_| self.home.keep())
     }
 
     /// Does now what its timer would do within five minutes, perhaps in the other store's turn.
@@ -94,6 +100,5 @@ impl Cluster {
     pub(in crate::bench) async fn stop(mut self) {
         // What cannot be killed is gone already.
         let _ended = futures::future::join_all(self.processes.iter_mut().map(Process::kill)).await;
-        self.home.leave();
     }
 }
