@@ -122,20 +122,39 @@ fn a_group_that_is_interrupted_while_it_starts_leaves_nothing() {
 }
 
 #[test]
-fn the_log_of_an_etcd_that_exits_is_kept() {
+fn the_log_that_an_error_names_is_kept() {
+    let names_it = |command: &mut Command| {
+        let said = String::from_utf8(command.output().unwrap().stderr).unwrap();
+        let log = said.split_once("last line of ").and_then(|(_, rest)| rest.split_once(": "));
+        assert_eq!(fs::read_to_string(log.expect(&said).0).expect(&said), "broken\n");
+    };
     let folder = tempfile::tempdir().unwrap();
-    let output = against_script(folder.path(), "echo broken").output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    let log = said.split_once("last line of ").and_then(|(_, rest)| rest.split_once(": "));
-    assert_eq!(fs::read_to_string(log.expect(&said).0).unwrap(), "broken\n");
+    names_it(&mut against_script(folder.path(), "echo broken"));
+    for (mode, exits) in [
+        ("--no-load", "member-1"),
+        ("--growth", "member-1"),
+        ("--against-plain", "member-1"),
+        ("--against-plain", "secured/member-1"),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let real = quorate().display();
+        let text = format!("case $* in *{exits}*) exec echo broken; esac; exec '{real}' \"$@\"");
+        write_script(&folder.path().join("member"), &text);
+        let mut command = Command::new(quorate());
+        command.current_dir(folder.path()).args(["bench", "--spawn", "--program=./member", mode]);
+        names_it(&mut command);
+    }
+}
+
+fn write_script(path: &Path, text: &str) {
+    fs::write(path, format!("#!/bin/sh\n{text}\n")).unwrap();
+    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
 /// A comparison with an etcd that tells its version, and otherwise runs `script`.
 fn against_script(folder: &Path, script: &str) -> Command {
-    let etcd = folder.join("etcd");
-    let text = format!("#!/bin/sh\n[ $1 = --version ] && exec echo 'etcd Version: 0'\n{script}\n");
-    fs::write(&etcd, text).unwrap();
-    fs::set_permissions(&etcd, fs::Permissions::from_mode(0o755)).unwrap();
+    let text = format!("[ $1 = --version ] && exec echo 'etcd Version: 0'\n{script}");
+    write_script(&folder.join("etcd"), &text);
     let mut command = Command::new(quorate());
     command.current_dir(folder).args(["bench", "--spawn", "--against-etcd", "./etcd"]);
     command

@@ -139,6 +139,10 @@ impl Group {
         self.coordinators.iter().map(|one| one.client_address.clone()).collect()
     }
 
+    pub(crate) fn keep_directory(&mut self) {
+        self.home.keep();
+    }
+
     /// From the moment that it sees an import, the directory is no longer deleted.
     pub(crate) fn keep_if_imported(&self) -> impl AsyncFn() -> bool + use<> {
         let operator = self.operator.with_deadline(Duration::from_secs(1));

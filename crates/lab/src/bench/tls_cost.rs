@@ -29,9 +29,11 @@ struct Cost {
 }
 
 pub(super) async fn run(bench: &Bench, global: &Global, output: &Output) -> Result<(), Failure> {
-    let plain = spawn(&bench.data_dir, global).await?;
+    let mut plain = spawn(&bench.data_dir, global).await?;
     let with_tls = Global { spawns_with_tls: true, ..global.clone() };
-    let secured = spawn(&bench.data_dir.join("secured"), &with_tls).await?;
+    let secured = spawn(&bench.data_dir.join("secured"), &with_tls).await;
+    // Its logs are inside the other group's directory.
+    let secured = secured.inspect_err(|_| plain.keep_directory())?;
     compare(bench, [&secured, &plain], output).await
 }
 
