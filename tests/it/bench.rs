@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
 
 use proto::etcdserverpb::RangeRequest;
 use proto::etcdserverpb::kv_client::KvClient;
@@ -16,11 +17,15 @@ use crate::waiting::Talker;
 
 fn bench(arguments: &str) -> Output {
     let folder = tempfile::tempdir().unwrap();
-    let mut command = Command::new(quorate());
-    command.current_dir(folder.path()).args(["bench", "-o", "json"]).args(arguments.split(' '));
-    let output = command.output().unwrap();
+    let output = bench_in(folder.path(), arguments);
     assert_eq!(folder.path().read_dir().unwrap().count(), 0, "nothing stays behind");
     output
+}
+
+fn bench_in(folder: &Path, arguments: &str) -> Output {
+    let mut command = Command::new(quorate());
+    command.current_dir(folder).args(["bench", "-o", "json"]).args(arguments.split(' '));
+    command.output().unwrap()
 }
 
 #[test]
@@ -80,12 +85,13 @@ fn what_cannot_be_measured_is_refused_with_the_cause() {
 
 #[test]
 fn flags_without_effect_are_named() {
-    // Each run fails at once, on a program that is not Quorate.
+    // Each run fails at once, on a program that is not Quorate or on a closed port.
     let elsewhere = "--kind puts --etcd-endpoints 127.0.0.1:1";
     let of_loads = "--kind reads --clients 2 --duration 1s --batch 2 --quiet-sessions 1";
     for (used, ignored) in [
         (elsewhere, "--program true --tls --failover-trials 2 --growth 20 --data-dir x"),
         ("--program true --spawn --growth", &format!("{of_loads} --failover-trials 2")),
+        ("--program true --spawn --growth", "--kind puts --batch 2"),
         ("--program true --spawn --no-load", "--long-duration 1s --growth-nodes 3"),
         ("--program true --spawn --against-plain --rounds 2", "--long-duration 1s"),
     ] {
@@ -93,6 +99,8 @@ fn flags_without_effect_are_named() {
         let flags: Vec<_> = ignored.split(' ').filter(|word| word.starts_with("--")).collect();
         assert!(flags.iter().all(|flag| said.contains(&format!("{flag} is ignored"))), "{said}");
         assert_eq!(said.matches("is ignored").count(), flags.len(), "{said}");
+        let without = String::from_utf8(bench(used).stderr).unwrap();
+        assert_eq!(said.lines().last(), without.lines().last(), "{ignored} had an effect");
     }
 }
 
@@ -143,6 +151,105 @@ fn the_log_that_an_error_names_is_kept() {
         let mut command = Command::new(quorate());
         command.current_dir(folder.path()).args(["bench", "--spawn", "--program=./member", mode]);
         names_it(&mut command);
+        // The next benchmark takes the directory over.
+        let next = bench_in(folder.path(), "--spawn --no-load");
+        let is_gone = !folder.path().join("quorate-bench").exists();
+        assert!(next.status.success() && is_gone, "after {mode}: {next:?}");
+    }
+}
+
+#[test]
+fn a_directory_in_use_is_refused() {
+    let [growth, others @ ..] = [
+        "bench --spawn --growth",
+        "bench --spawn",
+        "bench --spawn --against-plain",
+        "bench --spawn --against-etcd ./etcd",
+        "bench-query",
+    ];
+    let folder = tempfile::tempdir().unwrap();
+    // It notes that it was started, and never becomes ready.
+    let stalls = "[ $1 = --version ] && exec echo 'quorate 0'\ntouch started; exec sleep 90";
+    write_script(&folder.path().join("member"), stalls);
+    against_script(folder.path(), "exit");
+    let command = |line: &str| {
+        let mut command = Command::new(quorate());
+        command.current_dir(folder.path()).args(line.split(' '));
+        command
+    };
+    for first in [growth, others[0]] {
+        let mut running = Talker::start(command(&format!("{first} --program=./member")));
+        wait_for("a member", || folder.path().join("started").exists());
+        for second in others.into_iter().chain([growth]) {
+            let refused = command(second).output().unwrap();
+            let is_named = String::from_utf8_lossy(&refused.stderr).contains("is used by another");
+            assert!(refused.status.code() == Some(4) && is_named, "{first}, {second}: {refused:?}");
+        }
+        kill_process(Pid::from_child(&running.process), Signal::TERM).unwrap();
+        assert!(running.process.wait().unwrap().success());
+        assert!(!folder.path().join("quorate-bench").exists(), "after {first}");
+        fs::remove_file(folder.path().join("started")).unwrap();
+    }
+}
+
+#[test]
+fn growth_leaves_other_files_in_its_directory_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = folder.path().join("quorate-bench");
+    fs::create_dir(&directory).unwrap();
+    fs::write(directory.join("notes"), "").unwrap();
+    let grow = || json(&bench_in(folder.path(), "--spawn --growth 5 --growth-nodes 2"));
+    let files = || directory.read_dir().unwrap().count();
+    grow();
+    assert_eq!(files(), 1, "a marker would let the next benchmark delete the notes");
+    // Now they belong to a group that was kept.
+    let marker = directory.join("quorate-group.json");
+    fs::write(&marker, r#"{"ports":[1]}"#).unwrap();
+    grow();
+    assert_eq!((files(), &*fs::read_to_string(marker).unwrap()), (2, r#"{"ports":[1]}"#));
+}
+
+#[test]
+fn growth_outlasts_a_stall_longer_than_the_default_timeout() {
+    let folder = tempfile::tempdir().unwrap();
+    let notes = "[ $1 = serve ] && echo $$ \"$@\" >>members";
+    let real = quorate().display();
+    write_script(&folder.path().join("member"), &format!("{notes}\nexec '{real}' \"$@\""));
+    let mut command = Command::new(quorate());
+    command.current_dir(folder.path()).args(["bench", "--spawn", "--program=./member"]);
+    command.args(["--growth=1000000", "--growth-nodes=2"]);
+    let Talker { process: running, .. } = &mut Talker::start(command);
+    let members = || fs::read_to_string(folder.path().join("members")).unwrap_or_default();
+    wait_for("three members", || members().lines().count() == 3);
+    let members = members();
+    let address = members.split(' ').skip_while(|word| *word != "--client-listen").nth(1).unwrap();
+    wait_for("the measurement to begin", || {
+        let list = ["node", "list", "--coordinators", address];
+        let nodes = Command::new(quorate()).args(list).output().unwrap().stdout;
+        String::from_utf8_lossy(&nodes).contains("bench-")
+    });
+    for member in members.lines() {
+        let pid = Pid::from_raw(member.split(' ').next().unwrap().parse().unwrap()).unwrap();
+        kill_process(pid, Signal::STOP).unwrap();
+    }
+    let stalled = Instant::now();
+    wait_for("the default timeout to pass", || {
+        assert_eq!(running.try_wait().unwrap(), None);
+        stalled.elapsed() > Duration::from_secs(12)
+    });
+    kill_process(Pid::from_child(running), Signal::TERM).unwrap();
+    assert!(running.wait().unwrap().success());
+}
+
+#[test]
+fn a_request_that_times_out_names_the_flag_to_raise() {
+    for line in ["bench --spawn --growth 1000000 --growth-nodes 2", "bench --spawn --kind acks"] {
+        let folder = tempfile::tempdir().unwrap();
+        let mut command = Command::new(quorate());
+        command.current_dir(folder.path()).args(line.split(' ')).arg("--timeout=20ms");
+        let ended = command.output().unwrap();
+        let is_named = String::from_utf8_lossy(&ended.stderr).contains("raise --timeout");
+        assert!(ended.status.code() == Some(5) && is_named, "{line}: {ended:?}");
     }
 }
 

@@ -28,9 +28,9 @@ use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};
 use client::proto::{GetStatusRequest, ListNodesRequest};
 use client::{Endpoints, Operator};
-use console::{Failure, Global, Output, Progress, connect, parse::duration, stop};
+use console::{Code, Failure, Global, Output, Progress, connect, parse::duration, stop};
 
-use crate::group::{Group, Service, wait};
+use crate::group::{Group, Parent, Service, wait};
 use closed_loop::Shape;
 use etcd::{Access, KeySpace};
 use load::Work;
@@ -229,7 +229,8 @@ impl Bench {
     fn check(&self) -> Result<(), Failure> {
         let has_keys = self.kind.iter().any(|kind| matches!(kind, Kind::Puts | Kind::Gets));
         let has_batches = self.kind.iter().any(|kind| matches!(kind, Kind::Writes | Kind::Acks));
-        if has_keys && !has_batches && self.batch.is_some() {
+        let has_loads = !self.spawn || self.growth.is_empty();
+        if has_loads && has_keys && !has_batches && self.batch.is_some() {
             return Err(Failure::usage("--batch is for writes and acks, not for puts and gets"));
         }
         // The new worker gets a channel only from one that has two.
@@ -267,36 +268,45 @@ pub async fn run(mut arguments: Bench, global: &Global, output: &Output) -> Resu
         output.note(&warning);
     }
     arguments.key_prefix = format!("bench-{}", leftovers::run_name()?);
-    let spawned_program = arguments.program.clone();
+    let spawned_program = arguments.program.clone().filter(|_| arguments.spawn);
     if let Some(program) = &spawned_program {
         programs::check_quorate(program).await?;
     }
     let global = &Global { spawns_with_tls: arguments.tls, spawned_program, ..global.clone() };
     arguments.etcd_endpoints = global.bare(&arguments.etcd_endpoints)?;
-    if arguments.against_plain {
-        return until_interrupted(Box::pin(tls_cost::run(&arguments, global, output)), output)
-            .await;
-    }
-    if !arguments.against_etcd.is_empty() {
-        return compare::run(&arguments, global, output).await;
-    }
     if !arguments.spawn {
         return on_running(&arguments, global, output).await;
     }
-    if !arguments.growth.is_empty() {
-        let ended = until_interrupted(grow(&arguments, global, output), output).await;
-        // It fails, as it should, if the directory holds anything else.
-        let _left = std::fs::remove_dir(&arguments.data_dir);
-        return ended;
+    Box::pin(on_spawned(&arguments, global, output)).await.map_err(advise_if_busy)
+}
+
+/// Measures groups that it starts itself.
+async fn on_spawned(arguments: &Bench, global: &Global, output: &Output) -> Result<(), Failure> {
+    if arguments.against_plain {
+        return until_interrupted(Box::pin(tls_cost::run(arguments, global, output)), output).await;
     }
-    let on_spawned = async {
+    if !arguments.against_etcd.is_empty() {
+        return compare::run(arguments, global, output).await;
+    }
+    if !arguments.growth.is_empty() {
+        return until_interrupted(grow(arguments, global, output), output).await;
+    }
+    let measurement = async {
         let progress = Progress::spinner(output, "starting three coordinators");
         let mut group = spawn(&arguments.data_dir, global).await?;
         drop(progress);
         let addresses = group.endpoints()?;
-        measure(&arguments, Some(&mut group), &addresses, global, output).await
+        measure(arguments, Some(&mut group), &addresses, global, output).await
     };
-    until_interrupted(Box::pin(on_spawned), output).await
+    until_interrupted(Box::pin(measurement), output).await
+}
+
+/// A spawned group shares the CPUs with its clients and with all else that runs on the machine.
+fn advise_if_busy(mut failure: Failure) -> Failure {
+    if let Failure::Because(Code::Unavailable, reason) = &mut failure {
+        reason.push_str("; if the machine is busy, measure when it is idle or raise --timeout");
+    }
+    failure
 }
 
 /// Drops a measurement when a signal comes. That is no failure, since scripts end a load so.
@@ -357,6 +367,7 @@ async fn spawn(directory: &Path, global: &Global) -> Result<Group, Failure> {
 
 /// One fresh group for each size: what one leaves behind is not to be measured with the next.
 async fn grow(arguments: &Bench, global: &Global, output: &Output) -> Result<(), Failure> {
+    let _parent = Parent::take(&arguments.data_dir)?;
     let mut report = Report::new(true);
     for channels in &arguments.growth {
         let directory = arguments.data_dir.join(channels.to_string());
@@ -364,9 +375,8 @@ async fn grow(arguments: &Bench, global: &Global, output: &Output) -> Result<(),
         let what = format!("{channels} channels on {} workers", arguments.growth_nodes);
         let progress = Progress::bar(output, &what, u64::from(*channels));
         let addresses = group.endpoints()?;
-        let operator = group.operator.clone();
         let nodes = arguments.growth_nodes;
-        let measured = growth::run(*channels, nodes, &addresses, &operator, &progress).await;
+        let measured = growth::run(*channels, nodes, &addresses, &group.operator, &progress).await;
         drop(progress);
         group.discard().await;
         report.growth.push(measured.inspect_err(|_| output.note(&format!("failed at {what}")))?);

@@ -193,7 +193,7 @@ impl Contest<'_> {
             }
             self.output.note(&format!("{changed}; that turn does not count"));
         }
-        let reason = format!("{changed}, {ATTEMPTS} times in a row: measure on an idle machine");
+        let reason = format!("{changed}, {ATTEMPTS} times in a row");
         Err(Failure::new(Code::Unavailable, reason))
     }
 

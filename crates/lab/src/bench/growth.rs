@@ -7,7 +7,7 @@ use client::proto::{
     Consistency, GetStatusRequest, GetStatusResponse, NodeRef, PlanTime, ReadOptions,
     RevokeNodeRequest, SetSettingsRequest, WatchChannelsRequest,
 };
-use client::{CancellationToken, Endpoints, Operator};
+use client::{CancellationToken, Endpoints, Operator, Options};
 use console::{Failure, Progress};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -56,6 +56,9 @@ pub(super) async fn run(
     operator: &Operator,
     progress: &Progress,
 ) -> Result<Growth, Failure> {
+    // A request queues behind thousands of acknowledgements, and so would each retry of it.
+    let given = Some(operator.options().deadline).filter(|it| *it != Options::default().deadline);
+    let operator = &operator.for_long_calls(given.unwrap_or(PATIENCE));
     // The first worker that leaves is not to come back, and its loss is what is measured.
     settle(operator, &[("auto_balance", "false"), ("ttl_ms", "600000")]).await?;
     let mut workers = Workers { running: Vec::new() };

@@ -40,30 +40,16 @@ impl Home {
         keep: bool,
         wishes: &[Option<u16>],
     ) -> Result<Self, Failure> {
-        let broken = |error: std::io::Error| {
-            Failure::failed(format!("directory {}: {error}", directory.display()))
-        };
+        let broken = |error| unusable(directory, &error);
         std::fs::create_dir_all(directory).map_err(broken)?;
         let directory = directory.canonicalize().map_err(broken)?;
-        let marker_path = directory.join(MARKER);
-        let empty = directory.read_dir().map_err(broken)?.next().is_none();
-        if !empty && !marker_path.exists() {
+        let Some(mut marker) = lock(&directory, FlockOperation::NonBlockingLockExclusive)? else {
             let reason = format!(
                 "directory {} holds something else: give another one with --data-dir",
                 directory.display()
             );
             return Err(Failure::new(Code::Conflict, reason));
-        }
-        let mut options = OpenOptions::new();
-        options.read(true).write(true).create(true).truncate(false);
-        let mut marker = options.open(&marker_path).map_err(broken)?;
-        if flock(&marker, FlockOperation::NonBlockingLockExclusive).is_err() {
-            let reason = format!(
-                "directory {} is used by another group: stop it, or give another --data-dir",
-                directory.display()
-            );
-            return Err(Failure::new(Code::Conflict, reason));
-        }
+        };
         let mut text = String::new();
         marker.read_to_string(&mut text).map_err(broken)?;
         let known = serde_json::from_str::<Marker>(&text).ok().filter(|_| keep);
@@ -116,11 +102,68 @@ impl Home {
 impl Drop for Home {
     fn drop(&mut self) {
         if !self.is_kept() && empty_out(&self.directory).is_ok() {
-            // What stays behind would be taken over by the next run: it is marked as ours.
-            let _left = std::fs::remove_file(self.directory.join(MARKER))
-                .and_then(|()| std::fs::remove_dir(&self.directory));
+            remove(&self.directory);
         }
     }
+}
+
+/// A directory that holds the directories of groups. While this lives no group can take it, which
+/// would delete theirs. Unlike a [`Home`] it may hold other files, and none of them is deleted.
+pub(crate) struct Parent {
+    directory: PathBuf,
+    /// None: it holds other files, so every group refuses it anyway.
+    lock: Option<File>,
+}
+
+impl Parent {
+    pub(crate) fn take(directory: &Path) -> Result<Self, Failure> {
+        std::fs::create_dir_all(directory).map_err(|error| unusable(directory, &error))?;
+        let lock = lock(directory, FlockOperation::NonBlockingLockShared)?;
+        Ok(Self { directory: directory.to_owned(), lock })
+    }
+}
+
+impl Drop for Parent {
+    fn drop(&mut self) {
+        let is_last = |lock: &File| flock(lock, FlockOperation::NonBlockingLockExclusive).is_ok();
+        if self.lock.as_ref().is_some_and(is_last)
+            && self.directory.read_dir().is_ok_and(|entries| entries.count() == 1)
+        {
+            remove(&self.directory);
+        }
+    }
+}
+
+/// Marks a directory as ours, and locks the marker. None: it holds something else.
+fn lock(directory: &Path, operation: FlockOperation) -> Result<Option<File>, Failure> {
+    let broken = |error| unusable(directory, &error);
+    let path = directory.join(MARKER);
+    let is_empty = directory.read_dir().map_err(broken)?.next().is_none();
+    if !is_empty && !path.exists() {
+        return Ok(None);
+    }
+    let mut options = OpenOptions::new();
+    options.read(true).write(true).create(true).truncate(false);
+    let marker = options.open(&path).map_err(broken)?;
+    if flock(&marker, operation).is_err() {
+        let reason = format!(
+            "directory {} is used by another group: stop it, or give another --data-dir",
+            directory.display()
+        );
+        return Err(Failure::new(Code::Conflict, reason));
+    }
+    Ok(Some(marker))
+}
+
+/// Removes a directory that holds only the marker.
+fn remove(directory: &Path) {
+    // What stays behind would be taken over by the next run: it is marked as ours.
+    let _left =
+        std::fs::remove_file(directory.join(MARKER)).and_then(|()| std::fs::remove_dir(directory));
+}
+
+fn unusable(directory: &Path, error: &std::io::Error) -> Failure {
+    Failure::failed(format!("directory {}: {error}", directory.display()))
 }
 
 /// Whoever has one of these ports now would be mistaken for a member.
