@@ -210,6 +210,25 @@ fn growth_leaves_other_files_in_its_directory_alone() {
 }
 
 #[test]
+fn files_that_appear_during_growth_are_not_deleted_by_the_next_benchmark() {
+    let real = format!("exec '{}' \"$@\"", quorate().display());
+    for (member, is_left_clean) in [(&*real, true), ("exit 1", false)] {
+        for saves in ["touch quorate-bench/notes", "mkdir -p quorate-bench/7/notes"] {
+            let folder = tempfile::tempdir().unwrap();
+            let script = format!("[ $1 = --version ] && {real}\n{saves}\n{member}");
+            write_script(&folder.path().join("member"), &script);
+            let growth = "--spawn --growth 5 --growth-nodes 2 --program ./member";
+            assert_eq!(bench_in(folder.path(), growth).status.success(), is_left_clean);
+            let next = bench_in(folder.path(), "--spawn --no-load");
+            let saved = folder.path().join(saves.rsplit(' ').next().unwrap());
+            assert!(next.status.code() == Some(4) && saved.exists(), "{script}: {next:?}");
+            let left = folder.path().join("quorate-bench").read_dir().unwrap().count();
+            assert_eq!(left == 1, is_left_clean, "{script}");
+        }
+    }
+}
+
+#[test]
 fn growth_outlasts_a_stall_longer_than_the_default_timeout() {
     let folder = tempfile::tempdir().unwrap();
     let notes = "[ $1 = serve ] && echo $$ \"$@\" >>members";

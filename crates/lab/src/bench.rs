@@ -304,7 +304,12 @@ async fn on_spawned(arguments: &Bench, global: &Global, output: &Output) -> Resu
 /// A spawned group shares the CPUs with its clients and with all else that runs on the machine.
 fn advise_if_busy(mut failure: Failure) -> Failure {
     if let Failure::Because(Code::Unavailable, reason) = &mut failure {
-        reason.push_str("; if the machine is busy, measure when it is idle or raise --timeout");
+        // Waits for a member or a leader have limits of their own.
+        let is_request = reason.contains("no answer within") || reason.contains("Timeout expired");
+        reason.push_str("; if the machine is busy, measure when it is idle");
+        if is_request {
+            reason.push_str(" or raise --timeout");
+        }
     }
     failure
 }
@@ -457,4 +462,16 @@ pub(crate) async fn failovers_ms(
     progress: &Progress,
 ) -> Result<Vec<f64>, Failure> {
     Ok(failover::run(trials, group, progress).await?.trials_ms)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_timeout_flag_is_not_advised_for_a_wait_that_it_does_not_limit() {
+        let failure = wait(tokio::time::Instant::now(), "a leader").await.unwrap_err();
+        let advised = advise_if_busy(failure);
+        assert!(advised.reason().unwrap().ends_with("when it is idle"), "{advised:?}");
+    }
 }

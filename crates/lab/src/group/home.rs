@@ -1,7 +1,7 @@
 //! The directory of a group on this machine: marked as ours, used by one process at a time, emptied
 //! unless it is to be kept. Remembers the ports, which are part of the membership.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{DirEntry, File, OpenOptions};
 use std::io::{Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
@@ -43,15 +43,19 @@ impl Home {
         let broken = |error| unusable(directory, &error);
         std::fs::create_dir_all(directory).map_err(broken)?;
         let directory = directory.canonicalize().map_err(broken)?;
-        let Some(mut marker) = lock(&directory, FlockOperation::NonBlockingLockExclusive)? else {
+        let foreign = || {
             let reason = format!(
                 "directory {} holds something else: give another one with --data-dir",
                 directory.display()
             );
-            return Err(Failure::new(Code::Conflict, reason));
+            Failure::new(Code::Conflict, reason)
         };
-        let mut text = String::new();
+        let marker = lock(&directory, FlockOperation::NonBlockingLockExclusive)?;
+        let (mut marker, mut text) = (marker.ok_or_else(foreign)?, String::new());
         marker.read_to_string(&mut text).map_err(broken)?;
+        if text.is_empty() && !contents(&directory).map_err(broken)?.iter().all(is_child_group) {
+            return Err(foreign());
+        }
         let known = serde_json::from_str::<Marker>(&text).ok().filter(|_| keep);
         let all = |each| each * usize::from(MEMBERS);
         let claims = match known {
@@ -102,13 +106,15 @@ impl Home {
 impl Drop for Home {
     fn drop(&mut self) {
         if !self.is_kept() && empty_out(&self.directory).is_ok() {
+            // What stays behind would be taken over by the next run: it is marked as ours.
             remove(&self.directory);
         }
     }
 }
 
-/// A directory that holds the directories of groups. While this lives no group can take it, which
-/// would delete theirs. Unlike a [`Home`] it may hold other files, and none of them is deleted.
+/// A directory that holds numbered directories of groups. While this lives no group can take it,
+/// which would delete theirs. Unlike a [`Home`] it may hold other files, so its marker stays empty:
+/// such a marker lets the next run delete only the groups.
 pub(crate) struct Parent {
     directory: PathBuf,
     /// None: it holds other files, so every group refuses it anyway.
@@ -125,13 +131,26 @@ impl Parent {
 
 impl Drop for Parent {
     fn drop(&mut self) {
-        let is_last = |lock: &File| flock(lock, FlockOperation::NonBlockingLockExclusive).is_ok();
-        if self.lock.as_ref().is_some_and(is_last)
-            && self.directory.read_dir().is_ok_and(|entries| entries.count() == 1)
+        if let Some(marker) = &self.lock
+            && flock(marker, FlockOperation::NonBlockingLockExclusive).is_ok()
+            && marker.metadata().is_ok_and(|marker| marker.len() == 0)
+            && contents(&self.directory).is_ok_and(|left| !left.iter().any(is_child_group))
         {
             remove(&self.directory);
         }
     }
+}
+
+fn is_child_group(entry: &DirEntry) -> bool {
+    let is_numbered = entry.file_name().to_string_lossy().parse::<u32>().is_ok();
+    is_numbered && entry.path().join(MARKER).exists()
+}
+
+/// Everything but the marker.
+fn contents(directory: &Path) -> std::io::Result<Vec<DirEntry>> {
+    let mut entries = directory.read_dir()?.collect::<Result<Vec<_>, _>>()?;
+    entries.retain(|entry| entry.file_name() != MARKER);
+    Ok(entries)
 }
 
 /// Marks a directory as ours, and locks the marker. None: it holds something else.
@@ -155,9 +174,8 @@ fn lock(directory: &Path, operation: FlockOperation) -> Result<Option<File>, Fai
     Ok(Some(marker))
 }
 
-/// Removes a directory that holds only the marker.
+/// Removes the marker, and the directory if it is empty then.
 fn remove(directory: &Path) {
-    // What stays behind would be taken over by the next run: it is marked as ours.
     let _left =
         std::fs::remove_file(directory.join(MARKER)).and_then(|()| std::fs::remove_dir(directory));
 }
@@ -185,11 +203,7 @@ fn with_last_ports(mut kept: Vec<Port>, wishes: &[Option<u16>]) -> Result<Vec<Po
 }
 
 fn empty_out(directory: &Path) -> std::io::Result<()> {
-    for entry in directory.read_dir()? {
-        let entry = entry?;
-        if entry.file_name() == MARKER {
-            continue;
-        }
+    for entry in contents(directory)? {
         if entry.file_type()?.is_dir() {
             std::fs::remove_dir_all(entry.path())?;
         } else {
