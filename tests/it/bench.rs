@@ -261,6 +261,24 @@ fn growth_outlasts_a_stall_longer_than_the_default_timeout() {
 }
 
 #[test]
+fn a_slow_bootstrap_does_not_fail_a_benchmark() {
+    let folder = tempfile::tempdir().unwrap();
+    // The bootstrap goes to member 1 as soon as member 3 answers, and an attempt has two seconds.
+    let stall = r#"case "$*" in
+        *"--member 1 "*) echo $$ >first;;
+        *"--member 3 "*)
+            until sleep 1; [ -s first ]; do :; done
+            first=$(cat first)
+            kill -STOP $first
+            (sleep 4; kill -CONT $first) &
+        esac"#;
+    let script = format!("{stall}\nexec '{}' \"$@\"", quorate().display());
+    write_script(&folder.path().join("member"), &script);
+    let ended = bench_in(folder.path(), "--spawn --no-load --program ./member");
+    assert!(ended.status.success() && folder.path().join("first").exists(), "{ended:?}");
+}
+
+#[test]
 fn a_request_that_times_out_names_the_flag_to_raise() {
     for line in ["bench --spawn --growth 1000000 --growth-nodes 2", "bench --spawn --kind acks"] {
         let folder = tempfile::tempdir().unwrap();

@@ -344,7 +344,9 @@ impl Group {
                 client_address: one.client_address.clone(),
             });
             let request = BootstrapRequest { members: members.collect() };
-            founder.bootstrap(request).await?;
+            // It is not retried, so its one attempt has to outlast a busy disk.
+            let limit = founder.options().deadline.max(PATIENCE);
+            founder.for_long_calls(limit).bootstrap(request).await?;
         }
         self.leader().await?;
         if let Some(secrets) = &self.secrets {
