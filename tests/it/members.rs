@@ -4,6 +4,7 @@
 use std::io::Write;
 use std::net::TcpStream;
 
+use rustix::process::Signal;
 use serde_json::json;
 use tests::members::{Group, MEMBERS, Workers, turnover};
 use tests::processes::wait_for;
@@ -111,6 +112,22 @@ fn the_same_bootstrap_again_succeeds_and_another_is_refused() {
     let again = group.must(&format!("member bootstrap {}", group.listed(&[3, 1, 2])));
     assert_eq!(again["created"], false);
     group.says(&format!("member bootstrap {}", group.listed(&[1, 2])), 4, "other members");
+}
+
+#[test]
+fn a_bootstrap_names_the_member_that_hangs_and_can_be_repeated() {
+    let mut group = Group::default();
+    group.start(&MEMBERS);
+    let found = format!("member bootstrap {} --timeout 60s", group.listed(&MEMBERS));
+    for number in [2, 3] {
+        group.member(number).signal(Signal::STOP);
+        let failed = group.says(&found, 4, &format!("member {number} ("));
+        assert!(String::from_utf8_lossy(&failed.stderr).contains("run the same command again"));
+        group.member(number).signal(Signal::CONT);
+    }
+    assert_eq!(group.must(&found)["created"], true);
+    group.member(1).signal(Signal::STOP);
+    group.says(&found.replace("60s", "1s"), 5, "run the same command again");
 }
 
 #[test]

@@ -22,13 +22,15 @@ pub(super) async fn bootstrap(
     let addresses = addresses(&members, global);
     let operator = console::waiting::aloud(connect_to(&addresses, global)?);
     let progress = Progress::spinner(output, "forming the group");
-    let shown = match operator.bootstrap(BootstrapRequest { members: members.clone() }).await {
+    // It is not retried, and the member that is asked needs time to find out who does not answer.
+    let patient = operator.for_long_calls(operator.options().deadline);
+    let shown = match patient.bootstrap(BootstrapRequest { members: members.clone() }).await {
         Ok(answer) => Bootstrapped { cluster_id: answer.cluster_id, created: true },
         Err(error) if error.reason() == Some("ALREADY_BOOTSTRAPPED") => {
             let cluster_id = existing(&operator, &members).await?.ok_or(error)?;
             Bootstrapped { cluster_id, created: false }
         }
-        Err(error) => return Err(error.into()),
+        Err(error) => return Err(advise_to_repeat(error)),
     };
     if shown.created {
         // Until a majority holds the first entry, the group lives on one disk.
@@ -38,6 +40,18 @@ pub(super) async fn bootstrap(
     warn_if_fragile(members.len(), output);
     let state = if shown.created { "exists now" } else { "exists already" };
     output.show(&shown, |shown| format!("group {} {state}", shown.cluster_id))
+}
+
+/// A bootstrap that broke off can leave members that have the group's id but no leader.
+fn advise_to_repeat(error: client::Error) -> Failure {
+    let is_unreachable = error.reason() == Some("MEMBER_UNREACHABLE");
+    let mut failure = Failure::from(error);
+    if let Failure::Because(code, reason) = &mut failure
+        && (is_unreachable || *code == Code::Unavailable)
+    {
+        reason.push_str("; once all members answer, run the same command again");
+    }
+    failure
 }
 
 /// Whom to ask: the listed members, then `--coordinators`, which may reach them by a tunnel.
