@@ -262,20 +262,65 @@ fn growth_outlasts_a_stall_longer_than_the_default_timeout() {
 
 #[test]
 fn a_slow_bootstrap_does_not_fail_a_benchmark() {
-    let folder = tempfile::tempdir().unwrap();
-    // The bootstrap goes to member 1 as soon as member 3 answers, and an attempt has two seconds.
-    let stall = r#"case "$*" in
-        *"--member 1 "*) echo $$ >first;;
-        *"--member 3 "*)
-            until sleep 1; [ -s first ]; do :; done
-            first=$(cat first)
-            kill -STOP $first
-            (sleep 4; kill -CONT $first) &
-        esac"#;
-    let script = format!("{stall}\nexec '{}' \"$@\"", quorate().display());
-    write_script(&folder.path().join("member"), &script);
-    let ended = bench_in(folder.path(), "--spawn --no-load --program ./member");
-    assert!(ended.status.success() && folder.path().join("first").exists(), "{ended:?}");
+    // The bootstrap goes to member 1 as soon as member 3 answers. The stalls outlast the client's
+    // keepalive, and the time that member 1 gives the others.
+    for (member, seconds) in [(1, 7), (2, 4)] {
+        let folder = tempfile::tempdir().unwrap();
+        let stall = format!(
+            r#"case "$*" in
+            *"--member {member} "*) echo $$ >slow;;
+            *"--member 3 "*)
+                until sleep 1; [ -s slow ]; do :; done
+                slow=$(cat slow)
+                kill -STOP $slow
+                (sleep {seconds}; kill -CONT $slow) &
+            esac"#
+        );
+        let script = format!("{stall}\nexec '{}' \"$@\"", quorate().display());
+        write_script(&folder.path().join("member"), &script);
+        let ended = bench_in(folder.path(), "--spawn --no-load --program ./member");
+        assert!(ended.status.success() && folder.path().join("slow").exists(), "{ended:?}");
+    }
+}
+
+/// Two members are faster than three, so the figures would flatter the group.
+#[test]
+fn a_member_that_dies_during_a_measurement_fails_it() {
+    let plain = "--against-plain --rounds 1 --round-duration 1s";
+    for (mode, victim) in [
+        ("--duration 2s", "quorate-bench/member-3"),
+        ("--growth 5000 --growth-nodes 5", "5000/member-3"),
+        (plain, "quorate-bench/member-3"),
+        (plain, "secured/member-3"),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let notes = "[ $1 = serve ] && echo $$ \"$@\" >>members";
+        let script = format!("{notes}\nexec '{}' \"$@\"", quorate().display());
+        write_script(&folder.path().join("member"), &script);
+        let ended = std::thread::scope(|scope| {
+            let line = format!("--spawn --program ./member {mode}");
+            let directory = folder.path();
+            let running = scope.spawn(move || bench_in(directory, &line));
+            let members = || fs::read_to_string(directory.join("members")).unwrap_or_default();
+            wait_for(victim, || members().contains(victim));
+            let members = members();
+            let mut words = members.split(' ').skip_while(|word| *word != "--client-listen");
+            let list = ["node", "list", "--coordinators", words.nth(1).unwrap()];
+            wait_for("the measurement to begin", || {
+                let nodes = Command::new(quorate()).args(list).output().unwrap().stdout;
+                String::from_utf8_lossy(&nodes).contains("bench-")
+            });
+            let line = members.lines().find(|line| line.contains(victim)).unwrap();
+            let pid = Pid::from_raw(line.split(' ').next().unwrap().parse().unwrap()).unwrap();
+            kill_process(pid, Signal::KILL).unwrap();
+            running.join().unwrap()
+        });
+        assert!(ended.status.code() == Some(1) && ended.stdout.is_empty(), "{mode}: {ended:?}");
+        let said = String::from_utf8(ended.stderr).unwrap();
+        let log = said.split_once("last line of ").and_then(|(_, rest)| rest.split_once(": "));
+        let log = Path::new(log.expect(&said).0);
+        assert!(log.ends_with(format!("{victim}.log")) && log.exists(), "{mode}: {said}");
+    }
 }
 
 #[test]

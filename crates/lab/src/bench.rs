@@ -296,7 +296,10 @@ async fn on_spawned(arguments: &Bench, global: &Global, output: &Output) -> Resu
         let mut group = spawn(&arguments.data_dir, global).await?;
         drop(progress);
         let addresses = group.endpoints()?;
-        measure(arguments, Some(&mut group), &addresses, global, output).await
+        let measured = measure(arguments, Some(&mut group), &addresses, global, output).await;
+        // Two members answer too, and faster than three.
+        group.check()?;
+        output.show(&measured?, report::text)
     };
     until_interrupted(Box::pin(measurement), output).await
 }
@@ -343,7 +346,9 @@ async fn on_running(arguments: &Bench, global: &Global, output: &Output) -> Resu
     if let Some(operator) = &operator {
         operator.list_nodes(ListNodesRequest { page_size: 1, ..Default::default() }).await?;
     }
-    let measurement = measure(arguments, None, &addresses, global, output);
+    let measurement = async {
+        output.show(&measure(arguments, None, &addresses, global, output).await?, report::text)
+    };
     let ended = until_interrupted(Box::pin(measurement), output).await;
     if let Some(endpoints) = &etcd
         && let Err(failure) = etcd::delete_keys(arguments.key_space(), endpoints).await
@@ -377,13 +382,14 @@ async fn grow(arguments: &Bench, global: &Global, output: &Output) -> Result<(),
     let mut report = Report::new(true);
     for channels in &arguments.growth {
         let directory = arguments.data_dir.join(channels.to_string());
-        let group = Group::found(&directory, false, &SERVE_FLAGS, global).await?;
+        let mut group = Group::found(&directory, false, &SERVE_FLAGS, global).await?;
         let what = format!("{channels} channels on {} workers", arguments.growth_nodes);
         let progress = Progress::bar(output, &what, u64::from(*channels));
         let addresses = group.endpoints()?;
         let nodes = arguments.growth_nodes;
         let measured = growth::run(*channels, nodes, &addresses, &group.operator, &progress).await;
         drop(progress);
+        let measured = group.check().and(measured);
         group.discard().await;
         report.growth.push(measured.inspect_err(|_| output.note(&format!("failed at {what}")))?);
     }
@@ -396,7 +402,7 @@ async fn measure(
     addresses: &Endpoints,
     global: &Global,
     output: &Output,
-) -> Result<(), Failure> {
+) -> Result<Report, Failure> {
     let like =
         group.as_ref().map_or_else(|| connect(global), |group| Ok(group.operator.clone()))?;
     let operators = arguments.connect(addresses, &like);
@@ -425,7 +431,7 @@ async fn measure(
         report.quiet = Some(quiet::run(sessions, length, group, addresses, &operators).await?);
         drop(progress);
     }
-    output.show(&report, report::text)
+    Ok(report)
 }
 
 async fn loads(

@@ -338,21 +338,38 @@ impl Group {
             }
         }
         if !founded {
-            let members = self.coordinators.iter().map(|one| MemberAddress {
-                member: one.member,
-                peer_address: one.peer_address.clone(),
-                client_address: one.client_address.clone(),
-            });
-            let request = BootstrapRequest { members: members.collect() };
-            // It is not retried, so its one attempt has to outlast a busy disk.
-            let limit = founder.options().deadline.max(PATIENCE);
-            founder.for_long_calls(limit).bootstrap(request).await?;
+            self.bootstrap(founder).await?;
         }
         self.leader().await?;
         if let Some(secrets) = &self.secrets {
             secrets.add_users(founder).await?;
         }
         Ok(())
+    }
+
+    /// Outlasts a slow member: the client and the members give up on one within seconds.
+    async fn bootstrap(&mut self, founder: &Operator) -> Result<(), Failure> {
+        let members = self.coordinators.iter().map(|one| MemberAddress {
+            member: one.member,
+            peer_address: one.peer_address.clone(),
+            client_address: one.client_address.clone(),
+        });
+        let request = BootstrapRequest { members: members.collect() };
+        // Only the member that began a bootstrap can finish it.
+        let first = founder.pinned(request.members.first().map_or("", |it| &it.client_address))?;
+        let until = Instant::now() + PATIENCE;
+        let limit = founder.options().deadline.max(PATIENCE);
+        loop {
+            match first.with_deadline(limit).bootstrap(request.clone()).await {
+                Ok(_) => return Ok(()),
+                // The answer to an earlier attempt was lost.
+                Err(error) if error.reason() == Some("ALREADY_BOOTSTRAPPED") => return Ok(()),
+                Err(error) => {
+                    self.check()?;
+                    wait(until, &format!("the bootstrap: {error}")).await?;
+                }
+            }
+        }
     }
 }
 

@@ -33,11 +33,21 @@ pub(super) async fn run(bench: &Bench, global: &Global, output: &Output) -> Resu
     let with_tls = Global { spawns_with_tls: true, ..global.clone() };
     let secured = spawn(&bench.data_dir.join("secured"), &with_tls).await;
     // Its logs are inside the other group's directory.
-    let secured = secured.inspect_err(|_| plain.keep_directory())?;
-    compare(bench, [&secured, &plain], output).await
+    let mut secured = secured.inspect_err(|_| plain.keep_directory())?;
+    let costs = compare(bench, [&secured, &plain], output).await;
+    secured.check().inspect_err(|_| plain.keep_directory())?;
+    plain.check()?;
+    output.show(&costs?, |costs| {
+        let mut table = table(["what", "clients", "TLS and token", "plain", "ratio", "errors"]);
+        table.add_rows(costs.iter().map(Cost::row)).to_string()
+    })
 }
 
-async fn compare(bench: &Bench, groups: [&Group; 2], output: &Output) -> Result<(), Failure> {
+async fn compare(
+    bench: &Bench,
+    groups: [&Group; 2],
+    output: &Output,
+) -> Result<Vec<Cost>, Failure> {
     let progress = Progress::bar(output, "rounds", u64::from(bench.rounds));
     let mut lines = LOADS.map(|_| Vec::new());
     for round in 1..=bench.rounds {
@@ -47,11 +57,7 @@ async fn compare(bench: &Bench, groups: [&Group; 2], output: &Output) -> Result<
         progress.set(u64::from(round));
     }
     drop(progress);
-    let costs: Vec<Cost> = lines.iter().filter_map(|rounds| Cost::of(rounds)).collect();
-    output.show(&costs, |costs| {
-        let mut table = table(["what", "clients", "TLS and token", "plain", "ratio", "errors"]);
-        table.add_rows(costs.iter().map(Cost::row)).to_string()
-    })
+    Ok(lines.iter().filter_map(|rounds| Cost::of(rounds)).collect())
 }
 
 async fn measure(

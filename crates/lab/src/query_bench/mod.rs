@@ -73,8 +73,9 @@ pub async fn run(arguments: QueryBench, global: &Global, output: &Output) -> Res
         let mut group =
             Group::found_with(directory, false, &SERVE_FLAGS, services, 0, global).await?;
         drop(progress);
-        let report = scale::run(&arguments, &mut group, output).await?;
-        output.show(&report, text)
+        let report = scale::run(&arguments, &mut group, output).await;
+        group.check()?;
+        output.show(&report?, text)
     });
     if !arguments.hold {
         return until_interrupted(measurement, output).await;

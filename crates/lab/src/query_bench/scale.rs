@@ -207,6 +207,8 @@ async fn restart(
     counters: &Counters,
 ) -> Result<Restart, Failure> {
     let before = revision(calls).await?;
+    // A restart would hide a member that has exited.
+    group.check()?;
     for member in group.members() {
         group.kill(member).await?;
     }
