@@ -18,7 +18,7 @@ use client::{Endpoints, Operator};
 use console::{Code, Failure, Global, connect_to};
 use tokio::time::{Instant, sleep};
 
-pub(crate) use home::{Home, Parent};
+pub(crate) use home::{Home, MILVUS_CONFIG, Parent};
 pub(crate) use process::Process;
 pub(crate) use secrets::Secrets;
 

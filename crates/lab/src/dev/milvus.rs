@@ -6,15 +6,13 @@ use std::path::Path;
 use console::{Failure, Global, Output, Progress, stop};
 
 use super::show;
-use crate::group::{Group, Service};
+use crate::group::{Group, MILVUS_CONFIG, Service};
 
 /// Not the port of Milvus' own query coordinator, which may run beside as a standby.
 const SERVICES: [Service; 2] = [
     Service { flag: "--etcd-listen", port: Some(2_379) },
     Service { flag: "--milvus-listen", port: Some(17_531) },
 ];
-/// In the directory of the group.
-const FILE: &str = "milvus.yaml";
 
 /// Until it is told to stop.
 pub(super) async fn run(
@@ -45,7 +43,7 @@ async fn serve(directory: &Path, group: &mut Group, output: &Output) -> Result<(
         Err(error) if error.reason() != Some("LEVEL_TOO_LOW") => return Err(error.into()),
         Ok(_) | Err(_) => {}
     }
-    let path = directory.join(FILE);
+    let path = directory.join(MILVUS_CONFIG);
     let text = configuration(group);
     std::fs::write(&path, &text)
         .map_err(|error| Failure::failed(format!("{}: {error}", path.display())))?;

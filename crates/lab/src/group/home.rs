@@ -15,8 +15,12 @@ use super::{MEMBERS, PORTS_EACH};
 const MARKER: &str = "quorate-group.json";
 /// This file says that an etcd was imported. The group may be all that is left of it.
 pub(crate) const IMPORTED: &str = "imported";
+pub(crate) const MILVUS_CONFIG: &str = "milvus.yaml";
+pub(super) const TLS: &str = "tls";
+/// Each has a numbered log, and some a numbered directory.
+const PROCESSES: [&str; 4] = ["member", "worker", "query", "etcd"];
 
-/// The directory, locked while it lives. Dropping it removes everything unless it is kept, so it
+/// The directory, locked while it lives. Dropping it removes the group unless it is kept, so it
 /// has to outlive the processes that write there.
 #[derive(Debug)]
 pub(crate) struct Home {
@@ -74,7 +78,7 @@ impl Home {
                 return Err(Failure::new(Code::Conflict, reason));
             }
             _ => {
-                empty_out(&directory).map_err(broken)?;
+                clean(&directory).map_err(broken)?;
                 ports::free(wishes)?
             }
         };
@@ -105,16 +109,16 @@ impl Home {
 
 impl Drop for Home {
     fn drop(&mut self) {
-        if !self.is_kept() && empty_out(&self.directory).is_ok() {
-            // What stays behind would be taken over by the next run: it is marked as ours.
-            remove(&self.directory);
+        if !self.is_kept() {
+            // What stays behind is taken over by the next run: it is marked as ours.
+            let _left = dissolve(&self.directory);
         }
     }
 }
 
 /// A directory that holds numbered directories of groups. While this lives no group can take it,
-/// which would delete theirs. Unlike a [`Home`] it may hold other files, so its marker stays empty:
-/// such a marker lets the next run delete only the groups.
+/// which would delete theirs. It may be one of the user's, so its marker stays empty:
+/// such a marker lets the next run take it only if it holds nothing but groups.
 pub(crate) struct Parent {
     directory: PathBuf,
     /// None: it holds other files, so every group refuses it anyway.
@@ -202,13 +206,32 @@ fn with_last_ports(mut kept: Vec<Port>, wishes: &[Option<u16>]) -> Result<Vec<Po
     Ok(kept)
 }
 
-fn empty_out(directory: &Path) -> std::io::Result<()> {
+/// Deletes what groups have written. Whatever a user has saved there stays.
+fn clean(directory: &Path) -> std::io::Result<()> {
     for entry in contents(directory)? {
-        if entry.file_type()?.is_dir() {
-            std::fs::remove_dir_all(entry.path())?;
-        } else {
-            std::fs::remove_file(entry.path())?;
+        let (path, is_directory) = (entry.path(), entry.file_type()?.is_dir());
+        if is_directory && path.join(MARKER).exists() {
+            dissolve(&path)?;
+        } else if is_own(&entry.file_name().to_string_lossy()) {
+            if is_directory { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) }?;
         }
     }
     Ok(())
+}
+
+/// The same, and the directory too if it is empty then. Otherwise the marker stays, so that the
+/// next run can use it again.
+fn dissolve(directory: &Path) -> std::io::Result<()> {
+    clean(directory)?;
+    if contents(directory)?.is_empty() {
+        remove(directory);
+    }
+    Ok(())
+}
+
+fn is_own(name: &str) -> bool {
+    let process = name.strip_suffix(".log").unwrap_or(name).split_once('-');
+    let is_process = process
+        .is_some_and(|(kind, number)| PROCESSES.contains(&kind) && number.parse::<u32>().is_ok());
+    is_process || [IMPORTED, MILVUS_CONFIG, TLS].contains(&name)
 }
