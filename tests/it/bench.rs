@@ -230,7 +230,7 @@ fn files_that_appear_during_growth_are_not_deleted_by_the_next_benchmark() {
 
 #[test]
 fn files_that_are_saved_beside_a_group_outlive_it_and_the_next() {
-    let saved = ["notes", "member-1.log.txt", "results/member-1.log", "run-1.log"];
+    let saved = ["notes", "member-1.log.txt", "copy/quorate-group.json", "run-1.log"];
     for line in ["dev --port 0", "dev --port 0 --tls", "bench --spawn", "bench-query"] {
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("quorate-bench");
@@ -238,15 +238,15 @@ fn files_that_are_saved_beside_a_group_outlive_it_and_the_next() {
         command.args(line.split(' ')).arg("--data-dir").arg(&directory);
         let Talker { process: running, .. } = &mut Talker::start(command);
         wait_for("a member", || directory.join("member-3").exists());
-        fs::create_dir(directory.join("results")).unwrap();
+        fs::create_dir(directory.join("copy")).unwrap();
         for name in saved {
             fs::write(directory.join(name), "").unwrap();
         }
         kill_process(Pid::from_child(running), Signal::TERM).unwrap();
         assert!(running.wait().unwrap().success(), "{line}");
-        assert!(bench_in(folder.path(), "--spawn --no-load").status.success(), "{line}");
+        assert_eq!(bench_in(folder.path(), "--spawn --no-load").status.code(), Some(4), "{line}");
         assert!(saved.iter().all(|name| directory.join(name).exists()), "{line}");
-        assert_eq!(directory.read_dir().unwrap().count(), saved.len() + 1, "only a marker: {line}");
+        assert_eq!(directory.read_dir().unwrap().count(), saved.len(), "{line}");
     }
 }
 
@@ -311,6 +311,7 @@ fn a_member_that_dies_during_a_measurement_fails_it() {
     let plain = "--against-plain --rounds 1 --round-duration 1s";
     for (mode, victim) in [
         ("--duration 4s", "quorate-bench/member-3"),
+        ("--duration 4s --failover-trials 1", "quorate-bench/member-3"),
         ("--growth 5000 --growth-nodes 5", "5000/member-3"),
         (plain, "quorate-bench/member-3"),
         (plain, "secured/member-3"),

@@ -3,6 +3,7 @@
 //! how it compares with etcd.
 
 mod acks;
+mod advice;
 mod closed_loop;
 mod compare;
 mod connection;
@@ -28,9 +29,10 @@ use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};
 use client::proto::{GetStatusRequest, ListNodesRequest};
 use client::{Endpoints, Operator};
-use console::{Code, Failure, Global, Output, Progress, connect, parse::duration, stop};
+use console::{Failure, Global, Output, Progress, connect, parse::duration, stop};
 
 use crate::group::{Group, Parent, Service, wait};
+use advice::advise_if_busy;
 use closed_loop::Shape;
 use etcd::{Access, KeySpace};
 use load::Work;
@@ -304,20 +306,6 @@ async fn on_spawned(arguments: &Bench, global: &Global, output: &Output) -> Resu
     until_interrupted(Box::pin(measurement), output).await
 }
 
-/// A spawned group shares the CPUs with its clients and with all else that runs on the machine.
-fn advise_if_busy(mut failure: Failure) -> Failure {
-    if let Failure::Because(Code::Unavailable, reason) = &mut failure {
-        // Waits for a member or a leader have limits of their own.
-        let timeouts = ["no answer within", "Timeout expired", "(DeadlineExceeded)"];
-        let is_request = timeouts.iter().any(|message| reason.contains(message));
-        reason.push_str("; if the machine is busy, measure when it is idle");
-        if is_request {
-            reason.push_str(" or raise --timeout");
-        }
-    }
-    failure
-}
-
 /// Drops a measurement when a signal comes. That is no failure, since scripts end a load so.
 pub(crate) async fn until_interrupted(
     measurement: impl Future<Output = Result<(), Failure>>,
@@ -469,34 +457,4 @@ pub(crate) async fn failovers_ms(
     progress: &Progress,
 ) -> Result<Vec<f64>, Failure> {
     Ok(failover::run(trials, group, progress).await?.trials_ms)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn the_timeout_flag_is_not_advised_for_a_wait_that_it_does_not_limit() {
-        let failure = wait(tokio::time::Instant::now(), "a leader").await.unwrap_err();
-        let advised = advise_if_busy(failure);
-        assert!(advised.reason().unwrap().ends_with("when it is idle"), "{advised:?}");
-    }
-
-    #[tokio::test]
-    async fn the_timeout_flag_is_advised_whether_or_not_a_call_is_retried() {
-        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = silent.local_addr().unwrap().to_string();
-        let retrying = Operator::connect(&address.parse().unwrap(), client::Options::default())
-            .with_deadline(Duration::from_millis(5));
-        // Two timers with the same limit race in each attempt, and each has its own message.
-        for operator in [retrying.pinned(&address).unwrap(), retrying].iter().cycle().take(40) {
-            for error in [
-                operator.get_status(GetStatusRequest::default()).await.unwrap_err(),
-                operator.bootstrap(Default::default()).await.unwrap_err(),
-            ] {
-                let advised = advise_if_busy(error.into());
-                assert!(advised.reason().unwrap().ends_with("raise --timeout"), "{advised:?}");
-            }
-        }
-    }
 }

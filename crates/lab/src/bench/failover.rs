@@ -30,6 +30,7 @@ pub(super) async fn run(
         // The client knows the leader, as a client under way does.
         write(group, &format!("bench-{run}-{trial}-before")).await?;
         let (leader, _) = group.leader().await?;
+        group.check()?;
         let killed = Instant::now();
         group.kill(leader).await?;
         write(group, &format!("bench-{run}-{trial}-after")).await?;
@@ -53,13 +54,15 @@ pub(super) async fn run(
 }
 
 /// A write that is repeated until its outcome is known.
-async fn write(group: &Group, name: &str) -> Result<(), Failure> {
+async fn write(group: &mut Group, name: &str) -> Result<(), Failure> {
     loop {
         let channels = vec![spec(name.to_owned())];
         let request = WatchChannelsRequest { write: None, channels };
         match group.operator.watch_channels(request).await {
             Ok(_) => break,
-            Err(error) if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Timeout) => {}
+            Err(error) if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Timeout) => {
+                group.check()?;
+            }
             Err(error) => return Err(error.into()),
         }
     }

@@ -19,6 +19,8 @@ pub(crate) const MILVUS_CONFIG: &str = "milvus.yaml";
 pub(super) const TLS: &str = "tls";
 /// Each has a numbered log, and some a numbered directory.
 const PROCESSES: [&str; 4] = ["member", "worker", "query", "etcd"];
+/// Groups that a benchmark starts within its directory, besides the numbered ones.
+const CHILD_GROUPS: [&str; 4] = ["quorate", "etcd", "acks", "secured"];
 
 /// The directory, locked while it lives. Dropping it removes the group unless it is kept, so it
 /// has to outlive the processes that write there.
@@ -110,7 +112,7 @@ impl Home {
 impl Drop for Home {
     fn drop(&mut self) {
         if !self.is_kept() {
-            // What stays behind is taken over by the next run: it is marked as ours.
+            // What cannot be deleted is taken over by the next run: it is still marked as ours.
             let _left = dissolve(&self.directory);
         }
     }
@@ -146,8 +148,9 @@ impl Drop for Parent {
 }
 
 fn is_child_group(entry: &DirEntry) -> bool {
-    let is_numbered = entry.file_name().to_string_lossy().parse::<u32>().is_ok();
-    is_numbered && entry.path().join(MARKER).exists()
+    let name = entry.file_name().to_string_lossy().into_owned();
+    (name.parse::<u32>().is_ok() || CHILD_GROUPS.contains(&&*name))
+        && entry.path().join(MARKER).exists()
 }
 
 /// Everything but the marker.
@@ -210,7 +213,7 @@ fn with_last_ports(mut kept: Vec<Port>, wishes: &[Option<u16>]) -> Result<Vec<Po
 fn clean(directory: &Path) -> std::io::Result<()> {
     for entry in contents(directory)? {
         let (path, is_directory) = (entry.path(), entry.file_type()?.is_dir());
-        if is_directory && path.join(MARKER).exists() {
+        if is_directory && is_child_group(&entry) {
             dissolve(&path)?;
         } else if is_own(&entry.file_name().to_string_lossy()) {
             if is_directory { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) }?;
@@ -219,13 +222,10 @@ fn clean(directory: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// The same, and the directory too if it is empty then. Otherwise the marker stays, so that the
-/// next run can use it again.
+/// The same, and gives the directory up: what is left in it keeps the next run out.
 fn dissolve(directory: &Path) -> std::io::Result<()> {
     clean(directory)?;
-    if contents(directory)?.is_empty() {
-        remove(directory);
-    }
+    remove(directory);
     Ok(())
 }
 
