@@ -219,3 +219,20 @@ async fn leadership_is_handed_over_on_request_and_writers_go_on() {
     group.check().await;
     group.end().await;
 }
+
+/// Tests compare two witnesses to show that nothing was written between them.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_witness_of_a_group_does_not_lag_with_its_followers() {
+    let group = Group::start(3).await;
+    for round in 0..100 {
+        // Many at once, so that followers still apply when the leader has answered.
+        let names: Vec<String> = (0..300).map(|number| format!("c{round}-{number}")).collect();
+        let before = group.witness().await;
+        group.watch(&names.iter().map(String::as_str).collect::<Vec<_>>()).await;
+        let acknowledged = group.witness().await;
+        assert_ne!(acknowledged, before, "round {round}");
+        group.check().await;
+        assert_eq!(group.witness().await, acknowledged, "round {round}: catching up is no write");
+    }
+    group.end().await;
+}

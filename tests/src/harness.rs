@@ -322,8 +322,14 @@ impl Group {
 
     /// What changes with every accepted command, whoever gave it, and with nothing else.
     pub async fn witness(&self) -> Bytes {
-        let asked = self.operator.get_witness(v1::GetWitnessRequest { index: 0 }).await.unwrap();
-        asked.witnesses[0].witness.clone()
+        // Index 0 asks for what the slowest member has applied, which may lack acknowledged writes.
+        let leader = self.pinned(self.leader().await);
+        let linearizable = leader.get_settings(v1::GetSettingsRequest::default()).await.unwrap();
+        let v1::ReadHeader { member, index, .. } = linearizable.header.unwrap();
+        let asked = leader.get_witness(v1::GetWitnessRequest { index }).await.unwrap();
+        let own = asked.witnesses.into_iter().find(|each| each.member == member).unwrap();
+        assert!(!own.witness.is_empty(), "member {member} has no witness at index {index}");
+        own.witness
     }
 
     /// Waits until every running member has applied the same entries, then checks that witnesses
