@@ -230,24 +230,128 @@ fn files_that_appear_during_growth_are_not_deleted_by_the_next_benchmark() {
 
 #[test]
 fn files_that_are_saved_beside_a_group_outlive_it_and_the_next() {
-    let saved = ["notes", "member-1.log.txt", "copy/quorate-group.json", "run-1.log"];
     for line in ["dev --port 0", "dev --port 0 --tls", "bench --spawn", "bench-query"] {
+        let mut saved = vec!["notes", "member-1.log.txt", "copy/quorate-group.json", "run-1.log"];
+        // Other groups use these names.
+        saved.extend(["member-4/LOCK", "worker-99.log", "etcd-1.log", "milvus.yaml"]);
+        saved.extend((!line.ends_with("--tls")).then_some("tls/ca.key"));
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("quorate-bench");
         let mut command = Command::new(quorate());
         command.args(line.split(' ')).arg("--data-dir").arg(&directory);
         let Talker { process: running, .. } = &mut Talker::start(command);
         wait_for("a member", || directory.join("member-3").exists());
-        fs::create_dir(directory.join("copy")).unwrap();
-        for name in saved {
-            fs::write(directory.join(name), "").unwrap();
+        for path in saved.iter().map(|name| directory.join(name)) {
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, "").unwrap();
         }
         kill_process(Pid::from_child(running), Signal::TERM).unwrap();
         assert!(running.wait().unwrap().success(), "{line}");
-        assert_eq!(bench_in(folder.path(), "--spawn --no-load").status.code(), Some(4), "{line}");
+        let next = bench_in(folder.path(), "--spawn --no-load");
         assert!(saved.iter().all(|name| directory.join(name).exists()), "{line}");
         assert_eq!(directory.read_dir().unwrap().count(), saved.len(), "{line}");
+        let is_named = String::from_utf8_lossy(&next.stderr).contains("such as `copy`");
+        assert!(next.status.code() == Some(4) && is_named, "{line}: {next:?}");
     }
+}
+
+/// Starts `dev` in `folder`, and waits until its last worker has been started.
+fn dev(folder: &Path, directory: &str, flags: &[&str]) -> Talker {
+    let mut command = Command::new(quorate());
+    command.current_dir(folder).args(["dev", "--port=0", "--data-dir", directory]).args(flags);
+    let running = Talker::start(command);
+    wait_for("a worker", || folder.join(directory).join("worker-4.log").exists());
+    running
+}
+
+fn terminate(running: &mut Talker) {
+    kill_process(Pid::from_child(&running.process), Signal::TERM).unwrap();
+    assert!(running.process.wait().unwrap().success());
+}
+
+#[test]
+fn a_running_or_kept_group_outlives_the_group_around_it() {
+    for (name, flags) in [("quorate", &[][..]), ("7", &["--keep"][..])] {
+        let folder = tempfile::tempdir().unwrap();
+        let path = format!("quorate-bench/{name}");
+        let data = folder.path().join(&path).join("member-1");
+        let mut outer = dev(folder.path(), "quorate-bench", &[]);
+        let mut inner = dev(folder.path(), &path, flags);
+        if !flags.is_empty() {
+            terminate(&mut inner);
+        }
+        let marker = folder.path().join("quorate-bench/quorate-group.json");
+        let marked = fs::read(&marker).unwrap();
+        terminate(&mut outer);
+        assert!(data.exists(), "{name}");
+        // As if the outer group had been killed.
+        fs::write(marker, marked).unwrap();
+        let next = bench_in(folder.path(), "--spawn --no-load");
+        assert!(next.status.code() == Some(4) && data.exists(), "{name}: {next:?}");
+        if flags.is_empty() {
+            terminate(&mut inner);
+        }
+    }
+}
+
+#[test]
+fn the_working_directory_and_the_target_of_a_link_are_emptied_but_stay() {
+    let folder = tempfile::tempdir().unwrap();
+    let real = folder.path().join("real");
+    fs::create_dir(&real).unwrap();
+    std::os::unix::fs::symlink(&real, folder.path().join("link")).unwrap();
+    for (from, directory) in [(&*real, "."), (folder.path(), "link"), (folder.path(), "link/")] {
+        terminate(&mut dev(from, directory, &[]));
+        assert_eq!(real.read_dir().expect(directory).count(), 0);
+    }
+}
+
+#[test]
+fn a_kept_group_is_deleted_by_a_run_without_keep_whichever_version_marked_it() {
+    for has_only_ports in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = folder.path().join("quorate-bench");
+        let mut kept = dev(folder.path(), "quorate-bench", &["--keep", "--tls"]);
+        terminate(&mut kept);
+        if has_only_ports {
+            fs::write(directory.join("quorate-group.json"), r#"{"ports":[1]}"#).unwrap();
+        }
+        let next = bench_in(folder.path(), "--spawn --no-load");
+        assert!(next.status.success() && !directory.exists(), "{has_only_ports}: {next:?}");
+    }
+}
+
+#[test]
+fn a_member_that_hangs_during_a_measurement_fails_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let notes = "[ $1 = serve ] && echo $$ \"$@\" >>members";
+    let script = format!("{notes}\nexec '{}' \"$@\"", quorate().display());
+    write_script(&folder.path().join("member"), &script);
+    let ended = std::thread::scope(|scope| {
+        let line = "--spawn --program ./member --kind writes --clients 2 --duration 4s";
+        let running = scope.spawn(|| bench_in(folder.path(), line));
+        signal_during_measurement(folder.path(), "member-3", Signal::STOP);
+        running.join().unwrap()
+    });
+    let is_named = String::from_utf8_lossy(&ended.stderr).contains("member 3 to answer");
+    assert!(!ended.status.success() && ended.stdout.is_empty() && is_named, "{ended:?}");
+    assert!(folder.path().join("quorate-bench/member-3.log").exists());
+}
+
+/// Finds the victim in the file `members`: a process id and its arguments on each line.
+fn signal_during_measurement(folder: &Path, victim: &str, signal: Signal) {
+    let members = || fs::read_to_string(folder.join("members")).unwrap_or_default();
+    wait_for(victim, || members().contains(victim));
+    let members = members();
+    let mut words = members.split(' ').skip_while(|word| *word != "--client-listen");
+    let list = ["node", "list", "--coordinators", words.nth(1).unwrap()];
+    wait_for("the measurement to begin", || {
+        let nodes = Command::new(quorate()).args(list).output().unwrap().stdout;
+        String::from_utf8_lossy(&nodes).contains("bench-")
+    });
+    let line = members.lines().find(|line| line.contains(victim)).unwrap();
+    let pid = Pid::from_raw(line.split(' ').next().unwrap().parse().unwrap()).unwrap();
+    kill_process(pid, signal).unwrap();
 }
 
 #[test]
@@ -324,18 +428,7 @@ fn a_member_that_dies_during_a_measurement_fails_it() {
             let line = format!("--spawn --program ./member {mode}");
             let directory = folder.path();
             let running = scope.spawn(move || bench_in(directory, &line));
-            let members = || fs::read_to_string(directory.join("members")).unwrap_or_default();
-            wait_for(victim, || members().contains(victim));
-            let members = members();
-            let mut words = members.split(' ').skip_while(|word| *word != "--client-listen");
-            let list = ["node", "list", "--coordinators", words.nth(1).unwrap()];
-            wait_for("the measurement to begin", || {
-                let nodes = Command::new(quorate()).args(list).output().unwrap().stdout;
-                String::from_utf8_lossy(&nodes).contains("bench-")
-            });
-            let line = members.lines().find(|line| line.contains(victim)).unwrap();
-            let pid = Pid::from_raw(line.split(' ').next().unwrap().parse().unwrap()).unwrap();
-            kill_process(pid, Signal::KILL).unwrap();
+            signal_during_measurement(directory, victim, Signal::KILL);
             running.join().unwrap()
         });
         assert!(ended.status.code() == Some(1) && ended.stdout.is_empty(), "{mode}: {ended:?}");

@@ -299,9 +299,7 @@ async fn on_spawned(arguments: &Bench, global: &Global, output: &Output) -> Resu
         drop(progress);
         let addresses = group.endpoints()?;
         let measured = measure(arguments, Some(&mut group), &addresses, global, output).await;
-        // Two members answer too, and faster than three.
-        group.check()?;
-        output.show(&measured?, report::text)
+        output.show(&group.confirm(measured).await?, report::text)
     };
     until_interrupted(Box::pin(measurement), output).await
 }
@@ -377,7 +375,7 @@ async fn grow(arguments: &Bench, global: &Global, output: &Output) -> Result<(),
         let nodes = arguments.growth_nodes;
         let measured = growth::run(*channels, nodes, &addresses, &group.operator, &progress).await;
         drop(progress);
-        let measured = group.check().and(measured);
+        let measured = group.confirm(measured).await;
         group.discard().await;
         report.growth.push(measured.inspect_err(|_| output.note(&format!("failed at {what}")))?);
     }

@@ -50,7 +50,8 @@ const CLEANER: [&str; 4] = ["--cleaner", "dev", "--clean-time", "5ms"];
 #[derive(Debug, Args)]
 pub struct Dev {
     /// Directory for the data and logs of all processes. What an earlier run left there is deleted;
-    /// it is kept after a failure.
+    /// it is kept after a failure. Files that you save beside the group's stay, and the next run
+    /// then refuses the directory.
     #[arg(long, default_value = "quorate-dev", value_name = "DIR")]
     data_dir: PathBuf,
     /// Keep what is in the directory, and do not remove it at the end.

@@ -2,6 +2,7 @@
 //! each this binary again. Used by `dev` and `bench --spawn`; what they do with it is theirs.
 
 mod home;
+mod marker;
 mod ports;
 mod process;
 mod secrets;
@@ -18,7 +19,7 @@ use client::{Endpoints, Operator};
 use console::{Code, Failure, Global, connect_to};
 use tokio::time::{Instant, sleep};
 
-pub(crate) use home::{Home, MILVUS_CONFIG, Parent};
+pub(crate) use home::{Home, Parent};
 pub(crate) use process::Process;
 pub(crate) use secrets::Secrets;
 
@@ -92,7 +93,7 @@ impl Group {
         for (wish, service) in wishes.iter_mut().skip(PORTS_EACH).zip(services) {
             *wish = service.port;
         }
-        let home = Home::take(directory, keep, &wishes)?;
+        let mut home = Home::take(directory, keep, &wishes)?;
         let local = |port: &u16| format!("127.0.0.1:{port}");
         let members: Vec<Vec<String>> = home
             .ports()
@@ -101,8 +102,7 @@ impl Group {
             .collect();
         let clients: Vec<String> =
             members.iter().filter_map(|addresses| addresses.first().cloned()).collect();
-        let secrets =
-            global.spawns_with_tls.then(|| Secrets::make(home.directory())).transpose()?;
+        let secrets = global.spawns_with_tls.then(|| Secrets::make(&mut home)).transpose()?;
         // The files that the flags name are those of some other group.
         let connect = |pick: fn(&Secrets) -> Result<client::Credentials, Failure>| {
             let files = secrets.as_ref().map(pick).transpose()?.unwrap_or_default().into();
@@ -114,14 +114,8 @@ impl Group {
             let flags = services.iter().map(|service| service.flag);
             let told = flags.zip(addresses.iter().skip(PORTS_EACH).map(String::as_str));
             let extra: Vec<(&str, &str)> = extra.iter().copied().chain(told).collect();
-            let mut one = coordinator(
-                member,
-                &addresses,
-                home.directory(),
-                &extra,
-                secrets.as_ref(),
-                &founder,
-            )?;
+            let mut one =
+                coordinator(member, &addresses, &mut home, &extra, secrets.as_ref(), &founder)?;
             if let Some(program) = &global.spawned_program {
                 one.process = one.process.of_program(program);
             }
@@ -141,6 +135,11 @@ impl Group {
 
     pub(crate) fn keep_directory(&mut self) {
         self.home.keep();
+    }
+
+    /// See [`Home::reserve`].
+    pub(crate) fn reserve(&mut self, name: &str) -> Result<PathBuf, Failure> {
+        self.home.reserve(name)
     }
 
     /// From the moment that it sees an import, the directory is no longer deleted.
@@ -192,7 +191,7 @@ impl Group {
         arguments.push(self.addresses().join(",").into());
         arguments.extend(extra.iter().map(OsString::from));
         arguments.extend(self.secrets.iter().flat_map(Secrets::worker_flags));
-        let mut worker = Process::new(name, self.home.directory(), arguments);
+        let mut worker = Process::new(name, &mut self.home, arguments)?;
         worker.start()?;
         self.workers.push(worker);
         Ok(())
@@ -277,12 +276,28 @@ impl Group {
         checked.inspect_err(|_| self.home.keep())
     }
 
-    /// Stops the group; after a failure its directory stays, and the failure says so.
-    pub(crate) async fn end<T>(mut self, mut ended: Result<T, Failure>) -> Result<T, Failure> {
-        if let Err(Failure::Because(_, reason)) = &mut ended {
+    /// Passes a measurement on unless a member has exited or hangs: two are faster than three.
+    pub(crate) async fn confirm<T>(&mut self, measured: Result<T, Failure>) -> Result<T, Failure> {
+        // A member that has exited explains whatever else failed.
+        self.check()?;
+        let measured = measured?;
+        match self.statuses().await {
+            Ok(_) => Ok(measured),
+            Err(failure) => Err(self.keep_logs(failure)),
+        }
+    }
+
+    fn keep_logs(&mut self, mut failure: Failure) -> Failure {
+        if let Failure::Because(_, reason) = &mut failure {
             self.home.keep();
             *reason = format!("{reason}; logs are kept in {}", self.home.directory().display());
         }
+        failure
+    }
+
+    /// Stops the group; after a failure its directory stays, and the failure says so.
+    pub(crate) async fn end<T>(mut self, ended: Result<T, Failure>) -> Result<T, Failure> {
+        let ended = ended.map_err(|failure| self.keep_logs(failure));
         // A leader that stops together with its followers can try for seconds to hand over.
         if self.home.is_kept() {
             self.stop().await;
@@ -321,23 +336,28 @@ impl Group {
         None
     }
 
-    async fn begin(&mut self, founder: &Operator) -> Result<(), Failure> {
-        for coordinator in &mut self.coordinators {
-            coordinator.process.start()?;
-        }
-        let mut founded = false;
-        let until = Instant::now() + PATIENCE;
-        for member in 1..=u64::from(MEMBERS) {
+    /// Waits until every member has answered.
+    async fn statuses(&mut self) -> Result<Vec<GetStatusResponse>, Failure> {
+        let (mut statuses, until) = (Vec::new(), Instant::now() + PATIENCE);
+        for member in self.members() {
             loop {
                 if let Some(status) = self.status_of(member).await {
-                    founded |= !status.header.unwrap_or_default().cluster_id.is_empty();
+                    statuses.push(status);
                     break;
                 }
                 self.check()?;
                 wait(until, &format!("member {member} to answer")).await?;
             }
         }
-        if !founded {
+        Ok(statuses)
+    }
+
+    async fn begin(&mut self, founder: &Operator) -> Result<(), Failure> {
+        for coordinator in &mut self.coordinators {
+            coordinator.process.start()?;
+        }
+        let mut headers = self.statuses().await?.into_iter().filter_map(|status| status.header);
+        if headers.all(|header| header.cluster_id.is_empty()) {
             self.bootstrap(founder).await?;
         }
         self.leader().await?;
@@ -385,7 +405,7 @@ pub(crate) async fn wait(until: Instant, what: &str) -> Result<(), Failure> {
 fn coordinator(
     member: u64,
     addresses: &[String],
-    directory: &Path,
+    home: &mut Home,
     extra: &[(&str, &str)],
     secrets: Option<&Secrets>,
     operator: &Operator,
@@ -393,7 +413,7 @@ fn coordinator(
     let [client, peer, http, services @ ..] = addresses else {
         return Err(Failure::failed(format!("member {member} has too few ports")));
     };
-    let data = directory.join(format!("member-{member}"));
+    let data = home.reserve(&format!("member-{member}"))?;
     let mut arguments: Vec<OsString> = vec!["serve".into(), "--stop-with-stdin".into()];
     let mut flag = |name: &str, value: OsString| arguments.extend([name.into(), value]);
     flag("--member", member.to_string().into());
@@ -412,7 +432,7 @@ fn coordinator(
         http_address: http.clone(),
         services: services.to_vec(),
         data_dir: data,
-        process: Process::new(&format!("member-{member}"), directory, arguments),
+        process: Process::new(&format!("member-{member}"), home, arguments)?,
         operator: operator.pinned(client)?,
     })
 }

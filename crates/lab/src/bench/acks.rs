@@ -88,7 +88,7 @@ pub(super) async fn on_fresh_groups(
     let mut total = Total { tally: Tally::new()?, took: Duration::ZERO };
     let channels = usize::try_from(shape.clients * shape.batch * REPORTS).unwrap_or(CHANNELS);
     while total.took < shape.duration {
-        let group = super::spawn(directory, global).await?;
+        let mut group = super::spawn(directory, global).await?;
         let measured = async {
             set_ttl(&group.operator, LONG_TTL_MS).await?;
             let mut sessions = open(&group.operator, shape).await?;
@@ -99,6 +99,7 @@ pub(super) async fn on_fresh_groups(
             Ok::<(), Failure>(())
         };
         let measured = measured.await;
+        let measured = group.confirm(measured).await;
         group.discard().await;
         measured?;
     }

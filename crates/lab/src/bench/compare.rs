@@ -129,6 +129,7 @@ impl Contest<'_> {
         let mut on = async |side| {
             self.start(side).await?;
             let found = measure(self, &self.running[0]).await?;
+            self.running[0].confirm().await?;
             self.stop().await.map(|()| found)
         };
         Ok(match round % 2 {

@@ -36,8 +36,9 @@ pub(super) async fn run(bench: &Bench, global: &Global, output: &Output) -> Resu
     let mut secured = secured.inspect_err(|_| plain.keep_directory())?;
     let costs = compare(bench, [&secured, &plain], output).await;
     secured.check().inspect_err(|_| plain.keep_directory())?;
-    plain.check()?;
-    output.show(&costs?, |costs| {
+    let costs = plain.confirm(costs).await?;
+    let costs = secured.confirm(Ok(costs)).await.inspect_err(|_| plain.keep_directory())?;
+    output.show(&costs, |costs| {
         let mut table = table(["what", "clients", "TLS and token", "plain", "ratio", "errors"]);
         table.add_rows(costs.iter().map(Cost::row)).to_string()
     })

@@ -6,8 +6,9 @@ use std::path::Path;
 use console::{Failure, Global, Output, Progress, stop};
 
 use super::show;
-use crate::group::{Group, MILVUS_CONFIG, Service};
+use crate::group::{Group, Service};
 
+const CONFIG: &str = "milvus.yaml";
 /// Not the port of Milvus' own query coordinator, which may run beside as a standby.
 const SERVICES: [Service; 2] = [
     Service { flag: "--etcd-listen", port: Some(2_379) },
@@ -43,7 +44,8 @@ async fn serve(directory: &Path, group: &mut Group, output: &Output) -> Result<(
         Err(error) if error.reason() != Some("LEVEL_TOO_LOW") => return Err(error.into()),
         Ok(_) | Err(_) => {}
     }
-    let path = directory.join(MILVUS_CONFIG);
+    group.reserve(CONFIG)?;
+    let path = directory.join(CONFIG);
     let text = configuration(group);
     std::fs::write(&path, &text)
         .map_err(|error| Failure::failed(format!("{}: {error}", path.display())))?;

@@ -2,23 +2,17 @@
 //! unless it is to be kept. Remembers the ports, which are part of the membership.
 
 use std::fs::{DirEntry, File, OpenOptions};
-use std::io::{Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use console::{Code, Failure};
 use rustix::fs::{FlockOperation, flock};
-use serde::{Deserialize, Serialize};
 
+use super::marker::{Marker, NAME as MARKER};
 use super::ports::{self, Port};
 use super::{MEMBERS, PORTS_EACH};
 
-const MARKER: &str = "quorate-group.json";
 /// This file says that an etcd was imported. The group may be all that is left of it.
 pub(crate) const IMPORTED: &str = "imported";
-pub(crate) const MILVUS_CONFIG: &str = "milvus.yaml";
-pub(super) const TLS: &str = "tls";
-/// Each has a numbered log, and some a numbered directory.
-const PROCESSES: [&str; 4] = ["member", "worker", "query", "etcd"];
 /// Groups that a benchmark starts within its directory, besides the numbered ones.
 const CHILD_GROUPS: [&str; 4] = ["quorate", "etcd", "acks", "secured"];
 
@@ -27,15 +21,12 @@ const CHILD_GROUPS: [&str; 4] = ["quorate", "etcd", "acks", "secured"];
 #[derive(Debug)]
 pub(crate) struct Home {
     directory: PathBuf,
-    _lock: File,
+    /// It is emptied but not removed: a shell is in it, or a link leads to it.
+    stays: bool,
+    lock: File,
+    marker: Marker,
     keep: bool,
-    ports: Vec<u16>,
     _claims: Vec<Port>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Marker {
-    ports: Vec<u16>,
 }
 
 impl Home {
@@ -48,21 +39,19 @@ impl Home {
     ) -> Result<Self, Failure> {
         let broken = |error| unusable(directory, &error);
         std::fs::create_dir_all(directory).map_err(broken)?;
+        let is_link = directory.components().as_path().is_symlink();
         let directory = directory.canonicalize().map_err(broken)?;
-        let foreign = || {
-            let reason = format!(
-                "directory {} holds something else: give another one with --data-dir",
-                directory.display()
-            );
-            Failure::new(Code::Conflict, reason)
-        };
-        let marker = lock(&directory, FlockOperation::NonBlockingLockExclusive)?;
-        let (mut marker, mut text) = (marker.ok_or_else(foreign)?, String::new());
-        marker.read_to_string(&mut text).map_err(broken)?;
-        if text.is_empty() && !contents(&directory).map_err(broken)?.iter().all(is_child_group) {
-            return Err(foreign());
+        let stays = is_link || std::env::current_dir().is_ok_and(|here| here == directory);
+        let lock = lock(&directory, FlockOperation::NonBlockingLockExclusive)?;
+        let mut found = contents(&directory).map_err(broken)?;
+        let Some(lock) = lock else { return Err(foreign(&directory, &found)) };
+        let is_unmarked = lock.metadata().map_err(broken)?.len() == 0;
+        if is_unmarked && !found.iter().all(is_child_group) {
+            found.retain(|entry| !is_child_group(entry));
+            return Err(foreign(&directory, &found));
         }
-        let known = serde_json::from_str::<Marker>(&text).ok().filter(|_| keep);
+        let before = Marker::read(&lock).map_err(broken)?;
+        let known = before.as_ref().filter(|_| keep);
         let all = |each| each * usize::from(MEMBERS);
         let claims = match known {
             Some(marker) if marker.ports.len() == wishes.len() => claim_again(&marker.ports)?,
@@ -80,15 +69,33 @@ impl Home {
                 return Err(Failure::new(Code::Conflict, reason));
             }
             _ => {
-                clean(&directory).map_err(broken)?;
+                // A benchmark would take their directories for its own groups.
+                found.retain(|entry| is_child_group(entry) && abandoned(entry).is_none());
+                if !found.is_empty() {
+                    return Err(foreign(&directory, &found));
+                }
+                clean(&directory, before.as_ref().unwrap_or(&Marker::default())).map_err(broken)?;
                 ports::free(wishes)?
             }
         };
-        let ports: Vec<u16> = claims.iter().map(|port| port.number).collect();
-        let text = serde_json::to_string(&Marker { ports: ports.clone() }).unwrap_or_default();
-        marker.set_len(0).and_then(|()| marker.rewind()).map_err(broken)?;
-        marker.write_all(text.as_bytes()).map_err(broken)?;
-        Ok(Self { directory, _lock: marker, keep, ports, _claims: claims })
+        let before = before.unwrap_or_default();
+        let left = contents(&directory).map_err(broken)?;
+        let written = Some(left.iter().map(name).filter(|name| before.owns(name)).collect());
+        let ports = claims.iter().map(|port| port.number).collect();
+        let marker = Marker { ports, keep, written };
+        marker.write(&lock).map_err(broken)?;
+        Ok(Self { directory, stays, lock, marker, keep, _claims: claims })
+    }
+
+    /// The path of a file or directory that the group is about to create. That is deleted with the
+    /// group, unless it is there already and so is the user's.
+    pub(crate) fn reserve(&mut self, name: &str) -> Result<PathBuf, Failure> {
+        let path = self.directory.join(name);
+        if path.symlink_metadata().is_err() {
+            self.marker.written.get_or_insert_default().insert(name.to_owned());
+            self.marker.write(&self.lock).map_err(|error| unusable(&self.directory, &error))?;
+        }
+        Ok(path)
     }
 
     pub(crate) fn directory(&self) -> &Path {
@@ -96,7 +103,7 @@ impl Home {
     }
 
     pub(crate) fn ports(&self) -> &[u16] {
-        &self.ports
+        &self.marker.ports
     }
 
     /// Something failed: logs and data are needed to find out why.
@@ -111,9 +118,15 @@ impl Home {
 
 impl Drop for Home {
     fn drop(&mut self) {
-        if !self.is_kept() {
-            // What cannot be deleted is taken over by the next run: it is still marked as ours.
-            let _left = dissolve(&self.directory);
+        // What cannot be deleted is taken over by the next run: it is still marked as ours.
+        if self.is_kept() || clean(&self.directory, &self.marker).is_err() {
+            return;
+        }
+        // Without the marker, a user's files keep the next run out.
+        if self.stays {
+            let _left = std::fs::remove_file(self.directory.join(MARKER));
+        } else {
+            remove(&self.directory);
         }
     }
 }
@@ -148,7 +161,7 @@ impl Drop for Parent {
 }
 
 fn is_child_group(entry: &DirEntry) -> bool {
-    let name = entry.file_name().to_string_lossy().into_owned();
+    let name = name(entry);
     (name.parse::<u32>().is_ok() || CHILD_GROUPS.contains(&&*name))
         && entry.path().join(MARKER).exists()
 }
@@ -209,29 +222,42 @@ fn with_last_ports(mut kept: Vec<Port>, wishes: &[Option<u16>]) -> Result<Vec<Po
     Ok(kept)
 }
 
-/// Deletes what groups have written. Whatever a user has saved there stays.
-fn clean(directory: &Path) -> std::io::Result<()> {
+/// Deletes what groups have created. Whatever a user has saved beside that stays.
+fn clean(directory: &Path, marker: &Marker) -> std::io::Result<()> {
     for entry in contents(directory)? {
         let (path, is_directory) = (entry.path(), entry.file_type()?.is_dir());
-        if is_directory && is_child_group(&entry) {
-            dissolve(&path)?;
-        } else if is_own(&entry.file_name().to_string_lossy()) {
+        if let Some((_lock, child)) = abandoned(&entry) {
+            clean(&path, &child)?;
+            remove(&path);
+        } else if marker.owns(&name(&entry)) {
             if is_directory { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) }?;
         }
     }
     Ok(())
 }
 
-/// The same, and gives the directory up: what is left in it keeps the next run out.
-fn dissolve(directory: &Path) -> std::io::Result<()> {
-    clean(directory)?;
-    remove(directory);
-    Ok(())
+/// Locks a child group that does not run and that nobody has asked to keep.
+fn abandoned(entry: &DirEntry) -> Option<(File, Marker)> {
+    let is_directory = entry.file_type().is_ok_and(|it| it.is_dir());
+    if !is_directory || !is_child_group(entry) || entry.path().join(IMPORTED).exists() {
+        return None;
+    }
+    let lock = File::open(entry.path().join(MARKER)).ok()?;
+    flock(&lock, FlockOperation::NonBlockingLockExclusive).ok()?;
+    let marker = Marker::read(&lock).ok()?.unwrap_or_default();
+    (!marker.keep).then_some((lock, marker))
 }
 
-fn is_own(name: &str) -> bool {
-    let process = name.strip_suffix(".log").unwrap_or(name).split_once('-');
-    let is_process = process
-        .is_some_and(|(kind, number)| PROCESSES.contains(&kind) && number.parse::<u32>().is_ok());
-    is_process || [IMPORTED, MILVUS_CONFIG, TLS].contains(&name)
+fn name(entry: &DirEntry) -> String {
+    entry.file_name().to_string_lossy().into_owned()
+}
+
+fn foreign(directory: &Path, found: &[DirEntry]) -> Failure {
+    let example = found.iter().map(name).min().map(|name| format!(", such as `{name}`"));
+    let reason = format!(
+        "directory {} holds something else{}: move that, or give another one with --data-dir",
+        directory.display(),
+        example.unwrap_or_default()
+    );
+    Failure::new(Code::Conflict, reason)
 }

@@ -12,6 +12,8 @@ use rustix::io::retry_on_intr;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tokio::process::{Child, Command};
 
+use super::Home;
+
 /// Becomes another program, and watches standard input on its behalf: when that closes, the child's
 /// own process group is killed.
 const WATCH_INPUT: &str = r#"exec 3<&0; (read -r _ <&3; kill -KILL 0) & exec "$0" "$@""#;
@@ -28,10 +30,14 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Not started yet. Its output goes to `DIR/NAME.log`.
-    pub(crate) fn new(name: &str, directory: &Path, arguments: Vec<OsString>) -> Self {
-        let log = directory.join(format!("{name}.log"));
-        Self { name: name.to_owned(), program: None, arguments, log, child: None }
+    /// Not started yet. Its output goes to `NAME.log` in `home`.
+    pub(crate) fn new(
+        name: &str,
+        home: &mut Home,
+        arguments: Vec<OsString>,
+    ) -> Result<Self, Failure> {
+        let log = home.reserve(&format!("{name}.log"))?;
+        Ok(Self { name: name.to_owned(), program: None, arguments, log, child: None })
     }
 
     /// The same with another program.

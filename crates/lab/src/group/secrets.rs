@@ -10,8 +10,7 @@ use console::Failure;
 use console::authority::{Authority, YEAR, write};
 use tokio::time::Instant;
 
-use super::home::TLS;
-use super::{PATIENCE, wait};
+use super::{Home, PATIENCE, wait};
 
 const MEMBER: &str = "member";
 const ADMIN: &str = "admin";
@@ -24,8 +23,8 @@ pub(crate) struct Secrets(Authority);
 
 impl Secrets {
     /// Makes them in the directory of the group, unless a kept group has them.
-    pub(super) fn make(directory: &Path) -> Result<Self, Failure> {
-        let made = Self(Authority(directory.join(TLS)));
+    pub(super) fn make(home: &mut Home) -> Result<Self, Failure> {
+        let made = Self(Authority(home.reserve("tls")?));
         if !made.0.ca_file().exists() {
             made.0.create(YEAR * 10)?;
         }

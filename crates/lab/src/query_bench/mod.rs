@@ -74,8 +74,7 @@ pub async fn run(arguments: QueryBench, global: &Global, output: &Output) -> Res
             Group::found_with(directory, false, &SERVE_FLAGS, services, 0, global).await?;
         drop(progress);
         let report = scale::run(&arguments, &mut group, output).await;
-        group.check()?;
-        output.show(&report?, text)
+        output.show(&group.confirm(report).await?, text)
     });
     if !arguments.hold {
         return until_interrupted(measurement, output).await;

@@ -72,6 +72,14 @@ impl Store {
         }
     }
 
+    /// Fails if a member has exited, or if one of Quorate's hangs.
+    pub(super) async fn confirm(&mut self) -> Result<(), Failure> {
+        match self {
+            Self::Quorate(group) => group.confirm(Ok(())).await,
+            Self::Etcd(cluster) => cluster.check(),
+        }
+    }
+
     /// Fails if a member had exited before: the figures would be those of two.
     pub(super) async fn stop(self) -> Result<(), Failure> {
         match self {

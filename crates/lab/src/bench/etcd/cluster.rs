@@ -37,7 +37,7 @@ impl Cluster {
     /// Takes the directory and ports; nothing runs yet.
     pub(in crate::bench) fn new(program: &Path, directory: &Path) -> Result<Self, Failure> {
         let members = usize::from(MEMBERS);
-        let home = Home::take(directory, false, &vec![None; 2 * members])?;
+        let mut home = Home::take(directory, false, &vec![None; 2 * members])?;
         let mut addresses: Vec<String> =
             home.ports().iter().map(|port| format!("127.0.0.1:{port}")).collect();
         let peers = addresses.split_off(members);
@@ -54,12 +54,12 @@ impl Cluster {
                 format!("--initial-cluster={all}"),
                 format!("--auto-compaction-retention={KEPT_REVISIONS}"),
             ];
-            let mut arguments = vec!["--data-dir".into(), home.directory().join(&name).into()];
+            let mut arguments = vec!["--data-dir".into(), home.reserve(&name)?.into()];
             arguments.extend(own.map(OsString::from));
             arguments.extend(FLAGS.map(OsString::from));
-            Process::new(&name, home.directory(), arguments).of_program(program)
+            Ok(Process::new(&name, &mut home, arguments)?.of_program(program))
         });
-        let processes = processes.collect();
+        let processes = processes.collect::<Result<_, Failure>>()?;
         let addresses =
             client::Endpoints::from_addresses(addresses).map_err(client::Error::from)?;
         Ok(Self { addresses, processes, home })
