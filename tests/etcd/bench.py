@@ -3,6 +3,9 @@
 import argparse
 import json
 import os
+import signal
+import subprocess
+import time
 from pathlib import Path
 
 from lab.moving.servers import tool
@@ -45,3 +48,24 @@ def run(options: argparse.Namespace, _: Processes, data: Path, found: dict[str, 
             require(len(report["quiet"][store]["coordinators"]) == 3, f"{store} lacks idle costs")
             idle, full = (report[it][store]["peak_bytes"] for it in ("idle", "memory"))
             require(full - idle > KEYS * RECORD_BYTES, f"{store} grew from {idle} to {full} bytes")
+    if options.all:
+        fails_with_a_hung_member(program, folder)
+
+
+def fails_with_a_hung_member(program: str, folder: Path) -> None:
+    flags = "bench --spawn --rows puts-1 --rounds 1 --round-duration 2s --warm-up 0s"
+    script, pid = folder.with_name("member"), folder.with_name("member.pid")
+    note = 'case "$*" in *"--member 3 "*) echo $$ >"$0.pid"; esac'
+    script.write_text(f'#!/bin/sh\n{note}\nexec "$LAB_QUORATE" "$@"\n')
+    script.chmod(0o755)
+    command = [program, *flags.split(), "--data-dir", str(folder), "--program", str(script)]
+    command += ["--against-etcd", str(ETCD)]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as bench:
+        # etcd is started when Quorate's group is ready.
+        while not (folder / "etcd/etcd-1.log").exists():
+            require(bench.poll() is None, "it exited before etcd was started")
+            time.sleep(0.01)
+        os.kill(int(pid.read_text()), signal.SIGSTOP)
+        said = bench.communicate()[1]
+    require(bench.returncode != 0 and "member 3 to answer" in said, f"it says: {said}")
+    require((folder / "quorate/member-3.log").exists(), "the hung member's log is deleted")

@@ -9,6 +9,7 @@ mod bad_input;
 mod bench;
 mod certificates;
 mod cleaners;
+mod cleanup;
 mod clocks;
 mod cluster;
 mod damaged;

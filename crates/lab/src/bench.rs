@@ -364,10 +364,10 @@ async fn spawn(directory: &Path, global: &Global) -> Result<Group, Failure> {
 
 /// One fresh group for each size: what one leaves behind is not to be measured with the next.
 async fn grow(arguments: &Bench, global: &Global, output: &Output) -> Result<(), Failure> {
-    let _parent = Parent::take(&arguments.data_dir)?;
+    let parent = Parent::take(&arguments.data_dir)?;
     let mut report = Report::new(true);
     for channels in &arguments.growth {
-        let directory = arguments.data_dir.join(channels.to_string());
+        let directory = parent.child(channels.to_string())?;
         let mut group = Group::found(&directory, false, &SERVE_FLAGS, global).await?;
         let what = format!("{channels} channels on {} workers", arguments.growth_nodes);
         let progress = Progress::bar(output, &what, u64::from(*channels));

@@ -120,6 +120,14 @@ impl Contest<'_> {
         ended
     }
 
+    /// Stops the stores. A member that hangs voids what was measured, or explains its failure.
+    async fn finish<T>(&mut self, measured: Result<T, Failure>) -> Result<T, Failure> {
+        for store in &mut self.running {
+            store.confirm().await?;
+        }
+        self.stop().await.and(measured)
+    }
+
     /// Measures once on a fresh group of each, while the other does not run.
     async fn alone<T>(
         &mut self,
@@ -128,9 +136,8 @@ impl Contest<'_> {
     ) -> Result<Pair<T>, Failure> {
         let mut on = async |side| {
             self.start(side).await?;
-            let found = measure(self, &self.running[0]).await?;
-            self.running[0].confirm().await?;
-            self.stop().await.map(|()| found)
+            let found = measure(self, &self.running[0]).await;
+            self.finish(found).await
         };
         Ok(match round % 2 {
             1 => Pair { quorate: on(Side::Quorate).await?, etcd: on(Side::Etcd).await? },
@@ -158,9 +165,14 @@ impl Contest<'_> {
     }
 
     async fn rounds(&mut self, loads: &[Load]) -> Result<Vec<Ratio>, Failure> {
-        let progress = Progress::bar(self.output, "rounds", u64::from(self.arguments.rounds));
         self.start(Side::Quorate).await?;
         self.start(Side::Etcd).await?;
+        let ratios = self.turns(loads).await;
+        self.finish(ratios).await
+    }
+
+    async fn turns(&self, loads: &[Load]) -> Result<Vec<Ratio>, Failure> {
+        let progress = Progress::bar(self.output, "rounds", u64::from(self.arguments.rounds));
         let (ours, theirs) = (&self.running[0], &self.running[1]);
         tokio::join!(ours.rest(), theirs.rest());
         let mut lines: Vec<_> = loads.iter().map(|load| (*load, Vec::new())).collect();
@@ -176,7 +188,6 @@ impl Contest<'_> {
             }
             progress.set(u64::from(number));
         }
-        self.stop().await?;
         Ok(lines.into_iter().filter_map(|(load, rounds)| Ratio::of(load, rounds)).collect())
     }
 

@@ -44,11 +44,11 @@ impl Home {
         let stays = is_link || std::env::current_dir().is_ok_and(|here| here == directory);
         let lock = lock(&directory, FlockOperation::NonBlockingLockExclusive)?;
         let mut found = contents(&directory).map_err(broken)?;
-        let Some(lock) = lock else { return Err(foreign(&directory, &found)) };
+        let Some(lock) = lock else { return Err(foreign(&directory, found.iter().map(name))) };
         let is_unmarked = lock.metadata().map_err(broken)?.len() == 0;
         if is_unmarked && !found.iter().all(is_child_group) {
             found.retain(|entry| !is_child_group(entry));
-            return Err(foreign(&directory, &found));
+            return Err(foreign(&directory, found.iter().map(name)));
         }
         let before = Marker::read(&lock).map_err(broken)?;
         let known = before.as_ref().filter(|_| keep);
@@ -72,7 +72,7 @@ impl Home {
                 // A benchmark would take their directories for its own groups.
                 found.retain(|entry| is_child_group(entry) && abandoned(entry).is_none());
                 if !found.is_empty() {
-                    return Err(foreign(&directory, &found));
+                    return Err(foreign(&directory, found.iter().map(name)));
                 }
                 clean(&directory, before.as_ref().unwrap_or(&Marker::default())).map_err(broken)?;
                 ports::free(wishes)?
@@ -88,10 +88,13 @@ impl Home {
     }
 
     /// The path of a file or directory that the group is about to create. That is deleted with the
-    /// group, unless it is there already and so is the user's.
+    /// group, so a name that the user has taken is refused.
     pub(crate) fn reserve(&mut self, name: &str) -> Result<PathBuf, Failure> {
         let path = self.directory.join(name);
-        if path.symlink_metadata().is_err() {
+        if !self.marker.owns(name) {
+            if path.symlink_metadata().is_ok() {
+                return Err(foreign(&self.directory, Some(name.to_owned())));
+            }
             self.marker.written.get_or_insert_default().insert(name.to_owned());
             self.marker.write(&self.lock).map_err(|error| unusable(&self.directory, &error))?;
         }
@@ -145,6 +148,15 @@ impl Parent {
         std::fs::create_dir_all(directory).map_err(|error| unusable(directory, &error))?;
         let lock = lock(directory, FlockOperation::NonBlockingLockShared)?;
         Ok(Self { directory: directory.to_owned(), lock })
+    }
+
+    /// The directory for a group, unless a user has asked to keep the one that is in it.
+    pub(crate) fn child(&self, name: String) -> Result<PathBuf, Failure> {
+        let path = self.directory.join(&name);
+        match File::open(path.join(MARKER)).and_then(|file| Marker::read(&file)) {
+            Ok(Some(marker)) if marker.keep => Err(foreign(&self.directory, Some(name))),
+            Ok(_) | Err(_) => Ok(path),
+        }
     }
 }
 
@@ -252,8 +264,8 @@ fn name(entry: &DirEntry) -> String {
     entry.file_name().to_string_lossy().into_owned()
 }
 
-fn foreign(directory: &Path, found: &[DirEntry]) -> Failure {
-    let example = found.iter().map(name).min().map(|name| format!(", such as `{name}`"));
+fn foreign(directory: &Path, found: impl IntoIterator<Item = String>) -> Failure {
+    let example = found.into_iter().min().map(|name| format!(", such as `{name}`"));
     let reason = format!(
         "directory {} holds something else{}: move that, or give another one with --data-dir",
         directory.display(),

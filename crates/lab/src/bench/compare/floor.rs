@@ -67,13 +67,13 @@ async fn probe<T: Send + 'static>(
 
 /// The cheapest kind: the blocks exist already, so no metadata has to be made durable.
 fn sync_us(directory: &Path) -> io::Result<f64> {
-    let mut file = tempfile::NamedTempFile::new_in(directory)?;
+    let mut file = tempfile::tempfile_in(directory)?;
     (0..SAMPLES).try_for_each(|_| file.write_all(&[0; MESSAGE_BYTES]))?;
-    file.as_file().sync_all()?;
+    file.sync_all()?;
     file.rewind()?;
     median_us(&mut || {
         file.write_all(&[1; MESSAGE_BYTES])?;
-        file.as_file().sync_data()
+        file.sync_data()
     })
 }
 
