@@ -1,5 +1,5 @@
 # For `promtool test rules`. In each case nothing fires at first, and one alert a minute later.
-rule_files: [../../docs/sample/alerts.yaml]
+rule_files: [../../deploy/monitoring/alerts.yaml]
 tests:
   - name: nobody answers
     interval: 1m

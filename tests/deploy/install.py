@@ -1,4 +1,4 @@
-"""Installs what the tests of docs/sample need, into one folder: `install.py FOLDER [--all]`."""
+"""Installs what the tests of deploy/ need, into one folder: `install.py FOLDER [--all]`."""
 
 import shutil
 import sys

@@ -1,4 +1,4 @@
-"""Reads the files of docs/sample."""
+"""Reads the files of deploy/."""
 
 import shlex
 from collections import defaultdict
@@ -9,7 +9,8 @@ from dockerfile_parse import DockerfileParser
 
 from lab.groups import ROOT
 
-SAMPLES = ROOT / "docs/sample"
+SAMPLES = ROOT / "deploy"
+FORMER_SAMPLES = ROOT / "docs/sample"
 Tree = dict[str, Any]
 
 
@@ -34,7 +35,7 @@ def instructions(name: str) -> list[str]:
 
 def unit(name: str) -> dict[str, str]:
     """The settings of a systemd unit; those it lacks are empty, repeated ones are joined."""
-    lines = (SAMPLES / name).read_text().splitlines()
+    lines = (SAMPLES / "systemd" / name).read_text().splitlines()
     settings = defaultdict[str, str](str)
     for key, _, value in (line.partition("=") for line in lines if not line.startswith("#")):
         settings[key] = f"{settings[key]} {value}".strip()

@@ -1,6 +1,7 @@
 """The Helm chart, and the values that point Milvus at it."""
 
 import json
+import subprocess
 from pathlib import Path
 from signal import SIGTERM
 
@@ -13,7 +14,7 @@ from hosts import Site
 from lab.apiserver import ApiServer
 from lab.groups import TOOLS, Quorate
 from programs import run
-from samples import SAMPLES, Tree, by_kind, documented, resources
+from samples import FORMER_SAMPLES, SAMPLES, Tree, by_kind, documented, resources
 
 HELM, CHART = TOOLS / "helm/usr/bin/helm", SAMPLES / "chart"
 PLAIN = "--set=tls.enabled=false"
@@ -53,6 +54,13 @@ def test_dead_nodes_are_revoked_and_the_policy_lets_the_leader_reach_them() -> N
     (container,) = chart["StatefulSet"]["spec"]["template"]["spec"]["containers"]
     assert "--milvus-revoke-dead-nodes" in container["args"]
     assert chart["NetworkPolicy"]["spec"]["policyTypes"] == ["Ingress"]
+
+
+def test_the_released_path_gives_the_same_chart() -> None:
+    flags = ["template", "quorate", "--namespace", NAMESPACE]
+    # Only standard output: Helm notes on the other that it follows a link.
+    manifest = subprocess.check_output([HELM, *flags, FORMER_SAMPLES / "chart"], timeout=60)
+    assert by_kind(manifest.decode()) == rendered()
 
 
 def test_only_an_installation_bootstraps() -> None:

@@ -13,16 +13,17 @@ from hosts import Host, Site, get, succeeded
 from lab.groups import TOOLS
 from lab.processes import Process, wait_for
 from programs import run
-from samples import SAMPLES, documented, instructions
+from samples import FORMER_SAMPLES, SAMPLES, documented, instructions
+
+COMPOSE = TOOLS / "compose/usr/bin/docker-compose"
 
 pytestmark = pytest.mark.slow
 
 
 class Service:
     def __init__(self, site: Site) -> None:
-        file = shutil.copy(SAMPLES / "milvus/compose.yaml", site.folder)
-        compose = TOOLS / "compose/usr/bin/docker-compose"
-        services = json.loads(run(compose, "-f", file, "config", "--format=json"))["services"]
+        file = shutil.copy(SAMPLES / "compose/compose.yaml", site.folder)
+        services = json.loads(run(COMPOSE, "-f", file, "config", "--format=json"))["services"]
         self.spec, self.host = services["etcd"], Host(site, "etcd")
         self.mounts = {it["target"]: Path(it["source"]) for it in self.spec["volumes"]}
         site.publish({"etcd": self.host})
@@ -49,6 +50,15 @@ class Service:
 def stop(process: Process) -> None:
     process.signal(SIGTERM)
     succeeded(process)
+
+
+def test_the_released_path_keeps_its_project_and_volumes() -> None:
+    """If they followed the link, a Milvus that runs from there would restart without its data."""
+    folder = FORMER_SAMPLES / "milvus"
+    project = json.loads(run(COMPOSE, "-f", folder / "compose.yaml", "config", "--format=json"))
+    sources = [Path(volume["source"]) for volume in project["services"]["etcd"]["volumes"]]
+    assert project["name"] == "milvus" and not folder.is_symlink()
+    assert sources == [folder / "volumes/etcd", folder / "quorate-backups"]
 
 
 def test_a_new_milvus_needs_consent_and_outlasts_a_restart(site: Site) -> None:

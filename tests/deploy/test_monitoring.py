@@ -16,7 +16,7 @@ from lab.processes import wait_for
 from programs import ENVIRONMENT, run
 from samples import SAMPLES
 
-ALERTS = SAMPLES / "alerts.yaml"
+ALERTS = SAMPLES / "monitoring/alerts.yaml"
 RULES = {it["alert"]: it["expr"] for it in yaml.safe_load(ALERTS.read_text())["groups"][0]["rules"]}
 PORT = 9090
 
@@ -32,7 +32,7 @@ def until_found(query: str) -> None:
 
 def scrape(site: Site, cluster: Cluster) -> None:
     targets = [f"{pod.host.address}:{pod.port('http')}" for pod in cluster.pods.values()]
-    sample = yaml.safe_load((SAMPLES / "prometheus.yaml").read_text())
+    sample = yaml.safe_load((SAMPLES / "monitoring/prometheus.yaml").read_text())
     (job,) = sample["scrape_configs"]
     job |= {"scrape_interval": "1s", "static_configs": [{"targets": targets}]}
     job["tls_config"]["server_name"] = HOSTS.split(",")[0].replace("*", "quorate-1")
@@ -59,7 +59,7 @@ def test_every_metric_of_alerts_and_dashboard_exists(site: Site) -> None:
     token = site.file("token", cluster.ask("user", "add", "prometheus", "--role", "read"))
     cluster.ask("member", "witness")  # now all know the user; a refusal would raise an alert
     token.rename(site.folder / "prometheus.token")
-    text = (SAMPLES / "dashboard.json").read_text()
+    text = (SAMPLES / "monitoring/dashboard.json").read_text()
     dashboard = json.loads(text.replace("$job", "quorate").replace("$__rate_interval", "1m"))
     targets = [target for panel in dashboard["panels"] for target in panel["targets"]]
     queries = [*RULES.values(), *(target["expr"] for target in targets)]

@@ -13,7 +13,7 @@ from lab.processes import Process, wait_for
 from programs import HOME, run
 from samples import SAMPLES, documented, unit
 
-CONFIGURATION = (SAMPLES / "quorate.toml").read_text()
+CONFIGURATION = (SAMPLES / "systemd/quorate.toml").read_text()
 NAMES = {member: f"quorate-{member}.internal" for member in (1, 2, 3)}
 
 
@@ -69,9 +69,7 @@ class Coordinator:
 def test_systemd_finds_nothing_wrong_with_the_units(tmp_path: Path) -> None:
     units = tmp_path / "etc/systemd/system"
     shutil.copytree(next(HOME.glob("**/system/sysinit.target")).parent, units, symlinks=True)
-    ours = [
-        shutil.copy(it, units) for it in SAMPLES.iterdir() if it.suffix in (".service", ".timer")
-    ]
+    ours = [shutil.copy(it, units) for it in SAMPLES.glob("systemd/*") if it.suffix != ".toml"]
     for program in (tmp_path / PROGRAM.lstrip("/"), tmp_path / "bin/kill"):
         program.parent.mkdir(parents=True)
         program.touch(0o755)

@@ -99,7 +99,7 @@ fn a_start_that_time_may_fix_exits_with_a_code_that_the_sample_unit_restarts() {
     group.says(SERVE, 5, "is not valid before 2200");
     issue(&group, "odd", "certs/ca", |params| params.not_after = date_time_ymd(2001, 1, 1));
     group.says(SERVE, 5, "expired at 2001");
-    let unit = include_str!("../../docs/sample/quorate.service");
+    let unit = include_str!("../../deploy/systemd/quorate.service");
     assert!(unit.contains("\nRestartPreventExitStatus=2 7\n"));
 }
 

@@ -123,7 +123,7 @@ fn every_default_is_allowed_and_the_sample_is_valid() {
     for key in KEYS {
         assert!(key.default.is_empty() || key.accepts(key.default), "{}", key.name);
     }
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/sample/quorate.toml");
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/systemd/quorate.toml");
     let mut layers = Layers::default();
     layers.file(sample.as_ref()).expect("accepted");
     Config::from_layers(&layers).expect("accepted");

@@ -1,0 +1,62 @@
+{{- if .Values.repair.restore }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .Release.Name }}-restore
+spec:
+  backoffLimit: 20
+  template:
+    spec:
+      restartPolicy: OnFailure
+      {{- include "quorate.pod" . | nindent 6 }}
+      containers:
+        - name: restore
+          {{- include "quorate.container" . | nindent 10 }}
+          args:
+            - snapshot
+            - restore
+            - {{ print "/backups/" .Values.repair.restore | quote }}
+            {{- include "quorate.members" . | trim | nindent 12 }}
+          env:
+            {{- include "quorate.domain" . | nindent 12 }}
+            {{- include "quorate.tlsEnv" . | nindent 12 }}
+          volumeMounts:
+            - {name: backups, mountPath: /backups}
+            {{- include "quorate.tlsMount" . | nindent 12 }}
+      volumes:
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ .Release.Name }}-backups}
+        {{- include "quorate.tlsVolume" . | nindent 8 }}
+{{- else if .Values.repair.survivor }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .Release.Name }}-recover
+spec:
+  backoffLimit: 0
+  template:
+    spec:
+      restartPolicy: Never
+      {{- include "quorate.pod" . | nindent 6 }}
+      containers:
+        - name: recover
+          {{- include "quorate.container" . | nindent 10 }}
+          args:
+            - member
+            - recover
+            - --data-dir=/var/lib/quorate/data
+            {{- if .Values.repair.confirmed }}
+            - --yes
+            {{- end }}
+          env:
+            {{- include "quorate.tlsEnv" . | default "[]" | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/quorate}
+            {{- include "quorate.tlsMount" . | nindent 12 }}
+      volumes:
+        - name: data
+          persistentVolumeClaim: {claimName: data-{{ .Release.Name }}-{{ .Values.repair.survivor }}}
+        {{- include "quorate.tlsVolume" . | nindent 8 }}
+{{- end }}

@@ -1,0 +1,56 @@
+# Milvus 2.6 on one machine, with Quorate as the service `etcd`. docs/deploy.md has the steps.
+# If you have a compose file already, take only that service: its volume is the one etcd had.
+services:
+  etcd:
+    # There is no published image: build it from ../Containerfile.
+    image: quorate:local
+    pull_policy: never
+    # Docker creates the folders as root, and only root can read etcd's files.
+    user: "0:0"
+    command:
+      - standalone
+      - --data-dir=/etcd
+      - --backup-dir=/backups
+      - --etcd-listen=0.0.0.0:2379
+      - --advertise-etcd=etcd:2379
+      - --milvus-revoke-dead-nodes
+      # No TLS and no login, so publish none of its ports.
+      - --insecure
+    volumes:
+      - ${DOCKER_VOLUME_DIRECTORY:-.}/volumes/etcd:/etcd
+      # Outside `volumes`, and best on another disk.
+      - ${BACKUP_DIRECTORY:-./quorate-backups}:/backups
+    read_only: true
+    restart: unless-stopped
+    stop_grace_period: 30s
+    healthcheck:
+      test: [CMD, /usr/local/bin/quorate, status]
+      interval: 10s
+      timeout: 10s
+      # To take over a large etcd, or to read the snapshot and the log.
+      start_period: 10m
+
+  minio:
+    image: minio/minio:RELEASE.2024-12-18T13-15-44Z
+    command: [server, /minio_data]
+    # What Milvus expects by default. No port is published.
+    environment: {MINIO_ROOT_USER: minioadmin, MINIO_ROOT_PASSWORD: minioadmin}
+    volumes:
+      - ${DOCKER_VOLUME_DIRECTORY:-.}/volumes/minio:/minio_data
+    restart: unless-stopped
+
+  standalone:
+    image: milvusdb/milvus:v2.6.20
+    command: [milvus, run, standalone]
+    depends_on:
+      etcd: {condition: service_healthy}
+      minio: {condition: service_started}
+    environment:
+      ETCD_ENDPOINTS: etcd:2379
+      MINIO_ADDRESS: minio:9000
+      MQ_TYPE: woodpecker
+    volumes:
+      - ${DOCKER_VOLUME_DIRECTORY:-.}/volumes/milvus:/var/lib/milvus
+    ports: ["127.0.0.1:19530:19530", "127.0.0.1:9091:9091"]
+    security_opt: ["seccomp:unconfined"]
+    restart: unless-stopped

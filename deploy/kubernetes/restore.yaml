@@ -1,0 +1,49 @@
+# Bootstraps the group from a backup, on members with empty volumes. Replace BACKUP_FILE first; the
+# log of each backup job names its file.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: quorate-restore
+spec:
+  # It fails until all three members run.
+  backoffLimit: 20
+  template:
+    spec:
+      restartPolicy: OnFailure
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 7420
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: restore
+          image: quorate:local
+          args:
+            - snapshot
+            - restore
+            - /backups/BACKUP_FILE
+            - 1=quorate-1.$(DOMAIN):7421,quorate-1.$(DOMAIN):7420
+            - 2=quorate-2.$(DOMAIN):7421,quorate-2.$(DOMAIN):7420
+            - 3=quorate-3.$(DOMAIN):7421,quorate-3.$(DOMAIN):7420
+          env:
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
+            - name: DOMAIN
+              value: quorate.$(NAMESPACE).svc
+            # There are no users before there is a group.
+            - {name: QUORATE_CA_FILE, value: /tls/ca.pem}
+            - {name: QUORATE_CERT_FILE, value: /tls/member.pem}
+            - {name: QUORATE_KEY_FILE, value: /tls/member.key}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: backups, mountPath: /backups}
+            - {name: tls, mountPath: /tls, readOnly: true}
+      volumes:
+        - name: backups
+          persistentVolumeClaim: {claimName: quorate-backups}
+        - name: tls
+          secret: {secretName: quorate-tls, defaultMode: 0440}
