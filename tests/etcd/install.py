@@ -1,16 +1,22 @@
 """Installs what the tests beside a real etcd need, into one folder: `install.py FOLDER [TEST]`.
 
-Some tests need more, which is installed only when they are named.
+Some tests need more, which is installed only when they are named. Debian's etcd is always
+installed; another version is built when LAB_ETCD names it.
 """
 
+import fcntl
+import re
+import shutil
 import sys
 from pathlib import Path
 
-from lab.network import LeftOut
-from lab.tools import NotInstalled, conda_forge, debian, install, pip, run
+from lab.network import LEFT_OUT, LeftOut
+from lab.tools import NotInstalled, conda_forge, debian, install, make, pip, run
+from reference import FOLDER, PACKAGED, VERSION
 
-# Debian 12 has etcd 3.4, and 13 a 3.5 without the later fixes to watches.
-SUITE, ETCD = "sid", "3.5.30"
+MODULE = Path(__file__).absolute().parent / "versions" / VERSION
+GO_PACKAGES = {"etcd": "server", "etcdctl": "etcdctl", "etcdutl": "etcdutl"}
+GO = "go-nocgo=1.26"
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 POSTGRESQL = "postgresql==18.6"
 KUBERNETES = "kubernetes-server==1.34.3"
@@ -40,17 +46,59 @@ def mirror() -> str:
     raise NotInstalled("none of apt's sources is a mirror of Debian")
 
 
-def etcd(folder: Path, suite: str = SUITE, version: str = ETCD) -> None:
+def etcd(folder: Path, suite: str = "trixie", version: str = PACKAGED) -> None:
     packages = [f"{name}={version}-*" for name in ("etcd-client", "etcd-server")]
     try:
         debian(folder, *packages, source=f"deb [signed-by={KEYRING}] {mirror()} {suite} main")
-        run(folder / "usr/bin/etcd", "--version")  # it was built for a newer C library
+        run(folder / "usr/bin/etcd", "--version")  # it may need a newer C library
     except NotInstalled as error:
         raise LeftOut(f"no etcd {version} from Debian {suite}: {error}") from error
 
 
 def old_etcd(folder: Path) -> None:
     etcd(folder, "bookworm", "3.4.23")
+
+
+def go_release(text: str) -> list[int]:
+    """As `go version` or a go.mod names it."""
+    found = re.search(r"\bgo ?(\d+(?:\.\d+)+)", text)
+    return [int(part) for part in found[1].split(".")] if found else []
+
+
+def go(target: Path) -> str | Path:
+    """The machine's own if it is new enough, or else that of conda-forge."""
+    needed = go_release((MODULE / "go.mod").read_text())
+    if shutil.which("go") and go_release(run("go", "version")) >= needed:
+        return "go"
+    try:
+        make(target / "go", lambda folder: conda_forge(folder, GO), GO)
+    except (LeftOut, NotInstalled) as error:
+        release = ".".join(map(str, needed))
+        raise LeftOut(f"no Go {release} or later to build etcd {VERSION}: {error}") from error
+    return target / "go/usr/bin/go"
+
+
+def built_etcd(folder: Path) -> None:
+    compiler = ("env", "-u", "GOROOT", "CGO_ENABLED=0", "GOWORK=off", go(folder.parent))
+    print(f"building etcd {VERSION}, which takes minutes the first time", file=sys.stderr)
+    for program, package in GO_PACKAGES.items():
+        flags = ("-mod=readonly", "-buildvcs=false", "-o", folder / "usr/bin" / program)
+        run(*compiler, "build", *flags, f"go.etcd.io/etcd/{package}/v3", cwd=MODULE)
+
+
+def build(target: Path) -> None:
+    """Unlike the other parts, it is made again only when its module changed. It has its own lock,
+    so that tests beside Debian's etcd do not wait for it."""
+    pins = "".join((MODULE / name).read_text() for name in ("go.mod", "go.sum"))
+    with (target / "go.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        try:
+            make(target / FOLDER, built_etcd, pins)
+        except NotInstalled as error:
+            sys.exit(f"error: {error}")
+        except LeftOut as reason:
+            print(f"LEFT OUT: {reason}", file=sys.stderr)
+            sys.exit(LEFT_OUT)
 
 
 def patroni(folder: Path) -> None:
@@ -68,3 +116,5 @@ if __name__ == "__main__":
     more |= dict.fromkeys(["import", "import-faults", "replay"], old_etcd)
     named = [part for test, part in more.items() if test in sys.argv[2:]]
     install(Path(__file__), etcd, *named)
+    if VERSION != PACKAGED:
+        build(Path(sys.argv[1]).absolute())

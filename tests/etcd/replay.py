@@ -15,7 +15,7 @@ from compare.draw import Draw
 from lab.moving.servers import PROGRAMS, Single, Source, save, tool
 from lab.processes import Failed, Processes, require
 from moving.judge import EVERYTHING, leases
-from stores import note
+from stores import etcd_version, note
 from wire import Connection, Fields, Refused
 
 NOSPACE, CORRUPT = 1, 2
@@ -96,7 +96,7 @@ def once(processes: Processes, data: Path, version: str, requests: Requests, cal
         frozen.call("Alarm", action=RAISE, memberID=1, alarm=CORRUPT)
     file = save(ours.endpoints, data / "snapshot", etcd.programs)
     ours.stop()
-    tool(etcd.programs / "etcdctl", "snapshot", "status", file)
+    tool(etcd.programs / ("etcdctl" if version == "3.4" else "etcdutl"), "snapshot", "status", file)
     etcd.restore(file)
     expect("the restored etcd", contents(etcd.endpoints, ahead=1), owed)
 
@@ -114,10 +114,11 @@ def run(
 ) -> None:
     found["requests"] = done = Counter[str]()
     for seed in options.seeds:
-        for version in PROGRAMS:
-            note(f"etcd {version}, seed {seed}")
+        for version, programs in PROGRAMS.items():
+            name = f"etcd {etcd_version(programs)}"
+            note(f"{name}, seed {seed}")
             try:
                 once(processes, data / "round", version, Requests(seed, done), options.calls)
             except Failed as error:
-                raise Failed(f"etcd {version}, --seeds {seed}: {error}") from error
+                raise Failed(f"{name}, --seeds {seed}: {error}") from error
     require(done["Txn"] and done["Txn refused"], "transactions were all taken, or all refused")

@@ -8,13 +8,15 @@ from pathlib import Path
 from lab.command import conclude, positive, seeds
 from lab.processes import Processes
 from moving import CASES
+from reference import PACKAGED, VERSIONS
 
 TMPFS = Path("/dev/shm")
 MOVING = {"takeover": "moving.takeover", "import": "moving.large", "import-faults": "moving.faults"}
 
 
 def arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="cargo xtask etcd")
+    versions = f"LAB_ETCD selects the etcd: {', '.join(VERSIONS)}. The default is {PACKAGED}."
+    parser = argparse.ArgumentParser(prog="cargo xtask etcd", epilog=versions)
     tests = parser.add_subparsers(dest="test", required=True)
 
     def test(name: str, text: str) -> argparse.ArgumentParser:
@@ -44,7 +46,7 @@ def arguments() -> argparse.Namespace:
     flag = test("takeover", "`standalone` takes over a stopped or killed etcd").add_argument
     flag("--seeds", type=seeds, default=seeds("1-20"), help="each has one stop and one kill")
     flag = test("replay", "etcd's log is replayed exactly, and etcd restores that").add_argument
-    flag("--seeds", type=seeds, default=seeds("1-10"), help="each runs on etcd 3.5 and 3.4")
+    flag("--seeds", type=seeds, default=seeds("1-10"), help="each also runs on etcd 3.4")
     flag("--calls", type=positive, default=1000, help="for each seed")
     flag = test("import", "time and memory of a large import, and the way back").add_argument
     flag("--keys", type=positive, default=1_000_000, help="the larger size; the other is a tenth")
@@ -62,7 +64,7 @@ def main() -> None:
 
     def test(processes: Processes, data: Path, found: dict[str, object]) -> None:
         # Not at the top: gRPC is slow to load, and this process starts anew in its own network.
-        found["etcd version"] = importlib.import_module("stores").etcd_version()
+        found["etcd version"] = importlib.import_module("stores").use_reference()
         module = MOVING.get(options.test, options.test)
         importlib.import_module(module).run(options, processes, data, found)
 

@@ -2,7 +2,6 @@
 
 import os
 import shutil
-import subprocess
 import sys
 import time
 from collections.abc import Callable
@@ -11,18 +10,27 @@ from pathlib import Path
 from typing import TypeVar
 
 from lab.groups import TOOLS, Etcd, Group, Quorate
-from lab.processes import Failed, Processes, wait_for
+from lab.moving.servers import PROGRAMS, tool
+from lab.processes import Failed, Processes, require, wait_for
+from reference import FOLDER, VERSION
 from wire import Connection, Message, Refused
 
 T = TypeVar("T")
-ETCD = TOOLS / "etcd/usr/bin/etcd"
+ETCD = TOOLS / FOLDER / "usr/bin/etcd"
 STORES: dict[str, type[Quorate | Etcd]] = {"quorate": Quorate, "etcd": Etcd}
 CALM_S, SLOW_SYNC_S = 7, 0.04
 
 
-def etcd_version() -> str:
-    said = subprocess.run([ETCD, "--version"], capture_output=True, text=True, check=True)
-    return said.stdout.splitlines()[0].split()[-1]
+def use_reference() -> str:
+    """Puts the chosen etcd wherever the lab would start Debian's 3.5, and returns its version."""
+    is_there = ETCD.exists() and etcd_version(ETCD.parent) == VERSION
+    require(is_there, f"{ETCD} is not etcd {VERSION}; run install.py with the same LAB_ETCD")
+    Etcd.programs = PROGRAMS["3.5"] = ETCD.parent
+    return VERSION
+
+
+def etcd_version(programs: Path) -> str:
+    return tool(programs / "etcd", "--version").split()[2]
 
 
 def note(text: str) -> None:
