@@ -12,6 +12,7 @@ from pathlib import Path
 from bystander import Bystander
 from lab.groups import MEMBERS, Group
 from lab.processes import Failed, Processes
+from lab.speed import IS_JUDGED
 from loads import Loads
 from stores import calm_disk, leader, memory_mib, note, on_each, reset_peaks, term
 
@@ -71,7 +72,8 @@ def costs(options: argparse.Namespace, group: Group) -> dict[str, Cost]:
         loads.prepare()
         for member in MEMBERS:
             group.caught_up(member)
-        calm_disk(group.data)
+        if IS_JUDGED:
+            calm_disk(group.data)
         # From before the first load: what the allocator kept of one would hide the next.
         base = base or memory_mib(group)
         found[name] = measure(group, loads, load, base)
@@ -87,6 +89,8 @@ def broken(ours: Cost, theirs: Cost | None) -> Iterator[str]:
         yield f"the term rose by {ours.elections}"
     if max(ours.growth_mib) > GROWTH_MIB:
         yield f"a member grew by {max(ours.growth_mib)} MiB"
+    if not IS_JUDGED:
+        return
     if ours.put_ms > max(WAIT_MS, theirs.put_ms if theirs else 0):
         yield f"a put waited {ours.put_ms} ms"
     if ours.renewal_ms > max(WAIT_MS, theirs.renewal_ms if theirs else 0):

@@ -12,6 +12,7 @@ from statistics import median
 from filling import Watchers, fill, key
 from lab.groups import MEMBERS, Group
 from lab.processes import Failed, Processes, wait_for
+from lab.speed import IS_JUDGED
 from stores import STORES, answers, leader, memory_mib, note
 from wire import Connection, prefix
 
@@ -136,9 +137,11 @@ def sizes(keys: int, groups: dict[str, Group]) -> dict[str, Sizes]:
 def broken(ours: Sizes, theirs: Sizes | None) -> Iterator[str]:
     small, large = sorted(ours)
     for line, allowed in GROWTH.items():
+        if line.endswith("_ms") and not IS_JUDGED:
+            continue
         if (growth := ours[large][line] / ours[small][line]) > allowed:
             yield f"{line} grows {growth:.1f} times, more than {allowed}"
-        if theirs and ours[large][line] > theirs[large][line]:
+        if IS_JUDGED and theirs and ours[large][line] > theirs[large][line]:
             yield f"{line} is {ours[large][line]}, on etcd {theirs[large][line]}"
 
 

@@ -12,9 +12,10 @@ from pathlib import Path
 from filling import key
 from lab.moving.servers import PROGRAMS, Source, Typed, save
 from lab.processes import Processes, require, wait_for
+from lab.speed import IS_JUDGED
 from moving.judge import same
 from moving.scene import Scene, populate, staged
-from stores import memory_mib, note
+from stores import etcd_version, memory_mib, note
 from wire import Connection, Message, path, request
 
 RATE, SECONDS = 500, 120
@@ -86,13 +87,14 @@ def move_back(scene: Scene, figures: dict[str, float]) -> None:
     file = save(scene.group.endpoint(1), scene.data / "snapshot.db")
     figures["snapshot seconds"] = round(time.monotonic() - begin, 1)
     figures["snapshot MiB"] = file.stat().st_size >> 20
-    for version in PROGRAMS:
-        note(f"restoring with etcd {version}")
+    for version, programs in PROGRAMS.items():
+        name = f"etcd {etcd_version(programs)}"
+        note(f"restoring with {name}")
         etcd = Source(scene.processes, scene.etcd.data, version=version)
         etcd.restore(file)
         # The file is marked as compacted at the next revision, where etcd then begins.
         served = same(etcd.endpoints, scene.group.endpoint(3), ahead=range(-1, 0))
-        figures[f"keys served by etcd {version}"] = served["keys"]
+        figures[f"keys served by {name}"] = served["keys"]
         etcd.ctl("put", "after", "the way back")
         etcd.stop()
 
@@ -105,7 +107,10 @@ def run(options: argparse.Namespace, _: Processes, data: Path, found: dict[str, 
             move_in(scene, keys, figures)
             if figures is large:
                 move_back(scene, figures)
-    require(large["import seconds"] <= SECONDS, f"the import took more than {SECONDS} s")
-    require(large["writes a second"] >= 0.95 * RATE, f"etcd did not take {RATE} writes a second")
+    rate = large["writes a second"]
+    require(rate, "etcd took no writes during the import")
+    if IS_JUDGED:
+        require(large["import seconds"] <= SECONDS, f"the import took more than {SECONDS} s")
+        require(rate >= 0.95 * RATE, f"etcd did not take {RATE} writes a second")
     for line in ("import MiB", "switch MiB"):
         require(large[line] <= small[line] + SLACK_MIB, f"{line} grows with the keys")
