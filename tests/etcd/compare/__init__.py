@@ -54,6 +54,8 @@ def run(
     for kind, example in sorted(report.examples.items()):
         print(f"{report.differences[kind]} times: {kind}\n{example}\n")
     found |= {"seeds": len(seeds), "random calls": report.calls}
+    if not known.HAS_NEGATIVE_STARTS:
+        found["not sent to this etcd"] = "watches from negative revisions"
     found["provoked"] = dict(sorted(report.provoked.items()))
     found |= {"known differences": report.known, "differences": report.differences.total()}
     if options.plant:
@@ -62,8 +64,9 @@ def run(
         raise Failed(f"{len(report.differences)} kinds of difference; see above")
     if missed := [name for name, kind in report.planted.items() if kind is None]:
         raise Failed(f"planted faults were not found: {missed}")
-    if gone := [name for name in known.Known if not report.known[name]]:
+    if gone := [name for name in known.EXPECTED if not report.known[name]]:
         raise Failed(f"no longer a difference, so take it off the list: {', '.join(gone)}")
     wanted = [*PROVOKED.split(), *(f"etcdserver: {text}" for text in ERRORS)]
+    wanted += ["watch.negative"] if known.HAS_NEGATIVE_STARTS else []
     if seeds and (missing := [name for name in wanted if not report.provoked[name]]):
         raise Failed(f"too few calls to provoke {missing}")

@@ -3,10 +3,10 @@
 from contextlib import closing
 from pathlib import Path
 
-from compare.known import Known
+from compare.known import EXPECTED, HAS_NEGATIVE_STARTS, Known
 from compare.pair import Pair, ask, fresh
 from compare.report import Report
-from compare.watches import Watches
+from compare.watches import EMPTY_RANGE, Watches
 from lab.processes import Failed, Processes
 from wire import Message, Status, delete, get, nested, prefix, put
 
@@ -110,6 +110,13 @@ def odd_operands_and_enums(pair: Pair) -> None:
     pair.call("Alarm", action="ACTIVATE", alarm="NONE")
 
 
+def keys_without_values(pair: Pair) -> None:
+    pair.call("Put", key=b"l", value=b"v", lease=pair.call("LeaseGrant", TTL=3600).ID)
+    for target in ("KEY", "VALUE"):
+        pair.call("Range", key=b"l", keys_only=True, sort_target=target)
+        pair.call("Txn", success=[nested(get(b"l", keys_only=True, sort_target=target))])
+
+
 def sizes(pair: Pair) -> None:
     nearly = b"s" * (WRITE_BYTES - 100)
     pair.call("Put", key=b"s", value=nearly)
@@ -144,13 +151,27 @@ def starts_and_ids_of_watches(pair: Pair) -> None:
     with closing(Watches(pair)) as watches:
         for watch_id in (1, 1, 0, 0):
             watches.create({"key": b"w1", "watch_id": watch_id})
-        for start in (-1, edge - 1, edge, edge + 2):
+        for start in (edge - 1, edge, edge + 2):
             watches.create(prefix(b"w") | {"start_revision": start, "prev_kv": True})
         watches.create({"key": b"w", "range_end": b"w", "watch_id": 1})
         watches.send()
         for _ in range(2):
             pair.call("Put", key=b"w1")
             watches.cancel(1)
+        watches.settle()
+
+
+def negative_starts(pair: Pair) -> None:
+    """The refusal comes before any other, uses up no id, and leaves the other watches alone."""
+    with closing(Watches(pair)) as watches:
+        watches.create({"key": b"n", "watch_id": 1})
+        for start in (-1, -2, -100, -(2**63)):
+            for span in ({"key": b"n"}, {"key": b""}, EMPTY_RANGE):
+                for watch_id in (0, 1, 2):
+                    watches.create({**span, "start_revision": start, "watch_id": watch_id})
+        for watch_id in (2, 0):
+            watches.create({"key": b"n", "watch_id": watch_id})
+        pair.call("Put", key=b"n")
         watches.settle()
 
 
@@ -163,6 +184,9 @@ def no_progress_before_the_start(pair: Pair) -> None:
             watches.create({"key": b"p"})
             pair.call("Put", key=b"p")
             watches.until(lambda side: side.events)
+            if starts and watches.theirs.progress and Known.EARLY_PROGRESS in EXPECTED:
+                pair.report.known[Known.EARLY_PROGRESS] += 1
+                watches.theirs.progress.clear()
             pair.report.same("early progress", starts, *(it.progress for it in watches.sides))
 
 
@@ -221,6 +245,7 @@ def expiry(pair: Pair) -> None:
 
 
 CASES = [
+    *([negative_starts] if HAS_NEGATIVE_STARTS else []),
     before_any_compaction,
     every_byte,
     put_inside_an_open_ended_delete,
@@ -228,6 +253,7 @@ CASES = [
     headers_of_steps,
     two_errors_at_once,
     odd_operands_and_enums,
+    keys_without_values,
     sizes,
     undecodable_messages,
     starts_and_ids_of_watches,

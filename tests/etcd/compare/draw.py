@@ -3,7 +3,7 @@
 import random
 from typing import Protocol, TypeVar
 
-from compare.known import steps
+from compare.known import HAS_NEGATIVE_STARTS, steps
 from compare.pair import EVERYTHING
 from wire import Fields, get, prefix, request
 
@@ -149,7 +149,10 @@ class Draw:
     def watch(self) -> Fields:
         fields = self.span(25) | self.flags(prev_kv=50, fragment=20, progress_notify=20)
         if self.chance(55):
-            fields["start_revision"] = min(self.revision(), self.store.revision + 5)
+            start = min(self.revision(), self.store.revision + 5)
+            if self.chance(15):
+                start = self.one_of(-1, -self.dice.randint(2, 100), -LARGEST - 1)
+            fields["start_revision"] = start if HAS_NEGATIVE_STARTS else max(start, 0)
         if self.chance(30):
             fields["filters"] = self.one_of([0], [1], [0, 1], [1, 1], [UNKNOWN])
         if self.chance(30):

@@ -12,11 +12,12 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
-from compare import known
+from compare import known, newest
 from compare.known import Known
 from compare.report import Report
 from lab.groups import MEMBERS, Command, Quorate
 from lab.processes import Failed, Processes, wait_for
+from reference import NEWEST, VERSION
 from stores import ETCD, answers
 from wire import Connection, Message, Refused, Status, decode, request
 
@@ -92,6 +93,12 @@ class Pair:
         if method == "LeaseGrant" and not asked.ID and not isinstance(ours, Status):
             asked.ID = ours.ID  # or each would choose another
         theirs = ask(self.etcd, method, asked.SerializeToString())
+        if VERSION == NEWEST:
+            while name := newest.rephrase(self.etcd, method, asked, theirs, ours):
+                self.report.known[name] += 1
+                theirs = ask(self.etcd, method, asked.SerializeToString())
+            for read in known.answered(method, asked, ours):
+                self.report.known[Known.LEASE_OF_KEYS] += newest.drop_leases(*read)
         self.slowest = max(self.slowest, time.monotonic() - begin)
         self.learn(method, asked, theirs)
         return comparable(method, theirs), comparable(method, ours)
@@ -102,7 +109,8 @@ class Pair:
             return
         filled = (f"{method}.{it.name}" for it, _ in theirs.ListFields() if it.name != "header")
         self.report.provoked.update([method, *filled])
-        self.report.known[Known.TIES] += known.order_ties(method, asked, theirs)
+        for read in known.answered(method, asked, theirs):
+            self.report.known[Known.TIES] += known.order_ties(*read)
         self.revision = max(self.revision, theirs.header.revision)
         if method == "Compact":
             self.compactions.append(asked.revision)

@@ -7,7 +7,6 @@ import time
 from collections import defaultdict
 from collections.abc import Callable
 
-from compare.known import Known
 from compare.pair import Diverged, Pair, Tamper, anonymous
 from lab.processes import Failed
 from wire import Connection, Fields, Message, Stream
@@ -93,13 +92,11 @@ class Watches:
         report.calls += 1
         self.member.revision()
         theirs, ours = (side.create(fields) for side in self.sides)
-        if start < 0 and theirs != ours:
-            report.known[Known.NEGATIVE_START] += 1
-            theirs = self.theirs.create(fields | {"start_revision": 0})
         if not report.same("watch created", fields, theirs, ours):
             raise Diverged
         if theirs.canceled:
             report.provoked[theirs.cancel_reason] += 1
+            report.provoked["watch.negative"] += start < 0
         elif 0 < start < self.pair.compactions[-1]:
             report.provoked["watch.compacted"] += 1
             self.until(lambda side: side.replies)
