@@ -307,14 +307,15 @@ fn sighup_ends_no_service_and_reads_the_configuration_again() {
     let workers = Workers::start(&group, &["data"]);
     wait_for("the worker", || workers.count("registered") == 1);
     workers.signal(Signal::HUP);
-    group.member(2).signal(Signal::HUP);
     group.reconfigure("raft.heartbeat_ms = 90\nauth.public_paths = 'none'");
     group.reconfigure("auth.public_paths = '/nothing'");
     let log = group.member(1).log();
     assert!(log.contains("needs a restart") && log.contains("stays as it was"), "{log}");
     let codes = [1, 2].map(|number| group.get(number, "/livez", &group.anonymous()).0);
     assert_eq!(codes, [401, 200]);
-    assert!(!group.member(2).log().contains("the configuration "));
+    group.reconfigure("auth.public_paths = 'none'");
+    group.member(2).signal(Signal::HUP);
+    wait_for("a reload under nohup", || group.get(2, "/livez", &group.anonymous()).0 == 401);
     group.must("channel watch --collection 1 c");
     wait_for("the worker to go on", || group.must("channel list")[0]["phase"] == "watched");
 }

@@ -37,8 +37,8 @@ pub(crate) async fn run(
     config.commit = crate::version::COMMIT;
     let filter = log_to_stderr(&config.log)?;
     let reload = Reload { keys: &arguments.keys, layers: &layers, filter };
-    let hangups = futures::stream::iter(stop::outlive_hangups()?)
-        .flat_map(|mut signal| futures::stream::poll_fn(move |cx| signal.poll_recv(cx)));
+    let mut signal = stop::outlive_hangups()?;
+    let hangups = futures::stream::poll_fn(move |cx| signal.poll_recv(cx));
     let reloads = hangups.filter_map(|()| std::future::ready(reload.run()));
     for warning in layers.warnings() {
         tracing::warn!("{warning}");

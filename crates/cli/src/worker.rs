@@ -102,7 +102,7 @@ pub(crate) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     // Its files are read again whenever they change.
-    stop::outlive_hangups()?;
+    let _nothing_to_reload = stop::outlive_hangups()?;
     let stop = CancellationToken::new();
     let (options, worker) = build(&arguments, global, output)?;
     let endpoints = options.endpoints.clone();

@@ -25,10 +25,11 @@ pub async fn requested(with_stdin: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-/// For a service: from now on SIGHUP ends nothing, and comes here unless it is ignored.
-pub fn outlive_hangups() -> Result<Option<Signal>, Failure> {
+/// For a service: from now on SIGHUP ends nothing, and comes here. That holds under `nohup` too,
+/// which only asks that the process survives its terminal.
+pub fn outlive_hangups() -> Result<Signal, Failure> {
     OUTLIVES_HANGUPS.store(true, Ordering::Relaxed);
-    hangups()
+    listen(SignalKind::hangup())
 }
 
 /// None under `nohup`: to listen for a signal would end that it is ignored.

@@ -60,10 +60,12 @@ def judged(test: Test, keep: Path | None, within: Path | None) -> int:
 
 def conclude(test: Test, keep: Path | None, within: Path | None = None) -> NoReturn:
     """Runs it and exits. Its data go to `keep`, or else to a temporary folder in `within`."""
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, interrupted)
     try:
         network.enter()
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            # What `nohup` ignores must not end us, but the programs under test must still get it.
+            is_ignored = signal.getsignal(number) == signal.SIG_IGN
+            signal.signal(number, (lambda *_: None) if is_ignored else interrupted)
         code = judged(test, keep, within)
     except LeftOut as reason:
         print(f"LEFT OUT: {reason}")
