@@ -104,3 +104,22 @@ fn watchers_that_do_not_read_take_little_memory() {
     group.runtime.block_on(events(&mut all[11], 24));
     assert!(group.member(1).peak_mib() < before + 80);
 }
+
+#[test]
+fn a_watch_from_a_negative_revision_is_refused_and_its_stream_goes_on() {
+    let mut group = Group::alone();
+    let channel = connect(&mut group, 1);
+    group.runtime.block_on(async {
+        let starts = [0, -1, -100, i64::MIN];
+        let asked = starts.map(|start| CreateRequest(of_all(start)));
+        let mut answers = open(&channel, asked.into(), false).await;
+        for start in &starts[1..] {
+            let answer = next(&mut answers).await;
+            assert!(answer.created && answer.canceled && answer.watch_id == -1, "from {start}");
+            assert!(answer.cancel_reason.ends_with("required revision has been compacted"));
+        }
+        kv(&channel).put(put("k", 1)).await.unwrap();
+        let answer = next(&mut answers).await;
+        assert_eq!((answer.watch_id, answer.events.len()), (0, 1));
+    });
+}

@@ -26,7 +26,7 @@ use self::events::{ANSWER_EVENTS_AIM, Events, Wanted};
 pub(crate) use self::hub::Hub;
 use self::hub::{News, Subscription};
 use crate::wire::{Incoming, Message, Methods, Outgoing, Piece, Served, decode};
-use crate::{Etcd, response};
+use crate::{Etcd, errors, response};
 
 /// Watches of one stream.
 const WATCHES_MAX: usize = 100_000;
@@ -146,7 +146,7 @@ impl Stream {
         let key = if asked.key.is_empty() { &[0] } else { &*asked.key };
         let keys = KeyRange { key: key.into(), end: (*asked.range_end).into() };
         let mut answer = pb::WatchResponse { created: true, ..Default::default() };
-        let room = match self.admit(asked.watch_id, &keys) {
+        let room = match self.admit(asked, &keys) {
             Ok(room) => room,
             Err(reason) => {
                 (answer.watch_id, answer.canceled, answer.cancel_reason) =
@@ -178,7 +178,16 @@ impl Stream {
         self.send(self.present().await, ended).await
     }
 
-    fn admit(&mut self, watch_id: i64, keys: &KeyRange) -> Result<crate::wire::Held, &'static str> {
+    fn admit(
+        &mut self,
+        asked: &pb::WatchCreateRequest,
+        keys: &KeyRange,
+    ) -> Result<crate::wire::Held, &'static str> {
+        let watch_id = asked.watch_id;
+        // "Now minus 100" on a young store: to start at the present would skip events silently.
+        if asked.start_revision < 0 {
+            return Err(errors::COMPACTED);
+        }
         if !keys.contains(&keys.key) {
             return Err("mvcc: watcher range is empty");
         }
