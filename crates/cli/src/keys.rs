@@ -12,6 +12,7 @@ const SHOWN_CHARACTERS: usize = 200;
 pub(crate) enum Keys {
     /// List what lies under a prefix, up to the next slash, with sizes.
     List {
+        /// Prefix of the keys, such as `by-dev/meta/`.
         #[arg(default_value = "")]
         prefix: String,
         /// Largest first.
@@ -26,7 +27,10 @@ pub(crate) enum Keys {
         after: Option<String>,
     },
     /// Show the value of a key, and its changes that are not compacted yet.
-    Show { key: String },
+    Show {
+        /// The whole key.
+        key: String,
+    },
 }
 
 impl Keys {

@@ -35,6 +35,8 @@ mod past;
 mod placement;
 mod plan;
 mod put;
+#[cfg(test)]
+mod reference;
 mod reload;
 mod replica;
 mod resource_group;
