@@ -27,7 +27,7 @@ use tokio_stream::StreamExt;
 /// Writes after each member that was replaced, before the next one.
 const BETWEEN: usize = 300;
 const LEASE: i64 = 7;
-/// What only the new version knows.
+/// What came with level 7.
 const STRICT: [&str; 5] = [
     "--milvus-require-consent=true",
     "--milvus-revoke-dead-nodes=true",
@@ -62,7 +62,7 @@ async fn use_etcd(channels: Vec<AuthorizedChannel>, step: usize) {
         if (step, at) == (0, 0) {
             leases.lease_grant(pb::LeaseGrantRequest { id: LEASE, ttl: 600 }).await.unwrap();
         }
-        // Sessions and channels of a Milvus, of which only the newest level keeps a diary.
+        // Sessions and channels of a Milvus, of which level 7 keeps a diary.
         let key = format!("0/1/meta/channelwatch/{step}/c").into();
         kv.put(pb::PutRequest { key, ..Default::default() }).await.unwrap();
         let key = format!("0/1/meta/session/querynode-{step}{at}").into();
@@ -108,6 +108,25 @@ async fn use_history(channel: &AuthorizedChannel, step: usize) {
     let told = WatchClient::new(channel.clone()).watch(asked).await.unwrap().into_inner();
     let events = told.skip(1).next().await.unwrap().unwrap().events;
     assert_eq!([deleted.prev_kvs.len(), events.len()], [count; 2]);
+}
+
+/// The level of the group decides whether these are taken, not the version of its leader.
+fn use_level_7(group: &Group, level: u64) {
+    let long_name = "g".repeat(200);
+    for line in [
+        &format!("rg create {long_name}"),
+        &format!("rg drop {long_name}"),
+        "settings set etcd_txn_max_ops=128 ttl_ms=61000",
+        "milvus new",
+        "etcd freeze",
+        "etcd unfreeze",
+    ] {
+        let done = group.run(line);
+        // To undo what was refused changes nothing.
+        let is_undo = line.contains("drop") || line.contains("unfreeze");
+        assert!(done.status.success() == (level >= 7) || is_undo && level < 7, "{line}: {done:?}");
+    }
+    assert!(level >= 7 || !group.run("etcd import --abort").status.success());
 }
 
 /// With these a leader proposes commands by itself, which older members may not know.
@@ -165,14 +184,16 @@ fn has_flag(binary: &Path, flag: &str) -> bool {
 }
 
 /// All that a version knows, beside the member's certificate.
-fn flags(member: &Member, has_ports: bool, is_new: bool) -> Vec<String> {
+fn flags(member: &Member, binary: &Path) -> Vec<String> {
+    let [has_ports, is_strict] =
+        ["--etcd-listen", "--milvus-require-consent"].map(|flag| has_flag(binary, flag));
     let tls = member.flags.iter().filter(|flag| flag.starts_with("--tls-")).cloned();
-    let ports = every_port(member).into_iter().filter(|_| has_ports || is_new);
+    let ports = every_port(member).into_iter().filter(|_| has_ports);
     let has_users = member.flags.iter().any(|flag| flag.starts_with("--tls-"));
-    let login = (has_users && is_new).then(|| String::from("--auth-require-login=true"));
+    let login = (has_users && is_strict).then(|| String::from("--auth-require-login=true"));
     tls.chain(login)
         .chain(ports)
-        .chain(STRICT.map(String::from).into_iter().filter(|_| is_new))
+        .chain(STRICT.map(String::from).into_iter().filter(|_| is_strict))
         .collect()
 }
 
@@ -180,7 +201,7 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
     // The journal came with the ports.
     let old_has_ports = has_flag(old, "--etcd-listen");
     let prepare = |member: &mut Member| {
-        (member.binary, member.flags) = (Some(old.to_owned()), flags(member, old_has_ports, false));
+        (member.binary, member.flags) = (Some(old.to_owned()), flags(member, old));
     };
     let mut group =
         if is_secured { Group::secured(&MEMBERS, prepare) } else { Group::found(None, prepare) };
@@ -195,28 +216,20 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
     let operator = group.operator(credentials.clone());
     let (written, end) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
     let writer = group.runtime.spawn(write(operator, Arc::clone(&written), Arc::clone(&end)));
-    let long_name = format!("rg create {}", "g".repeat(200));
+    let level = group.must("status")["level"].as_u64().unwrap();
     for (from, to) in [(old, new), (new, old), (old, new)] {
         for number in MEMBERS {
             if to == old && !old_has_ports {
                 // The old program knows no journal: the log goes back to where it was first.
                 replace(&mut group, number, from, |_| vec!["--raft-backend=sled".into()]);
             }
-            replace(&mut group, number, to, |member| flags(member, old_has_ports, to == new));
+            replace(&mut group, number, to, |member| flags(member, to));
             // In a mixed group, once with a leader of each version.
             for leader in [number, number % 3 + 1] {
                 if group.agreed().0 != leader {
                     group.must(&format!("member transfer-leader --to {leader}"));
                 }
-                for newest in [
-                    &long_name,
-                    "settings set etcd_txn_max_ops=128 ttl_ms=61000",
-                    "milvus new",
-                    "etcd freeze",
-                    "etcd import --abort",
-                ] {
-                    assert!(!group.run(newest).status.success(), "it needs the newest level");
-                }
+                use_level_7(&group, level);
                 if old_has_ports {
                     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
                 }
@@ -229,16 +242,16 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
             }
         }
     }
-    let raise = ["member", "raise-level", &state::level::KNOWN.to_string()];
-    let raised = group.ask(&raise);
-    assert!(raised.status.success(), "{}", String::from_utf8_lossy(&raised.stderr));
-    group.must(&long_name);
-    group.must("milvus new");
+    if level < state::level::KNOWN.into() {
+        group.must(&format!("member raise-level {}", state::level::KNOWN));
+    }
+    use_level_7(&group, state::level::KNOWN.into());
     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
     replace(&mut group, 1, new, |member| member.flags.clone());
     let processes = group.must("milvus processes").to_string();
     assert!(processes.contains("querynode") || !old_has_ports, "{processes}");
-    assert!(group.must("settings list").to_string().contains("2147483648"), "it keeps its quota");
+    let quota = if level < 7 { "2147483648" } else { "4294967296" };
+    assert!(group.must("settings get etcd_quota_bytes").to_string().contains(quota), "it stays");
     end.store(true, Ordering::Relaxed);
     let longest = group.runtime.block_on(writer).unwrap();
     let written = written.load(Ordering::Relaxed);

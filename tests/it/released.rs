@@ -31,9 +31,10 @@ struct Release {
     workers_stopped: bool,
 }
 
-const RELEASES: [Release; 2] = [
+const RELEASES: [Release; 3] = [
     Release { commit: "7415df3", level: 5, last_index: 115, workers_stopped: true },
     Release { commit: "fc1860a", level: 6, last_index: 88, workers_stopped: false },
+    Release { commit: "a194edb", level: 7, last_index: 76, workers_stopped: false },
 ];
 
 impl Release {
@@ -187,7 +188,7 @@ async fn keys_are_the_same(release: Release, group: &Group) {
     }
 }
 
-/// One after the other, since both name the same addresses.
+/// One after the other, since all name the same addresses.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_data_of_each_release_opens_says_the_same_and_goes_on() {
     for release in RELEASES {
@@ -234,8 +235,10 @@ async fn opens(release: Release) {
         group.operator().get_status(v1::GetStatusRequest::default()).await.unwrap().level
     };
     assert_eq!(level().await, release.level, "an older group waits for its operator");
-    let raise = v1::RaiseLevelRequest { write: None, level: state::level::KNOWN };
-    group.operator().raise_level(raise).await.unwrap();
+    if release.level < state::level::KNOWN {
+        let raise = v1::RaiseLevelRequest { write: None, level: state::level::KNOWN };
+        group.operator().raise_level(raise).await.unwrap();
+    }
     assert_eq!(level().await, state::level::KNOWN);
     group.watch(&["after"]).await;
     group.check().await;

@@ -8,9 +8,10 @@ use prost_types::FileDescriptorSet;
 use tests::processes::quorate;
 use tests::surface::{Lines, of_binary, of_protocol, of_sources};
 
-const RELEASED: [&str; 2] = [
+const RELEASED: [&str; 3] = [
     include_str!("../data/released/7415df3/surface.list"),
     include_str!("../data/released/fc1860a/surface.list"),
+    include_str!("../data/released/a194edb/surface.list"),
 ];
 
 const CLIENT: &str = "../crates/quorate-client/src";
@@ -46,8 +47,9 @@ fn released_requests_gain_no_fields() {
     let gained = of_protocol(&descriptors).into_iter().filter(|line| {
         let message = line.split_once("Request.").map(|(name, _)| format!("{name}Request."));
         line.starts_with("field quorate.v1.")
-            && message.is_some_and(|message| RELEASED[1].contains(&message))
-            && !RELEASED[1].contains(line)
+            && message.is_some_and(|message| {
+                RELEASED[1..].iter().any(|list| list.contains(&message) && !list.contains(line))
+            })
     });
     assert_eq!(Vec::from_iter(gained), [""; 0]);
 }

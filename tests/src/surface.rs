@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::processes::{Dev, json, wait_for};
 
 /// Commands that read, with the fields of their answers. `{}` stands for a name from the group.
-const READS: [&str; 36] = [
+const READS: [&str; 39] = [
     "status",
     "health",
     "version",
@@ -51,6 +51,9 @@ const READS: [&str; 36] = [
     "report distribution",
     "report targets",
     "report replicas",
+    "etcd status",
+    "keys list",
+    "user whoami",
 ];
 
 /// What can be named, a line each.
