@@ -13,6 +13,9 @@ use cargo_metadata::diagnostic::DiagnosticLevel;
 
 use crate::workspace::Workspace;
 
+/// Their tests stand apart from the sources, but start no process and open no socket.
+const PURE: [&str; 3] = ["crates/api", "crates/planner", "crates/state"];
+
 /// What a build has made and found.
 pub(crate) struct Built {
     /// Unit tests first.
@@ -55,7 +58,8 @@ fn packages(workspace: &Workspace, which: &[&str]) -> anyhow::Result<Built> {
     let mut cargo = workspace.cargo();
     let cargo_path = PathBuf::from(env::var_os("CARGO").unwrap_or_default());
     let clippy = Some(cargo_path.with_file_name("clippy-driver")).filter(|it| it.exists());
-    cargo.env("RUSTC_WORKSPACE_WRAPPER", clippy.unwrap_or_else(|| "clippy-driver".into()));
+    cargo.env("RUSTC_WORKSPACE_WRAPPER", workspace.root.join("xtask/compile.sh"));
+    cargo.env("CLIPPY_DRIVER", clippy.unwrap_or_else(|| "clippy-driver".into()));
     cargo.args(["build", "--locked", "--quiet", "--message-format", "json"]);
     cargo.args(["--bins", "--tests", "--examples"]);
     let mut building = cargo.args(which).stdout(Stdio::piped()).spawn().context("no cargo")?;
@@ -65,8 +69,9 @@ fn packages(workspace: &Workspace, which: &[&str]) -> anyhow::Result<Built> {
         match message? {
             Message::CompilerArtifact(made) if made.profile.test => {
                 let path = made.executable.context("a test has no program")?.into();
-                let folder = made.manifest_path.parent().context("no folder")?.into();
-                let is_unit = made.target.src_path.parent().is_some_and(|it| it.ends_with("src"));
+                let folder: PathBuf = made.manifest_path.parent().context("no folder")?.into();
+                let is_unit = made.target.src_path.parent().is_some_and(|it| it.ends_with("src"))
+                    || PURE.iter().any(|it| folder.ends_with(it));
                 programs.push(Program { path, folder, is_unit });
             }
             // A library and its unit tests have the same warnings.

@@ -1,5 +1,5 @@
 //! What tests need to look into a state, and to break it in ways that no command can.
-//! Called by `tests/state` only; the program is built without it.
+//! Called by this crate's tests only; the program is built without it.
 
 use crate::epoch::{Revision, Timestamp};
 use crate::event::Event;

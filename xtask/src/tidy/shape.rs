@@ -9,7 +9,7 @@ use super::tree::SourceFile;
 
 /// Crates whose public items have to say what they are. Fields need not: a name and a type often
 /// say all, which the lint `missing_docs` does not know.
-const DOCUMENTED: [&str; 1] = ["crates/state/"];
+const DOCUMENTED: [&str; 1] = ["crates/state/src/"];
 
 /// Adds every public item without a comment; a file that does not parse is a finding itself.
 pub(crate) fn examine(file: &SourceFile, findings: &mut Vec<Finding>) {

@@ -30,17 +30,13 @@ const OURS: [(&str, &str); 19] = [
 ];
 
 /// Our packages that no crate of the program names, with the same.
-const BESIDE: [(&str, Option<&str>); 11] = [
+const BESIDE: [(&str, Option<&str>); 7] = [
     ("base2histogram", Some("")),
     ("client", Some("client")),
     ("xtask", Some("")),
     ("build-features", Some("")),
     ("tests", None),
     ("fuzz", None),
-    ("api-tests", None),
-    ("planner-tests", None),
-    ("raft-tests", None),
-    ("state-tests", None),
     ("sim", None),
 ];
 

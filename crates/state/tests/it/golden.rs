@@ -25,8 +25,7 @@ use state::{Directive, DirectiveKind, desired_digest};
 
 /// The lines of a golden file; added if it is not there and that is asked for.
 pub(super) fn golden(name: &str, fresh: &[Vec<u8>]) -> Vec<Vec<u8>> {
-    let folder =
-        PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../crates/state/golden").join("v1");
+    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("golden").join("v1");
     let path = folder.join(format!("{name}.hex"));
     if !path.exists() && env::var_os("UPDATE_EXPECT").is_some() {
         let text: String = fresh.iter().map(|bytes| hex(bytes) + "\n").collect();

@@ -1,6 +1,4 @@
-//! Tests of the state machine: scripts, properties, golden bytes, hostile bytes, speed. They are a
-//! package of their own because in that of `state` they would be optimised, and `state` a second
-//! time.
+//! Tests of the state machine: scripts, properties, golden bytes, hostile bytes, speed.
 #![cfg(test)]
 
 mod access;

@@ -1,5 +1,6 @@
 //! How long things take, printed. The bounds are wide: they catch what is quadratic, not what is
 //! slow.
+#![expect(clippy::disallowed_types, reason = "the clock is outside the state machine")]
 
 use std::time::Instant;
 

@@ -1,6 +1,5 @@
 //! Tests of the planner: tables for each rule, properties over histories, explanations.
-//! `fixture` builds states through `State::apply` only, as the group does. They are a package of
-//! their own because in that of the planner they would be optimised, and the planner a second time.
+//! `fixture` builds states through `State::apply` only, as the group does.
 #![cfg(test)]
 
 mod balance;
