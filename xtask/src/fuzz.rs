@@ -1,6 +1,6 @@
 //! Builds the fuzzer, runs its targets side by side, and says what came of each.
 //! The targets are in `tests/fuzz`; their corpora stay in the build directory for the next run.
-//! Called by `cargo xtask fuzz`, never by the gate.
+//! Called by `cargo xtask fuzz` and `ci full`, never by the gate.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -11,8 +11,17 @@ use anyhow::{Context, anyhow, ensure};
 use crate::workspace::{Workspace, run as run_command};
 
 /// As in `tests/fuzz/src/lib.rs`.
-pub(crate) const TARGETS: [&str; 7] =
-    ["log-record", "entry", "snapshot", "event-file", "catalogue", "messages", "etcd-files"];
+pub(crate) const TARGETS: [&str; 9] = [
+    "log-record",
+    "entry",
+    "snapshot",
+    "event-file",
+    "catalogue",
+    "messages",
+    "etcd-files",
+    "authority",
+    "gateway",
+];
 
 const FLAGS: [&str; 7] = [
     // The fuzzer finds hangs itself, by processor time.
@@ -27,12 +36,16 @@ const FLAGS: [&str; 7] = [
     "-print_final_stats=1",
 ];
 
-/// Gives each of the named targets, or all, so much processor time; fails on a finding.
-pub(crate) fn run(workspace: &Workspace, minutes: u32, named: &[String]) -> anyhow::Result<()> {
+pub(crate) fn build(workspace: &Workspace) -> anyhow::Result<()> {
     let mut cargo = workspace.cargo();
     cargo.env("RUSTC_WORKSPACE_WRAPPER", workspace.root.join("tests/fuzz/instrument.sh"));
     cargo.args(["build", "--locked", "--profile=fuzz", "--package=fuzz", "--features=libfuzzer"]);
-    run_command(&mut cargo)?;
+    run_command(&mut cargo)
+}
+
+/// Gives each of the named targets, or all, so much processor time; fails on a finding.
+pub(crate) fn run(workspace: &Workspace, minutes: u32, named: &[String]) -> anyhow::Result<()> {
+    build(workspace)?;
     let seconds = u64::from(minutes) * 60;
     let wanted = |target: &&str| named.is_empty() || named.iter().any(|name| name == target);
     println!("target      processor s        runs  edges covered  findings");

@@ -5,6 +5,7 @@ use state::keys::KeysAnswer;
 use state::keys::command::KeysCommand;
 use state::outcome::{Facts, Outcome};
 
+pub use crate::port::gateway::fuzz::{from_json, to_json};
 use crate::{errors, request, response};
 
 /// False: the message is refused before it would be proposed.

@@ -2,10 +2,12 @@
 //! `main.rs` hands them to libFuzzer; `tests/it/fuzzed.rs` replays seeds and what is in `found`.
 #![expect(clippy::unwrap_used, reason = "whoever calls is a test: what is missing fails it")]
 
+mod authority;
 mod catalogue;
 mod entry;
 mod etcd_files;
 mod event_file;
+mod gateway;
 mod log_record;
 mod memory;
 mod messages;
@@ -21,7 +23,7 @@ use std::sync::LazyLock;
 pub use widen::widen;
 
 /// All targets; `xtask/src/fuzz.rs` repeats their names.
-pub static TARGETS: [Target; 7] = [
+pub static TARGETS: [Target; 9] = [
     Target { name: "log-record", seeds: log_record::seeds, body: log_record::run },
     Target { name: "entry", seeds: entry::seeds, body: entry::run },
     Target { name: "snapshot", seeds: snapshot::seeds, body: snapshot::run },
@@ -29,6 +31,8 @@ pub static TARGETS: [Target; 7] = [
     Target { name: "catalogue", seeds: catalogue::seeds, body: catalogue::run },
     Target { name: "messages", seeds: messages::seeds, body: messages::run },
     Target { name: "etcd-files", seeds: etcd_files::seeds, body: etcd_files::run },
+    Target { name: "authority", seeds: authority::seeds, body: authority::run },
+    Target { name: "gateway", seeds: gateway::seeds, body: gateway::run },
 ];
 
 /// A decoder, or several that work together.

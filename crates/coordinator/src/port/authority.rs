@@ -27,6 +27,12 @@ impl AnyAuthority {
     }
 }
 
+/// Rewrites what a connection reads, without a socket. For tests and the fuzzer.
+pub fn rewrite_authority(bytes: &mut [u8], read_bytes: usize) {
+    let mut frames = Frames { at: At::Preface(PREFACE), field: Field::Start };
+    bytes.chunks_mut(read_bytes).for_each(|read| frames.rewrite(read));
+}
+
 struct Frames {
     at: At,
     /// Goes on from one frame to the next.
@@ -277,8 +283,7 @@ mod tests {
     fn only_the_authority_changes_wherever_frames_and_reads_end() {
         for cut in 0..180 {
             let mut bytes = connection(b"a/b", cut);
-            let mut frames = Frames { at: At::Preface(PREFACE), field: Field::Start };
-            bytes.chunks_mut(cut + 1).for_each(|read| frames.rewrite(read));
+            rewrite_authority(&mut bytes, cut + 1);
             assert_eq!(bytes, connection(b"xxx", cut), "{cut}");
         }
     }

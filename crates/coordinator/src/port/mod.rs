@@ -21,6 +21,8 @@ use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::service::Routes;
 
+#[doc(hidden)]
+pub use self::authority::rewrite_authority;
 pub use self::guard::{Admitted, GrpcBody, Guard, PUBLIC_BYTES_MAX};
 pub use self::times::CallTimes;
 use crate::Core;

@@ -1,7 +1,7 @@
 //! The etcd port: gRPC, the JSON gateway and the pages for probes. The gateway makes gRPC requests,
 //! so both pass the same checks.
 
-mod gateway;
+pub(crate) mod gateway;
 mod intake;
 mod leader;
 mod pages;

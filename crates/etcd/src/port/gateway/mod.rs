@@ -1,6 +1,7 @@
 //! The JSON gateway: turns a POST to `/v3/...` into a gRPC request, and its answer back into JSON,
 //! as fast as the client reads it.
 
+pub(crate) mod fuzz;
 mod parse;
 mod print;
 
