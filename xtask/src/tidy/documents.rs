@@ -2,6 +2,7 @@
 //! Whether a sentence is true is for the reviewer.
 //! Called by tidy for every text file.
 
+use std::fs;
 use std::path::Path;
 
 use super::finding::Finding;
@@ -21,6 +22,13 @@ pub(crate) fn examine(file: &SourceFile, root: &Path, findings: &mut Vec<Finding
             if !remote && !local.is_empty() && !folder.join(local).exists() {
                 let text = format!("{target} does not exist");
                 findings.push(Finding::new(&file.path, number, "dead-link", text));
+            } else if let Some((_, anchor)) = target.split_once('#').filter(|_| !remote) {
+                let other = fs::read_to_string(folder.join(local)).unwrap_or_default();
+                let page = if local.is_empty() { &file.text } else { &other };
+                if !anchors(page).any(|it| it == anchor) {
+                    let text = format!("{target} names no heading");
+                    findings.push(Finding::new(&file.path, number, "dead-link", text));
+                }
             }
         }
     }
@@ -39,13 +47,29 @@ fn targets(line: &str) -> impl Iterator<Item = &str> {
     })
 }
 
+/// Of each heading, as GitHub makes them.
+fn anchors(page: &str) -> impl Iterator<Item = String> {
+    page.lines().filter(|line| line.starts_with('#')).map(|line| {
+        let title = line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        title.replace(|letter: char| !letter.is_alphanumeric() && !"-_".contains(letter), "")
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    #[test]
+    fn an_anchor_must_name_a_heading() {
+        let text = "## Milvus' `etcd`\n[a](#milvus-etcd)\n[b](#milvus)".into();
+        let mut findings = Vec::new();
+        examine(&SourceFile { path: "a.md".into(), text }, Path::new("."), &mut findings);
+        assert_eq!(Vec::from_iter(findings.iter().map(|it| it.line)), [3]);
+    }
+
     fn rules(path: &str, text: &str) -> Vec<&'static str> {
         let folder = tempfile::tempdir().expect("a folder");
-        std::fs::write(folder.path().join("there.md"), "").expect("writes");
+        std::fs::write(folder.path().join("there.md"), "# Part").expect("writes");
         let file = SourceFile { path: path.to_owned(), text: text.to_owned() };
         let mut findings = Vec::new();
         examine(&file, folder.path(), &mut findings);
@@ -54,7 +78,7 @@ mod tests {
 
     #[test]
     fn links_within_the_repository_lead_somewhere() {
-        assert!(rules("a.md", "[a](there.md#part) [b](https://example.org) [c](#x)").is_empty());
+        assert!(rules("a.md", "[a](there.md#part) [b](https://example.org)").is_empty());
         assert_eq!(rules("a.md", "[a](gone.md)"), ["dead-link"]);
     }
 

@@ -9,6 +9,7 @@ mod packages;
 mod shape;
 mod text;
 pub(crate) mod tree;
+mod unbuilt;
 
 use anyhow::bail;
 
@@ -40,6 +41,7 @@ fn findings(workspace: &Workspace) -> anyhow::Result<Vec<Finding>> {
         }
         documents::examine(file, &workspace.root, &mut findings);
     }
+    unbuilt::examine(workspace, &files, &mut findings)?;
     packages::examine(workspace, &mut findings)?;
     findings.sort();
     Ok(findings)
