@@ -59,7 +59,7 @@ const takeKill = async (page) => {
     await go(page, `map?at=${before + step}`);
   }
   await page.mouse.move(0, 0);
-  await page.screenshot({ path: README_PICTURE });
+  if (!process.env.PAGE_KEEP_PICTURE) await page.screenshot({ path: README_PICTURE });
   await page.emulateMedia({ colorScheme: "dark" });
   await takeViews(page, "-past-dark");
   await page.emulateMedia({ colorScheme: "light" });

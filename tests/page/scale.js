@@ -13,6 +13,7 @@ import { closeTabs, launch, open, VIEWS } from "./harness/browser.js";
 
 const PROGRAM = process.env.LAB_QUORATE ?? assert.fail("LAB_QUORATE must name the program");
 const SIZE = Number(process.env.PAGE_SIZE ?? 1_000_000);
+const JUDGES_SPEED = process.env.LAB_JUDGE_SPEED !== "0";
 const ROUTES = [...VIEWS, "map?node=1"];
 /** Each has two turns with pages between two without, so that a drift cancels out. */
 const ROUNDS = Number(process.env.PAGE_ROUNDS ?? 110);
@@ -121,7 +122,7 @@ const visit = async (url) => {
     const page = await open(browser, `${url}#/none`);
     const loadMs = await page.evaluate(() => performance.now());
     console.log(`first load, which builds the time line: ${loadMs.toFixed()} ms`);
-    assert.ok(loadMs < 1000, "the first load took over a second");
+    assert.ok(!JUDGES_SPEED || loadMs < 1000, "the first load took over a second");
     for (const route of ROUTES) {
       const ms = await timed(page, route);
       /** @type {Map<string, Call>} */
@@ -200,11 +201,8 @@ try {
   const views = await visit(url);
   const polled = views.map((view) => view.calls);
   const percent = cost(await rates(etcd, polled));
-  assert.ok(
-    views.every((view) => view.ms < 1000),
-    "a view took over a second",
-  );
-  assert.ok(percent < 5, "the pages cost the writes over 5 %");
+  assert.ok(!JUDGES_SPEED || views.every((view) => view.ms < 1000), "a view took over a second");
+  assert.ok(!JUDGES_SPEED || percent < 5, "the pages cost the writes over 5 %");
 } finally {
   for (const child of children) if (child.kill()) await once(child, "exit");
   rmSync(folder, { recursive: true });

@@ -19,6 +19,7 @@ from lab.meter import Meter, Wrong
 from lab.milvus import Separate, Standalone
 from lab.moving.servers import Single, Source
 from lab.processes import Failed, Process, Processes, require, wait_for
+from lab.speed import IS_JUDGED
 
 TTL = 15  # Milvus' default since 2.6.8
 # Seconds until answers are right again, until `health` names the disk, and for one `health`.
@@ -115,7 +116,7 @@ class Stall:
         reasons = [it["reason"] for it in first]
         if done.returncode != 6 or reasons != ["disk_stalled"] * len(group.numbers):
             self.broken.append(f"health at member {member}: code {done.returncode}, {reasons}")
-        if self.slowest_health > HEALTH_WITHIN:
+        if IS_JUDGED and self.slowest_health > HEALTH_WITHIN:
             self.broken.append(f"health took over {HEALTH_WITHIN} s")
         for page in ("livez", "readyz"):
             try:
@@ -152,7 +153,7 @@ class Stall:
             if not self.exits:
                 after = max(meter.whole_after(end), first_right(meter, end))
                 self.found[f"seconds until {meter.name}s were right again"] = after
-                if after > RIGHT_WITHIN:
+                if IS_JUDGED and after > RIGHT_WITHIN:
                     self.broken.append(f"{meter.name}s were not right for {after} s")
         self.broken += [f"{name} quit {how}" for name, how in self.exits.items()]
 

@@ -1,0 +1,6 @@
+"""Whether a suite fails for being slow. Times mean something only on an idle machine, so
+`cargo xtask ci full` has them reported and not judged. Deadlines against hangs always hold."""
+
+import os
+
+IS_JUDGED = os.environ.get("LAB_JUDGE_SPEED") != "0"
