@@ -15,9 +15,19 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--all", action="store_true", help="also the tests that are marked as slow")
 
 
-def pytest_runtest_setup(item: pytest.Item) -> None:
-    if item.get_closest_marker("slow") and not item.config.getoption("all"):
-        pytest.skip("needs --all")
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if not config.getoption("all"):
+        slow = [item for item in items if item.get_closest_marker("slow")]
+        config.hook.pytest_deselected(items=slow)
+        items[:] = [item for item in items if item not in slow]
+
+
+def pytest_sessionfinish(session: pytest.Session) -> None:
+    """A test is skipped only if this machine lacks a tool, and that must not look like a pass."""
+    reporter = session.config.pluginmanager.getplugin("terminalreporter")
+    for report in reporter.stats.get("skipped", []):
+        reporter.write_line(f"LEFT OUT: {report.nodeid}: {report.longrepr[2]}")
+        session.exitstatus = session.exitstatus or network.LEFT_OUT
 
 
 @pytest.fixture(scope="session")

@@ -8,7 +8,7 @@ use std::process::{Child, Command};
 
 use anyhow::{Context, ensure};
 
-use crate::milvus::{LEFT_OUT, LeftOut};
+use crate::omission::{LEFT_OUT, LeftOut};
 use crate::workspace::Workspace;
 
 /// It is killed if it is dropped before its end.
@@ -40,8 +40,8 @@ impl Background {
     pub(crate) fn finish(mut self) -> anyhow::Result<()> {
         let status = self.child.wait()?;
         io::copy(&mut File::open(&self.log)?, &mut io::stdout())?;
-        if status.code() == Some(LEFT_OUT) {
-            return Err(LeftOut.into());
+        if status.code() == Some(LEFT_OUT.into()) {
+            return Err(LeftOut::from_output(&fs::read(&self.log)?).into());
         }
         ensure!(status.success(), "{status}");
         Ok(())

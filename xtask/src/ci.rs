@@ -8,6 +8,7 @@ use std::time::Instant;
 use anyhow::{Context, bail};
 
 use crate::background::Background;
+use crate::omission::{self, LeftOut};
 use crate::workspace::{Workspace, run as run_command};
 use crate::{
     build, codegen, deploy, documented, etcd, milvus, page, settings_page, tests, tidy, walls,
@@ -24,6 +25,13 @@ use Work::{Beside, Check};
 
 type Step = (&'static str, Work);
 
+/// A step that has not failed.
+struct Ended {
+    /// For the summary.
+    line: String,
+    omitted: Option<(String, LeftOut)>,
+}
+
 const FORMAT: Step = ("format", Check(|workspace| cargo(workspace, "fmt --all --check")));
 const TIDY: Step = ("tidy", Check(tidy::check));
 const BUILD: Step = ("build and clippy", Check(build_and_lint));
@@ -35,8 +43,8 @@ const ALL: &[Step] = &[
     ("installation of Milvus", Beside(|workspace| Ok(milvus::installer(workspace, "milvus")))),
     ("installation of promtool", Beside(|workspace| Ok(milvus::installer(workspace, "deploy")))),
     ("installation of etcd", Beside(|workspace| Ok(milvus::installer(workspace, "etcd")))),
-    ("python environment", Beside(|workspace| xtask(workspace, "python-env"))),
-    ("lints of Python", Beside(|workspace| xtask(workspace, "python-lint"))),
+    ("python environment", Beside(|workspace| Ok(workspace.xtask(&["python-env"])))),
+    ("lints of Python", Beside(|workspace| Ok(workspace.xtask(&["python-lint"])))),
     ("walls", Check(walls::check)),
     ("codegen is fresh", Check(codegen::check)),
     ("dependencies", Check(|workspace| cargo(workspace, "fetch --locked"))),
@@ -91,48 +99,48 @@ pub(crate) fn run(workspace: &Workspace, quick: bool, from: &str) -> anyhow::Res
         times.push(awaited(name, background)?);
     }
     let gate = if quick || first > 0 { "a part of the gate" } else { "gate" };
-    println!("\n{gate}: passed in {:.0} s", begin.elapsed().as_secs_f64());
-    times.iter().for_each(|line| println!("{line}"));
+    println!();
+    times.iter().for_each(|step| println!("{}", step.line));
+    println!(
+        "\nNot in the gate: the long suites and the upgrades; see `cargo xtask ci full --list`."
+    );
+    let omitted: Vec<_> = times.into_iter().filter_map(|step| step.omitted).collect();
+    omission::report(&omitted, omission::allowed().as_deref()).context(gate)?;
+    let seconds = begin.elapsed().as_secs_f64();
+    println!("{gate}: passed in {seconds:.0} s; steps left out: {}", omitted.len());
     Ok(())
 }
 
-fn awaited(name: &str, background: Background) -> anyhow::Result<String> {
-    let (name, start) = (format!("waiting for {name}"), Instant::now());
-    println!("=== {name}");
-    verdict(&name, background.finish(), start)
+fn awaited(name: &str, background: Background) -> anyhow::Result<Ended> {
+    let start = Instant::now();
+    println!("=== waiting for {name}");
+    let ended = verdict(name, background.finish(), start)?;
+    Ok(Ended { line: format!("{}, beside other steps", ended.line), ..ended })
 }
 
-/// The line of a step in the summary, unless it has failed.
-fn verdict(name: &str, result: anyhow::Result<()>, start: Instant) -> anyhow::Result<String> {
+fn verdict(name: &str, result: anyhow::Result<()>, start: Instant) -> anyhow::Result<Ended> {
     let seconds = start.elapsed().as_secs_f64();
-    let verdict = match result {
-        Ok(()) => "ok",
-        Err(error) if error.is::<milvus::LeftOut>() => "LEFT OUT, this machine cannot run it",
-        Err(error) => {
+    let (verdict, omitted) = match result.map_err(anyhow::Error::downcast::<LeftOut>) {
+        Ok(()) => ("ok", None),
+        Err(Ok(reason)) => ("LEFT OUT", Some((name.to_owned(), reason))),
+        Err(Err(error)) => {
             println!("{error:#}");
             bail!("gate: FAILED at `{name}` after {seconds:.1} s");
         }
     };
     println!("--- {name}: {verdict}, {seconds:.1} s");
-    Ok(format!("  {seconds:7.1} s  {name}: {verdict}"))
+    Ok(Ended { line: format!("  {seconds:7.1} s  {name}: {verdict}"), omitted })
 }
 
 fn package(workspace: &Workspace) -> anyhow::Result<()> {
     // They are never published, and need packages that no registry has, or files of others.
-    let ours = "--workspace --exclude tests --exclude raft-tests --exclude xtask";
+    let ours = "--workspace --exclude tests --exclude xtask";
     // Not offline: `fetch` leaves out the index entry of a crate that we patch.
     cargo(workspace, &format!("package {ours} --locked --no-verify --allow-dirty -q"))
 }
 
 fn build_and_lint(workspace: &Workspace) -> anyhow::Result<()> {
     build::product(workspace)?.has_no_warnings().map(drop)
-}
-
-/// Not through cargo, which would wait for the build.
-fn xtask(workspace: &Workspace, command: &str) -> anyhow::Result<Command> {
-    let mut xtask = workspace.command(std::env::current_exe()?);
-    xtask.arg(command);
-    Ok(xtask)
 }
 
 fn cargo(workspace: &Workspace, arguments: &str) -> anyhow::Result<()> {

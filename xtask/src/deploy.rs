@@ -1,16 +1,20 @@
-//! Runs the tests of docs/sample: tests/deploy, with the tools it needs.
+//! Runs the tests of deploy/ and of the tutorial: tests/deploy, with the tools it needs.
 //! What is tested, and how, is written there.
 //! Called by `cargo xtask deploy` and by the gate.
 
-use crate::milvus::{installer, interpreter};
-use crate::workspace::{Workspace, run as run_command};
+use anyhow::Context;
 
-/// Runs them against the program of this workspace; the arguments are for pytest.
+use crate::milvus::{PROGRAM, install, installer, interpreter, judge, own_program};
+use crate::workspace::Workspace;
+
+/// Runs them against the program that `LAB_QUORATE` names, or else that of this workspace.
+/// The arguments are for pytest.
 pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> anyhow::Result<()> {
     if arguments.iter().any(|it| it == "--all") {
-        run_command(installer(workspace, "deploy").arg("--all"))?;
+        install(installer(workspace, "deploy").arg("--all"), "deploy")?;
     }
     let mut command = interpreter(workspace, "deploy")?;
     command.arg("tests/deploy/run.py").args(arguments);
-    run_command(command.env("LAB_QUORATE", workspace.quorate()?))
+    command.envs(own_program(workspace, false)?.map(|it| (PROGRAM, it)));
+    judge("deploy", &arguments.join(" "), command.status().context("cannot start the interpreter")?)
 }

@@ -1,16 +1,15 @@
-//! Runs the tests of the etcd port beside a real etcd 3.5: tests/etcd, with what it needs.
+//! Runs the tests of the etcd port beside a real etcd: tests/etcd, with what it needs.
 //! What is tested, and how, is written there.
 //! Called by `cargo xtask etcd` and by the gate.
 
 use std::path::PathBuf;
-use std::process::Stdio;
 
 use anyhow::Context;
 
-use crate::milvus::{PROGRAM, installer, interpreter, judge, own_program};
+use crate::milvus::{PROGRAM, install, installer, interpreter, judge, own_program};
 use crate::workspace::Workspace;
 
-const GATE: [&str; 2] =
+pub(crate) const GATE: [&str; 2] =
     ["compare --seeds 1 --calls 1000 --plant", "import-faults dry-run abort watch damaged"];
 
 /// The part that belongs to the gate: a short comparison, which must also find planted faults,
@@ -29,9 +28,7 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> anyhow::Result
     let is_help = arguments.iter().any(|it| it == "--help");
     if !is_help {
         // Patroni, Kubernetes and etcd 3.4 are installed only for the tests that need them.
-        let installed =
-            installer(workspace, "etcd").args(arguments.first()).stdout(Stdio::null()).status();
-        judge("etcd", &arguments.join(" "), installed.context("cannot start `python3`")?)?;
+        install(installer(workspace, "etcd").args(arguments.first()), "etcd")?;
     }
     start(workspace, arguments, own_program(workspace, is_help)?)
 }

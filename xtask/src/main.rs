@@ -12,12 +12,15 @@ mod deploy;
 mod dist;
 mod documented;
 mod etcd;
+mod full;
 mod fuzz;
 mod milvus;
+mod omission;
 mod page;
 mod pgo;
 mod python;
 mod release;
+mod released;
 mod settings_page;
 mod tests;
 mod tidy;
@@ -42,13 +45,12 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// The gate: everything that must hold before a change lands
+    #[command(args_conflicts_with_subcommands = true)]
     Ci {
-        /// Only format, tidy, clippy, unit tests and 100 seeds of the simulations
-        #[arg(value_parser = ["quick"])]
-        part: Option<String>,
-        /// Begin with the step whose name begins so
-        #[arg(long, value_name = "STEP")]
-        from: Option<String>,
+        #[command(subcommand)]
+        tier: Option<Tier>,
+        #[command(flatten)]
+        start: Start,
     },
     /// Runs the tests whose name contains FILTER, built as the gate builds them
     Test {
@@ -95,14 +97,14 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
     },
-    /// Runs a test of the etcd port beside a real etcd 3.5; `--help` lists them
+    /// Runs a test of the etcd port beside a real etcd; `--help` lists them
     #[command(disable_help_flag = true)]
     Etcd {
         /// The test and its flags
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
     },
-    /// Tests the manifests, units, alert rules and dashboard in docs/sample
+    /// Tests the manifests, units, alert rules and dashboard in deploy/
     Deploy {
         /// For pytest, such as `-k outage`; `--all` adds the slow tests
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -116,8 +118,10 @@ enum Command {
     },
     /// Opens the data of every release, and upgrades a group of each under writes
     Upgrade {
-        /// Has COMMIT/quorate or COMMIT/quorate.zst for each folder of tests/data/released
-        folder: PathBuf,
+        /// Has COMMIT/quorate or COMMIT/quorate.zst for each folder of tests/data/released;
+        /// without it, they are built once from their commits
+        #[arg(env = released::FOLDER)]
+        folder: Option<PathBuf>,
     },
     /// Fuzzes the decoders, guided by coverage; needs a C++ compiler
     Fuzz {
@@ -137,9 +141,28 @@ enum Command {
     },
 }
 
+#[derive(Subcommand)]
+enum Tier {
+    /// Only format, tidy, clippy, unit tests and 100 seeds of the simulations
+    Quick(Start),
+    /// The suites that are too long for the gate, and the upgrades, on the release build
+    Full(full::Options),
+}
+
+#[derive(clap::Args)]
+struct Start {
+    /// Begin with the step whose name begins so
+    #[arg(long, value_name = "STEP", default_value = "", hide_default_value = true)]
+    from: String,
+}
+
 fn main() -> ExitCode {
     match run(&Arguments::parse().command) {
         Ok(()) => ExitCode::SUCCESS,
+        Err(error) if error.is::<omission::LeftOut>() => {
+            eprintln!("{error}");
+            ExitCode::from(omission::LEFT_OUT)
+        }
         Err(error) => {
             eprintln!("error: {error:#}");
             ExitCode::FAILURE
@@ -150,9 +173,11 @@ fn main() -> ExitCode {
 fn run(command: &Command) -> anyhow::Result<()> {
     let workspace = Workspace::find()?;
     match command {
-        Command::Ci { part, from } => {
-            ci::run(&workspace, part.is_some(), from.as_deref().unwrap_or_default())
+        Command::Ci { tier: None, start } => ci::run(&workspace, false, &start.from),
+        Command::Ci { tier: Some(Tier::Quick(start)), .. } => {
+            ci::run(&workspace, true, &start.from)
         }
+        Command::Ci { tier: Some(Tier::Full(options)), .. } => full::run(&workspace, options),
         Command::Test { arguments } => tests::matching(&workspace, arguments),
         Command::Tidy => tidy::check(&workspace),
         Command::Walls { without_planner: false } => walls::check(&workspace),
@@ -177,7 +202,7 @@ fn run(command: &Command) -> anyhow::Result<()> {
         Command::Page { part: None } => page::check(&workspace),
         Command::Page { part: Some(part) } if part == "scale" => page::scale(&workspace),
         Command::Page { part: Some(_) } => page::pictures(&workspace),
-        Command::Upgrade { folder } => upgrade::run(&workspace, folder),
+        Command::Upgrade { folder } => upgrade::run(&workspace, folder.as_deref()),
         Command::Fuzz { minutes, targets } => fuzz::run(&workspace, *minutes, targets),
         Command::Changelog => changelog::print(&workspace),
         Command::Release { version } => release::run(&workspace, version),

@@ -4,37 +4,24 @@
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus, Output, Stdio};
+use std::process::{Command, ExitStatus, Output};
 use std::thread::{self, ScopedJoinHandle};
 
 use anyhow::{Context, ensure};
 
+use crate::omission::{LEFT_OUT, LeftOut};
 use crate::workspace::Workspace;
 
 const FOLDER: &str = "tests/milvus";
 pub(crate) const PROGRAM: &str = "LAB_QUORATE";
 /// Those of one line run at the same time: they mostly wait, and each has a network of its own.
-const GATE: [&[&str]; 3] = [
+pub(crate) const GATE: [&[&str]; 3] = [
     &["etcdctl", "users", "story --coordinator milvus", "story --separate --tls"],
     &["stories --seeds 1-2 --steps 50 --jobs 4 --no-shrink"],
     &["migrate --rounds 1"],
 ];
 /// These also need the etcd 3.5 that tests/etcd installs.
 const FROM_ETCD: [&str; 5] = ["migrate", "standalone", "stall", "kills", "collections"];
-/// How the tests say that this machine can't run them.
-pub(crate) const LEFT_OUT: i32 = 77;
-
-/// This machine can't run the tests; they said why.
-#[derive(Debug)]
-pub(crate) struct LeftOut;
-
-impl std::fmt::Display for LeftOut {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("LEFT OUT: this machine cannot run them; the reason stands above")
-    }
-}
-
-impl std::error::Error for LeftOut {}
 
 /// Installs what the tests need, and prints the interpreter.
 pub(crate) fn print(workspace: &Workspace) -> anyhow::Result<()> {
@@ -49,6 +36,8 @@ pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
         let mut command = with_lab(workspace, &python);
         command.args(["-m", "lab"]).args(line.split(' ')).env(PROGRAM, &program).output()
     };
+    // What one of them lacks is no reason to leave out the others.
+    let mut omitted = Vec::new();
     for lines in GATE {
         lines.iter().try_for_each(|line| prepare_etcd(workspace, line))?;
         let ended = thread::scope(|scope| {
@@ -60,10 +49,14 @@ pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
             println!("{line}");
             io::stderr().write_all(&stderr)?;
             io::stdout().write_all(&stdout)?;
-            judge("milvus", line, status)?;
+            if status.code() == Some(LEFT_OUT.into()) {
+                omitted.push(format!("`{line}`: {}", LeftOut::from_output(&stdout).0));
+            } else {
+                judge("milvus", line, status)?;
+            }
         }
     }
-    Ok(())
+    if omitted.is_empty() { Ok(()) } else { Err(LeftOut(omitted.join("; ")).into()) }
 }
 
 /// Runs one command of the tests, such as `story`, against the program that `LAB_QUORATE` names, or
@@ -84,8 +77,9 @@ pub(crate) fn own_program(workspace: &Workspace, is_help: bool) -> anyhow::Resul
 
 /// What it means that this command of a folder of tests/ ended so.
 pub(crate) fn judge(tests: &str, line: &str, status: ExitStatus) -> anyhow::Result<()> {
-    if status.code() == Some(LEFT_OUT) {
-        return Err(LeftOut.into());
+    if status.code() == Some(LEFT_OUT.into()) {
+        let command = format!("cargo xtask {tests} {line}");
+        return Err(LeftOut(format!("`{}` says which tests, and why", command.trim_end())).into());
     }
     ensure!(status.success(), "`cargo xtask {tests} {line}` failed: {status}");
     Ok(())
@@ -117,10 +111,15 @@ fn prepare_etcd(workspace: &Workspace, line: &str) -> anyhow::Result<()> {
 }
 
 fn prepare(workspace: &Workspace, tests: &str) -> anyhow::Result<PathBuf> {
-    let mut install = installer(workspace, tests);
-    let done = install.stderr(Stdio::inherit()).output().context("cannot start `python3`")?;
-    if done.status.code() == Some(LEFT_OUT) {
-        return Err(LeftOut.into());
+    install(&mut installer(workspace, tests), tests)
+}
+
+/// Runs an [`installer`]; returns the interpreter that it has made.
+pub(crate) fn install(installer: &mut Command, tests: &str) -> anyhow::Result<PathBuf> {
+    let done = installer.output().context("cannot start `python3`")?;
+    io::stderr().write_all(&done.stderr)?;
+    if done.status.code() == Some(LEFT_OUT.into()) {
+        return Err(LeftOut::from_output(&done.stderr).into());
     }
     ensure!(done.status.success(), "cannot install what tests/{tests} needs");
     Ok(PathBuf::from(String::from_utf8(done.stdout)?.trim_end()))

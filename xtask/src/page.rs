@@ -4,7 +4,8 @@
 
 use std::process::Command;
 
-use crate::milvus::{self, LeftOut, PROGRAM};
+use crate::milvus::{self, PROGRAM};
+use crate::omission::LeftOut;
 use crate::workspace::{Workspace, output, run};
 
 const FOLDER: &str = "tests/page";
@@ -67,8 +68,7 @@ fn is_installed(workspace: &Workspace, program: &str) -> bool {
 }
 
 fn left_out(reason: &str) -> anyhow::Result<()> {
-    println!("LEFT OUT: THE PAGE WAS NOT TESTED IN A BROWSER: {reason}");
-    Err(LeftOut.into())
+    Err(LeftOut(reason.to_owned()).into())
 }
 
 fn npm(workspace: &Workspace, line: &str) -> Command {

@@ -51,12 +51,12 @@ pub(crate) fn others(workspace: &Workspace) -> anyhow::Result<()> {
 
 /// The seeded simulations, to be run beside tests that wait.
 pub(crate) fn simulations(workspace: &Workspace) -> anyhow::Result<Command> {
-    let mut command = simulator(workspace)?.command(workspace)?;
+    let mut command = integration(workspace)?;
     command.args(SIMULATIONS).env("RUST_TEST_THREADS", "2");
     Ok(command)
 }
 
-/// The tests that stand beside the sources.
+/// The tests that need no other process.
 pub(crate) fn units(workspace: &Workspace) -> anyhow::Result<()> {
     let units = build::product(workspace)?.programs.iter().filter(|program| program.is_unit);
     run_all(units.map(|program| program.command(workspace)))
@@ -64,7 +64,7 @@ pub(crate) fn units(workspace: &Workspace) -> anyhow::Result<()> {
 
 /// A few seeds of both simulations of the state machine.
 pub(crate) fn some_seeds(workspace: &Workspace) -> anyhow::Result<Command> {
-    let mut command = simulator(workspace)?.command(workspace)?;
+    let mut command = integration(workspace)?;
     command.args(QUICK).env("SIM_SEEDS", QUICK_SEEDS).env("QUERY_SIM_SEEDS", QUICK_SEEDS);
     Ok(command)
 }
@@ -83,6 +83,11 @@ pub(crate) fn matching(workspace: &Workspace, arguments: &[String]) -> anyhow::R
     }
     ensure!(!commands.is_empty(), "no test matches `{}`", arguments.join(" "));
     run_all(commands.into_iter())
+}
+
+/// The program of tests/it.
+pub(crate) fn integration(workspace: &Workspace) -> anyhow::Result<Command> {
+    simulator(workspace)?.command(workspace)
 }
 
 fn simulator(workspace: &Workspace) -> anyhow::Result<&Program> {

@@ -1,26 +1,22 @@
 //! Holds this build against the released ones: their data, their surface, and an upgrade of each
 //! under writes. Called by `cargo xtask upgrade`; their binaries are not in the repository.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use anyhow::ensure;
-
-use crate::tests;
 use crate::workspace::{Workspace, run as run_command};
+use crate::{released, tests};
 
-/// `folder` has one for each release, named as in tests/data/released, with the binary.
-pub(crate) fn run(workspace: &Workspace, folder: &Path) -> anyhow::Result<()> {
-    let mut binaries: Vec<PathBuf> = Vec::new();
-    for release in fs::read_dir(workspace.root.join("tests/data/released"))? {
-        let plain = std::path::absolute(folder)?.join(release?.file_name()).join("quorate");
-        let binary = if plain.exists() { plain } else { plain.with_extension("zst") };
-        ensure!(binary.exists(), "{} is missing: every release is needed", binary.display());
-        binaries.push(binary);
-    }
-    binaries.sort();
-    let new = workspace.quorate()?;
-    tests::matching(workspace, &["released::", "surface::"].map(String::from))?;
+/// The tests in tests/it that need no released binary.
+pub(crate) const STORED: [&str; 3] = ["released::", "surface::", "standalone::a_released"];
+
+/// Without a `folder` of binaries, they are built.
+pub(crate) fn run(workspace: &Workspace, folder: Option<&Path>) -> anyhow::Result<()> {
     let mut upgrade = workspace.command(workspace.target.join("debug/examples/upgrade"));
-    run_command(upgrade.env("CARGO_BIN_EXE_quorate", &new).arg(&new).args(binaries))
+    let mut binaries = Vec::new();
+    for commit in released::commits(workspace)? {
+        binaries.push(released::binary(workspace, folder, &commit)?);
+    }
+    let new = workspace.quorate()?;
+    tests::matching(workspace, &STORED.map(String::from))?;
+    run_command(upgrade.env("BINARY", &new).arg(&new).args(binaries))
 }

@@ -56,6 +56,13 @@ impl Workspace {
         Ok(self.target.join("debug/quorate"))
     }
 
+    /// Another command of xtask. Not through cargo, which would wait for any build.
+    pub(crate) fn xtask(&self, arguments: &[&str]) -> Command {
+        let mut xtask = self.command(self.target.join("debug/xtask"));
+        xtask.args(arguments);
+        xtask
+    }
+
     /// The cargo that runs us.
     pub(crate) fn cargo(&self) -> Command {
         let mut cargo = self.command(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));

@@ -1,0 +1,84 @@
+//! Turns the line of a suite into a command, and builds or installs what that needs: all before
+//! the first suite starts, so that none has to compete with a compiler.
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::{env, fs};
+
+use anyhow::{Context, bail};
+
+use super::suites::Suite;
+use crate::milvus::{self, PROGRAM};
+use crate::workspace::{Workspace, run};
+use crate::{build, fuzz, released, tests};
+
+pub(super) struct Commands<'a> {
+    workspace: &'a Workspace,
+    program: Option<PathBuf>,
+}
+
+impl<'a> Commands<'a> {
+    pub(super) fn new(workspace: &'a Workspace) -> Self {
+        Self { workspace, program: None }
+    }
+
+    pub(super) fn of(&mut self, suite: &Suite) -> anyhow::Result<Command> {
+        let workspace = self.workspace;
+        let variables: Vec<_> = suite.line.split(' ').map_while(|it| it.split_once('=')).collect();
+        let words: Vec<&str> = suite.line.split(' ').skip(variables.len()).collect();
+        let (mut command, arguments) = match words[..] {
+            ["fuzz", ..] => {
+                fuzz::build(workspace)?;
+                return Ok(workspace.xtask(&words));
+            }
+            ["test", ..] => (tests::integration(workspace)?, &words[1..]),
+            ["example", name, ..] => (self.example(name)?, &words[2..]),
+            ["page", ..] => (workspace.xtask(&[]), &words[..]),
+            [tests @ ("milvus" | "etcd" | "deploy"), first, ..] => {
+                let mut installer = milvus::installer(workspace, tests);
+                milvus::install(installer.arg(first).envs(variables.clone()), tests)?;
+                (workspace.xtask(&[]), &words[..])
+            }
+            _ => bail!("the suite {} has no known command: {}", suite.name, suite.line),
+        };
+        for word in arguments {
+            command.arg(match word.strip_prefix('@') {
+                Some("new") => self.program()?,
+                Some(commit) => released::binary(workspace, released::folder().as_deref(), commit)?,
+                None => word.into(),
+            });
+        }
+        command.env_remove("LAB_ETCD").envs(variables).env("LAB_JUDGE_SPEED", "0");
+        command.env(PROGRAM, self.program()?).env("BINARY", self.program()?);
+        Ok(command)
+    }
+
+    /// These mount disks and set up firewalls, so they get namespaces of their own.
+    fn example(&self, name: &str) -> anyhow::Result<Command> {
+        build::product(self.workspace)?;
+        let mut command = milvus::interpreter(self.workspace, "milvus")?;
+        command.args(["-m", "lab.isolated"]);
+        command.arg(self.workspace.target.join("debug/examples").join(name));
+        Ok(command)
+    }
+
+    /// A copy, so that a build during the run does not change what is tested.
+    fn program(&mut self) -> anyhow::Result<PathBuf> {
+        if let Some(program) = &self.program {
+            return Ok(program.clone());
+        }
+        let Workspace { target, .. } = self.workspace;
+        let source = if let Some(named) = env::var_os(PROGRAM) {
+            PathBuf::from(named)
+        } else {
+            let build = ["build", "--locked", "--release", "--package", "quorate"];
+            run(self.workspace.cargo().args(build))?;
+            target.join("release/quorate")
+        };
+        let copy = released::keep(target.join("full"), |part| {
+            let copied = fs::copy(&source, part).map(drop);
+            copied.with_context(|| format!("cannot copy {}", source.display()))
+        })?;
+        Ok(self.program.insert(copy).clone())
+    }
+}

@@ -1,0 +1,187 @@
+//! Every suite of `ci full`, in a size that tests behaviour and measures nothing.
+//! A test here fails when tests/milvus, tests/etcd or tests/examples has a suite that no tier runs.
+
+use anyhow::ensure;
+
+use self::Load::{Heavy, Light};
+use crate::workspace::Workspace;
+use crate::{released, upgrade};
+
+pub(super) struct Suite {
+    /// AREA/NAME.
+    pub(super) name: String,
+    pub(super) load: Load,
+    /// Variables, then a command of xtask, or `example` and a program of tests/examples.
+    /// `@COMMIT` is the binary of that release, and `@new` the one under test.
+    pub(super) line: String,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Load {
+    /// It mostly waits for timers, so another one can run beside it.
+    Light,
+    /// It fills the processors or the disk, or cannot bear a neighbour that does.
+    Heavy,
+}
+
+#[rustfmt::skip]
+const TABLE: &[(&str, Load, &str)] = &[
+    ("deploy/slow", Light, "deploy --all -m slow"),
+
+    ("milvus/users", Light, "milvus users --failover"),
+    ("milvus/stories", Heavy, "milvus stories --seeds 3-4 --steps 60 --jobs 4 --no-shrink"),
+    ("milvus/stories-kills", Light, "milvus stories --seeds 1 --steps 50 --kills --no-shrink"),
+    ("milvus/compare", Light,
+        "milvus compare --rounds 1 --rows 20000 --partitions 4 --collections 20 --idle-for 10"),
+    ("milvus/collections", Light, "milvus collections --rounds 1 --collections 20"),
+    ("milvus/adopt", Light, "milvus adopt"),
+    ("milvus/adopt-standalone", Light, "milvus adopt --standalone"),
+    ("milvus/faults", Light, "milvus faults --tls --times 1"),
+    ("milvus/kills", Light, "milvus kills --kills 2 --only quorate --only both"),
+    ("milvus/survivors", Light, "milvus survivors"),
+    ("milvus/roles", Light, "milvus roles"),
+    ("milvus/members", Light, "milvus members"),
+    ("milvus/stall", Light, "milvus stall --on quorate-1 quorate-3"),
+
+    ("moving/migrate", Light, "milvus migrate --rounds 1 --separate"),
+    ("moving/standalone", Light, "milvus standalone"),
+    ("moving/embedded", Light, "milvus standalone --embedded"),
+    ("moving/restore", Light, "milvus restore"),
+    ("moving/cleanup", Light, "milvus cleanup"),
+    ("moving/replay", Light, "LAB_ETCD=3.5.36 etcd replay --seeds 1-2"),
+    ("moving/takeover", Light, "LAB_ETCD=3.5.36 etcd takeover --seeds 1-3"),
+    // Its memory is compared with that for a tenth of the keys, which must fill its buffers.
+    ("moving/import", Heavy, "LAB_ETCD=3.5.36 etcd import --keys 500000"),
+    // Ten seeds kill each process at each step.
+    ("moving/import-faults", Light, "LAB_ETCD=3.5.36 etcd import-faults --seeds 1-10"),
+
+    ("etcd/compare-3.5", Heavy, "LAB_ETCD=3.5.36 etcd compare --seeds 1-8 --plant"),
+    ("etcd/compare-3.7", Heavy, "LAB_ETCD=3.7.4 etcd compare --seeds 9-16 --plant"),
+    // In full size: smaller answers would fit its bound on memory anyway.
+    ("etcd/crowd", Heavy, "etcd crowd --only quorate"),
+    ("etcd/scale", Heavy, "etcd scale --keys 100000 --only quorate"),
+    ("etcd/sessions", Light, "etcd sessions --seconds 60 --only quorate"),
+    ("etcd/streams", Light, "etcd streams"),
+    ("etcd/patroni", Light, "etcd patroni --only quorate"),
+    ("etcd/kubernetes", Light, "etcd kubernetes --only quorate"),
+    ("etcd/bench", Heavy, "LAB_ETCD=3.5.36 etcd bench --all"),
+
+    ("group/fences", Light, "milvus fences"),
+    ("group/leases", Light, "milvus leases --number 2000"),
+    ("group/leader-killed", Light, "example failover kill 5"),
+    ("group/leader-stopped", Light, "example failover stop 5"),
+    ("group/leader-cut-off", Light, "example failover cut 5"),
+    ("group/follower-refused", Heavy, "example failover refuse 10"),
+    ("group/turnover", Heavy, "example turnover"),
+    ("group/damaged-files", Heavy, "example damage 60"),
+    ("group/full-disk", Light, "example full_disk 2"),
+    ("group/low-disks", Light, "example guards low 60"),
+    ("group/all-disks-full", Heavy, "example guards full"),
+    ("group/slow-follower", Heavy, "example guards slow"),
+    ("group/readiness", Heavy, "example guards crowd 15"),
+
+    ("upgrade/under-milvus", Light, "milvus living upgrade --old @fc1860a"),
+
+    ("page/milvus", Heavy, "PAGE_KEEP_PICTURE=1 page pictures"),
+    ("page/scale", Heavy, "PAGE_SIZE=10000 PAGE_ROUNDS=3 page scale"),
+
+    ("fuzz/all", Heavy, "fuzz --minutes 1"),
+];
+
+/// The cases of `milvus living`, each a suite, so that a run can resume between them.
+const LIVING: &str = "growing index balance collected released fresh added unsubscribed reversals \
+    reloaded woken returned undone interrupted kills killed short replicas restarts memory \
+    differences too-large away-data away-root versions-beside versions-after";
+
+impl Suite {
+    pub(super) fn new(name: impl Into<String>, load: Load, line: impl Into<String>) -> Self {
+        Self { name: name.into(), load, line: line.into() }
+    }
+
+    fn area(&self) -> &str {
+        self.name.split('/').next().unwrap_or_default()
+    }
+}
+
+/// By area.
+pub(super) fn all(workspace: &Workspace) -> anyhow::Result<Vec<Suite>> {
+    let mut all: Vec<_> =
+        TABLE.iter().map(|&(name, load, line)| Suite::new(name, load, line)).collect();
+    for case in LIVING.split(' ') {
+        all.push(Suite::new(format!("living/{case}"), Light, format!("milvus living {case}")));
+    }
+    all.push(Suite::new("upgrade/stored", Light, format!("test {}", upgrade::STORED.join(" "))));
+    for commit in released::commits(workspace)? {
+        let line = format!("example upgrade @new @{commit}");
+        all.push(Suite::new(format!("upgrade/from-{commit}"), Heavy, line));
+    }
+    all.sort_by(|a, b| a.area().cmp(b.area()));
+    Ok(all)
+}
+
+/// The suites with these names or areas; all, if none is named.
+pub(super) fn select(mut all: Vec<Suite>, names: &[String]) -> anyhow::Result<Vec<Suite>> {
+    let fits = |suite: &Suite, name: &str| suite.name == name || suite.area() == name;
+    let mut areas: Vec<&str> = all.iter().map(Suite::area).collect();
+    areas.dedup();
+    for name in names {
+        ensure!(
+            all.iter().any(|suite| fits(suite, name)),
+            "there is no area or suite `{name}`; the areas are {}, and --list shows their suites",
+            areas.join(", ")
+        );
+    }
+    all.retain(|suite| names.is_empty() || names.iter().any(|name| fits(suite, name)));
+    Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::workspace::output;
+    use crate::{etcd, milvus};
+
+    /// Tools and benchmarks, which judge nothing.
+    const NO_TESTS: [&str; 4] =
+        ["milvus tell", "example surface", "example balancers", "example query_speed"];
+
+    #[test]
+    fn every_suite_is_run_by_the_gate_or_by_ci_full() {
+        let workspace = Workspace::find().unwrap();
+        let mut exist = Vec::new();
+        for (prefix, arguments) in [
+            ("milvus", &["-m", "lab", "--help"][..]),
+            ("etcd", &["tests/etcd/run.py", "--help"]),
+            ("milvus living", &["-c", "from lab.living import CASES; print(set(CASES))"]),
+        ] {
+            let mut python = workspace.command("python3");
+            let help = output(python.env("PYTHONPATH", "tests/milvus").args(arguments)).unwrap();
+            let names = help.split(['{', '}']).nth(1).unwrap().split(',');
+            exist.extend(names.map(|name| format!("{prefix} {}", name.trim_matches([' ', '\'']))));
+        }
+        for file in workspace.root.join("tests/examples").read_dir().unwrap() {
+            exist.push(format!("example {}", file.unwrap().path().file_stem().unwrap().display()));
+        }
+        assert!(exist.len() > 60, "{exist:?}");
+        let mut lines: Vec<_> = all(&workspace).unwrap().into_iter().map(|it| it.line).collect();
+        lines.extend(milvus::GATE.concat().iter().map(|line| format!("milvus {line}")));
+        lines.extend(etcd::GATE.map(|line| format!("etcd {line}")));
+        lines.extend(NO_TESTS.map(String::from));
+        let text = format!(" {} ", lines.join(" ; "));
+        exist.retain(|suite| !text.contains(&format!(" {suite} ")));
+        assert_eq!(exist, [""; 0], "nothing runs these");
+    }
+
+    #[test]
+    fn names_are_unique_and_an_unknown_one_is_refused() {
+        let suites = || all(&Workspace::find().unwrap()).unwrap();
+        let names: BTreeSet<_> = suites().into_iter().map(|it| it.name).collect();
+        assert_eq!(names.len(), select(suites(), &[]).unwrap().len());
+        let chosen = select(suites(), &["page".into(), "living/kills".into()]).unwrap();
+        let chosen = Vec::from_iter(chosen.iter().map(|it| &it.name));
+        assert_eq!(chosen, ["living/kills", "page/milvus", "page/scale"]);
+        assert!(select(suites(), &["page".into(), "liv".into()]).is_err());
+    }
+}
