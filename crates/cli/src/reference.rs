@@ -52,7 +52,10 @@ fn section(command: &Command, root: &Command, of_serve: &[String], page: &mut St
         *page += &format!("\n```text\n{}\n```\n", usage.trim_start_matches("Usage: "));
     }
     let mut rows = rows(command, root);
-    if command.get_name() != "serve" && of_serve.iter().all(|row| rows.contains(row)) {
+    // One that is described differently here keeps its row.
+    let has =
+        |flag: &String| rows.iter().any(|row| row.split('`').nth(1) == flag.split('`').nth(1));
+    if command.get_name() != "serve" && of_serve.iter().all(has) {
         rows.retain(|row| !of_serve.contains(row));
         *page += "\nIt takes all flags of [`serve`](#quorate-serve).\n";
     }
