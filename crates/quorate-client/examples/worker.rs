@@ -1,9 +1,12 @@
 //! The smallest data worker: it prints the channels that it is given, and drains on Ctrl-C.
 //! Beside a running group: `cargo run -p quorate-client --example worker -- 127.0.0.1:7420`.
+//! Give it work with `quorate channel watch a b c d e --collection 1`.
 
 #![expect(clippy::print_stdout, reason = "printing stands in for the work")]
 
-use quorate_client::agent::{self, AgentOptions, SessionHandle};
+use std::time::Duration;
+
+use quorate_client::agent::{self, AgentOptions, Observer, SessionHandle};
 use quorate_client::proto::Role;
 use quorate_client::{Assignment, CancellationToken, ReleaseFailure, WatchFailure, Worker};
 
@@ -28,14 +31,17 @@ impl Worker for Printer {
     }
 
     async fn stop_all(&self) {
-        println!("the session is over");
+        println!("stopped all channels");
     }
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let addresses = std::env::args().nth(1).ok_or("usage: worker HOST:PORT[,HOST:PORT...]")?;
-    let options = AgentOptions::new(addresses.parse()?, "example", Role::Data);
+    let mut options = AgentOptions::new(addresses.parse()?, "example", Role::Data);
+    options.observer = Observer::new(|event| println!("agent: {event}"));
+    // The last worker has nobody to hand its channels to, and waits this long.
+    options.drain_timeout = Duration::from_secs(3);
     let stop = CancellationToken::new();
     let interrupted = stop.clone();
     tokio::spawn(async move {
