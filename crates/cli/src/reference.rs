@@ -22,7 +22,8 @@ fn page() -> String {
     root.build();
     let mut page = String::from(
         "# Commands\n\nEvery command and flag of `quorate`, as `--help` describes them. All \
-         commands share the\n[global flags](#global-flags) and the [exit codes](#exit-codes).\n\n\
+         commands share the\n[global flags](#global-flags) and the [exit codes](#exit-codes). \
+         The defaults of `serve` are those\nof its [configuration keys](configuration.md).\n\n\
          | command | description |\n|---|---|\n",
     );
     for command in root.get_subcommands() {
