@@ -217,7 +217,10 @@ def alarms(pair: Pair) -> None:
     for alarm, text in (("NOSPACE", "space exceeded"), ("CORRUPT", "corrupt cluster")):
         lease = pair.call("LeaseGrant", TTL=3600).ID
         pair.call("Txn", success=[put(b"a1", lease=lease), put(b"a2")])
+        reads = {"success": [nested(get(b"a1"))]}
+        before = pair.call("Txn", **reads)
         pair.call("Alarm", action="ACTIVATE", memberID=1, alarm=alarm)
+        pair.report.same(f"nested reads under {alarm}", reads, before, pair.call("Txn", **reads))
         provoked(pair.call("Put", key=b"a1"), text)
         for step in (put(b"a1"), delete(b"a1"), get(b"a1"), put(b"")):
             pair.call("Txn", failure=[step])

@@ -22,6 +22,7 @@ class Known(StrEnum):
     TIES = "ties in a sort"
     SORT_WITHOUT_ORDER = "sort without an order"
     UNDECODABLE = "undecodable message"
+    NESTED_READS = "nested reads under CORRUPT"
     EARLY_PROGRESS = "early progress"
     LEASE_OF_KEYS = "lease under `keys_only`"
     TWO_ERRORS = "two errors in a transaction"
@@ -56,6 +57,14 @@ def ranges(method: str, asked: Message) -> list[Message]:
     if method == "Txn":
         return [step.request_range for step in steps(asked) if step.HasField("request_range")]
     return [asked] if method == "Range" else []
+
+
+def refuses_nested_reads(method: str, asked: Message, theirs: Message) -> bool:
+    """etcd takes every nested transaction for a write."""
+    if method != "Txn" or not isinstance(theirs, Status) or "corrupt cluster" not in theirs.text:
+        return False
+    kinds = {step.WhichOneof("request") for step in steps(asked)}
+    return kinds - {"request_range"} == {"request_txn"}
 
 
 def answered(method: str, asked: Message, answer: Message) -> Iterator[tuple[Message, Message]]:

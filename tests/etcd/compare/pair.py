@@ -101,6 +101,9 @@ class Pair:
                 self.report.known[Known.LEASE_OF_KEYS] += newest.drop_leases(*read)
         self.slowest = max(self.slowest, time.monotonic() - begin)
         self.learn(method, asked, theirs)
+        if known.refuses_nested_reads(method, asked, theirs) and ours != theirs:
+            self.report.known[Known.NESTED_READS] += 1
+            theirs = ours  # the fixed case `alarms` checks such an answer
         return comparable(method, theirs), comparable(method, ours)
 
     def learn(self, method: str, asked: Message, theirs: Message) -> None:

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from compare.draw import Draw, rewrites
 from compare.pair import Pair
 from compare.watches import Watches
+from reference import PACKAGED, VERSION
 from wire import Status
 
 Weights = dict[Callable[[], object], float]
@@ -64,8 +65,9 @@ class Walk:
         self.alarm = ""
 
     def txn(self) -> None:
-        # etcd's alarms do not look into nested transactions.
-        fields = self.draw.txn(depth=0 if self.alarm else 3)
+        # The NOSPACE alarm of etcd 3.5.16 does not look into nested transactions.
+        is_flat = self.alarm and VERSION == PACKAGED
+        fields = self.draw.txn(depth=0 if is_flat else 3)
         self.pair.call("Txn", **fields)
         if rewrites(fields):
             self.rewritten.add(self.pair.revision)
