@@ -15,6 +15,7 @@ from compare.draw import Draw
 from lab.moving.servers import PROGRAMS, Single, Source, save, tool
 from lab.processes import Failed, Processes, require
 from moving.judge import EVERYTHING, leases
+from reference import PACKAGED, VERSION
 from stores import etcd_version, note
 from wire import Connection, Fields, Refused
 
@@ -23,15 +24,18 @@ RAISE, DISARM = 1, 2
 
 
 class Requests:
-    def __init__(self, seed: int, done: Counter[str]) -> None:
+    def __init__(self, seed: int, done: Counter[str], version: str) -> None:
+        # Later releases refuse nested puts under NOSPACE, and the take-over replays them as the
+        # earlier ones did: a limit that docs/standalone.md states.
+        self.depth_when_full = 2 if version == "3.4" or VERSION == PACKAGED else 0
         self.revision, self.compactions = 1, [0]
         self.draw, self.done = Draw(self, seed), done
 
-    def drawn(self) -> tuple[str, Fields]:
+    def drawn(self, depth: int) -> tuple[str, Fields]:
         draw = self.draw
         choices: list[tuple[str, Fields]] = [
             ("Put", draw.put()),
-            ("Txn", draw.txn(2)),
+            ("Txn", draw.txn(depth)),
             ("DeleteRange", draw.delete()),
             ("LeaseGrant", draw.grant()),
             ("LeaseRevoke", {"ID": draw.lease()}),
@@ -39,9 +43,9 @@ class Requests:
         ]
         return draw.dice.choices(choices, [30, 55, 4, 6, 3, 2])[0]
 
-    def send(self, etcd: Connection, count: int) -> None:
+    def send(self, etcd: Connection, count: int, depth: int = 2) -> None:
         for _ in range(count):
-            method, fields = self.drawn()
+            method, fields = self.drawn(depth)
             try:
                 answer = etcd.call(method, **fields)
             except Refused:
@@ -58,7 +62,7 @@ class Requests:
         with closing(Connection(endpoint)) as etcd:
             for alarm in (NOSPACE, CORRUPT):
                 etcd.call("Alarm", action=RAISE, memberID=1, alarm=alarm)
-                self.send(etcd, count // 10)
+                self.send(etcd, count // 10, self.depth_when_full if alarm == NOSPACE else 2)
                 etcd.call("Alarm", action=DISARM, memberID=1, alarm=alarm)
                 self.send(etcd, count * 4 // 10)
             # Only with a change of keys does etcd 3.4 note how far its database is.
@@ -118,7 +122,8 @@ def run(
             name = f"etcd {etcd_version(programs)}"
             note(f"{name}, seed {seed}")
             try:
-                once(processes, data / "round", version, Requests(seed, done), options.calls)
+                requests = Requests(seed, done, version)
+                once(processes, data / "round", version, requests, options.calls)
             except Failed as error:
                 raise Failed(f"{name}, --seeds {seed}: {error}") from error
     require(done["Txn"] and done["Txn refused"], "transactions were all taken, or all refused")
