@@ -21,6 +21,8 @@ from wire import Connection, Message, path, request
 RATE, SECONDS = 500, 120
 # Buffers fill up in a longer run. Keeping even 20 bytes for each of a million keys takes more.
 SLACK_MIB = 16
+# Otherwise the peak includes what the allocator keeps after it was freed, which varies by more.
+ONLY_LIVE_MEMORY = {"MIMALLOC_PURGE_DELAY": "0", "MIMALLOC_ALLOW_THP": "0"}
 
 
 class Steady(threading.Thread):
@@ -65,6 +67,7 @@ def measured(typed: Typed) -> tuple[float, float]:
 
 def move_in(scene: Scene, keys: int, figures: dict[str, float]) -> None:
     populate(scene.etcd, keys)
+    scene.group.variables = scene.group.variables | ONLY_LIVE_MEMORY
     note(f"importing {keys} keys")
     writer, begin = Steady(scene.etcd.endpoints, keys), time.monotonic()
     writer.start()
