@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import signal
 import sys
 import tempfile
@@ -43,6 +44,14 @@ def interrupted(number: int, frame: FrameType | None) -> None:
     raise Interrupted(f"interrupted by {signal.Signals(number).name}")
 
 
+def save_logs(data: Path) -> Path:
+    """Beside the installed tools: a rare failure may not come again when `--keep` is given."""
+    saved = Path(sys.prefix).parent / "failed" / data.name
+    for logs in data.glob("**/logs/"):
+        shutil.copytree(logs, saved / logs.relative_to(data), dirs_exist_ok=True)
+    return saved
+
+
 def judged(test: Test, keep: Path | None, within: Path | None) -> int:
     """Runs it, and prints what was found."""
     begin, found = time.monotonic(), dict[str, object]()
@@ -53,6 +62,7 @@ def judged(test: Test, keep: Path | None, within: Path | None) -> int:
                 test(processes, data, found)
         except (Failed, Interrupted) as error:
             found["failed"] = str(error)
+            found["logs"] = str(keep or save_logs(data))
     found["seconds"] = round(time.monotonic() - begin, 1)
     print(json.dumps(found, indent=2, ensure_ascii=False), flush=True)
     return 1 if "failed" in found else 0

@@ -20,6 +20,8 @@ from lab.speed import IS_JUDGED
 
 # Seconds until all rows are there again, and the longest time without a right answer.
 NODE_KILLED, NODE_STOPPED, ALL_STOPPED, LEADER_KILLED = 3.0, 20.0, 60.0, 1.0
+# With so many seconds more, waiting for the lease of a killed node still fails.
+BUSY_MACHINE = 15.0
 
 
 class Faults:
@@ -54,7 +56,8 @@ class Faults:
     def limited(self, what: str, seconds: list[float], allowed: float) -> None:
         """Notes how long it took each time, and whether that was too long."""
         self.found[f"seconds {what}"] = seconds
-        if IS_JUDGED and max(seconds) > allowed:
+        allowed += 0 if IS_JUDGED else BUSY_MACHINE
+        if max(seconds) > allowed:
             self.broken.append(f"{max(seconds)} s {what}; allowed are {allowed:.0f}")
 
     def busiest(self) -> int:

@@ -151,6 +151,8 @@ class Stall:
             self.found[f"{meter.name}s answered during the stall"] = f"{right} of {len(during)}"
             self.broken += meter.wrong[:1]
             if not self.exits:
+                if not IS_JUDGED and isinstance(self.group, Quorate):
+                    meter.settle(end, 60)
                 after = max(meter.whole_after(end), first_right(meter, end))
                 self.found[f"seconds until {meter.name}s were right again"] = after
                 if IS_JUDGED and after > RIGHT_WITHIN:

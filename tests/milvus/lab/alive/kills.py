@@ -25,6 +25,7 @@ from lab.speed import IS_JUDGED
 
 TIMEOUT = 120  # of a call; a proxy gives up on a node after 53 s
 TIMERS = 10  # seconds between Milvus' renewals, and between updates of its targets
+LEASE = 30  # seconds; at least 20 of them are left at any kill
 GOLDEN_RATIO = 0.618  # its multiples spread evenly, however many are taken
 LONGEST_CALL = {"quorate": 5, "both": 3}
 
@@ -125,7 +126,11 @@ def summary(outages: list[Outage]) -> dict[str, object]:
 
 def misses(sides: dict[str, list[Outage]]) -> list[str]:
     found = list[str]()
-    for side in sorted(LONGEST_CALL.keys() & sides) if IS_JUDGED else []:
+    for side in sorted(LONGEST_CALL.keys() & sides):
+        if max(it.session_gone for it in sides[side]) > LEASE / 2:
+            found.append(f"{SIDES[side]}: the lease of a dead node was not revoked")
+        if not IS_JUDGED:
+            continue
         longest, allowed = max(it.longest_call for it in sides[side]), LONGEST_CALL[side]
         if longest > allowed:
             found.append(f"{SIDES[side]}: a call took {longest:.1f} s, more than {allowed} s")
