@@ -68,7 +68,8 @@ async fn use_etcd(channels: Vec<AuthorizedChannel>, step: usize) {
         let key = format!("0/1/meta/session/querynode-{step}{at}").into();
         kv.put(pb::PutRequest { key, lease: LEASE, ..Default::default() }).await.unwrap();
         // Old members take a new Milvus, and new ones must apply that alike.
-        let key = format!("{step}/{at}/meta/session/id").into();
+        // The first is the root of these sessions: at level 7, only one gets the consent.
+        let key = format!("{step}/{}/meta/session/id", if step == 0 { 1 } else { at }).into();
         let begun = kv.put(pb::PutRequest { key, ..Default::default() }).await;
         assert!(begun.err().is_none_or(|it| it.message().contains("quorate milvus new")));
         let renewal = tokio_stream::once(pb::LeaseKeepAliveRequest { id: LEASE });
@@ -216,7 +217,7 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
     let operator = group.operator(credentials.clone());
     let (written, end) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
     let writer = group.runtime.spawn(write(operator, Arc::clone(&written), Arc::clone(&end)));
-    let level = group.must("status")["level"].as_u64().unwrap();
+    let level = json(&group.ask(&["status"]))["level"].as_u64().unwrap();
     for (from, to) in [(old, new), (new, old), (old, new)] {
         for number in MEMBERS {
             if to == old && !old_has_ports {

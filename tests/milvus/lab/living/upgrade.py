@@ -56,6 +56,7 @@ def upgrade(scene: Scene) -> None:
     """A new leader among old members serves rightly, and proposes nothing that they do not know."""
     group = scene.group
     assert isinstance(group, Mixed)
+    is_behind = json.loads(group.order("status", "-o", "json"))["level"] < int(LEVEL)
     milvus = scene.separate()
     table, resting = Table("upgraded"), Table("resting")
     for each in (table, resting):
@@ -81,15 +82,17 @@ def upgrade(scene: Scene) -> None:
         restart(milvus, victim)
         # It is healthy a moment before it has its session, and the old one is still there.
         wait_for("its new session", 30, lambda: scene.inside.server(victim) > killed)
-        refused("load_balance", lambda: move(scene, milvus, resting))
-        refused("a long name of a group", lambda: utility.create_resource_group(LONG_NAME))
+        if is_behind:
+            refused("load_balance", lambda: move(scene, milvus, resting))
+            refused("a long name of a group", lambda: utility.create_resource_group(LONG_NAME))
         group.agrees(2)
         lead(1, "an old member leads again")
         group.upgrade(3)
         lead(3, "a new member leads one old one")
         group.upgrade(1)
         lead(3, "all members are new")
-        group.order("member", "raise-level", LEVEL)
+        if is_behind:
+            group.order("member", "raise-level", LEVEL)
         scene.found["stage"] = "the level is raised"
         move(scene, milvus, resting)
         utility.create_resource_group(LONG_NAME)
