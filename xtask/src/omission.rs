@@ -8,7 +8,7 @@ use anyhow::ensure;
 /// The exit code of a test that this machine cannot run.
 pub(crate) const LEFT_OUT: u8 = 77;
 /// Names the steps or suites that may be left out, with commas between them.
-const ALLOWED: &str = "QUORATE_MAY_OMIT";
+const ALLOWED: &str = "LAB_MAY_OMIT";
 const MARK: &str = "LEFT OUT: ";
 
 /// This machine cannot run some tests, for this reason.

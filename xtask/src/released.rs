@@ -11,7 +11,7 @@ use crate::omission::LeftOut;
 use crate::workspace::{Workspace, output, run};
 
 /// Names a folder with COMMIT/quorate or COMMIT/quorate.zst for each release.
-pub(crate) const FOLDER: &str = "QUORATE_RELEASED";
+pub(crate) const FOLDER: &str = "LAB_RELEASED";
 
 pub(crate) fn commits(workspace: &Workspace) -> anyhow::Result<Vec<String>> {
     let mut commits = Vec::new();

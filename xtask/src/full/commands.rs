@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::{env, fs};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 
 use super::suites::Suite;
 use crate::milvus::{self, PROGRAM};
-use crate::workspace::{Workspace, run};
+use crate::workspace::{Workspace, output, run};
 use crate::{build, fuzz, released, tests};
 
 pub(super) struct Commands<'a> {
@@ -31,7 +31,13 @@ impl<'a> Commands<'a> {
                 fuzz::build(workspace)?;
                 return Ok(workspace.xtask(&words));
             }
-            ["test", ..] => (tests::integration(workspace)?, &words[1..]),
+            ["test", ..] => {
+                for filter in &words[1..] {
+                    let listed = output(tests::integration(workspace)?.args(["--list", filter]))?;
+                    ensure!(listed.contains(": test"), "no test matches `{filter}`");
+                }
+                (tests::integration(workspace)?, &words[1..])
+            }
             ["example", name, ..] => (self.example(name)?, &words[2..]),
             ["page", ..] => (workspace.xtask(&[]), &words[..]),
             [tests @ ("milvus" | "etcd" | "deploy"), first, ..] => {
@@ -71,8 +77,15 @@ impl<'a> Commands<'a> {
         let source = if let Some(named) = env::var_os(PROGRAM) {
             PathBuf::from(named)
         } else {
-            let build = ["build", "--locked", "--release", "--package", "quorate"];
-            run(self.workspace.cargo().args(build))?;
+            let mut cargo = self.workspace.cargo();
+            // `cargo run` sets these for xtask, and `ring` watches them: with them, nearly all of
+            // a release build that was made by hand would be compiled again.
+            let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+            for name in names.filter(|it| it.starts_with("CARGO_PKG_")) {
+                cargo.env_remove(name);
+            }
+            cargo.env_remove("CARGO_MANIFEST_DIR");
+            run(cargo.args(["build", "--locked", "--release", "--package", "quorate"]))?;
             target.join("release/quorate")
         };
         let copy = released::keep(target.join("full"), |part| {

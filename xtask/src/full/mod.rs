@@ -34,7 +34,7 @@ pub(crate) struct Options {
 /// Runs all that are chosen, also after a failure.
 pub(crate) fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<()> {
     let chosen = suites::select(suites::all(workspace)?, &options.names)?;
-    let records = Records { folder: workspace.target.join("full"), build: build_name(workspace) };
+    let records = Records { folder: workspace.target.join("full"), build: build_name(workspace)? };
     if options.list {
         for suite in &chosen {
             let passed = records.passed(suite).map(|it| format!("  [{it}]")).unwrap_or_default();
@@ -43,14 +43,19 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<()
         return Ok(());
     }
     fs::create_dir_all(&records.folder)?;
-    let lock = File::create(records.folder.join("lock"))?;
-    lock.try_lock().context("another `ci full` is running in this checkout")?;
+    fs::write(records.folder.join("lock"), "")?;
+    let lock = File::open(records.folder.join("lock"))?;
+    lock.try_lock().context("another `ci full`, or a suite of one, is running in this checkout")?;
     let due = records.begin(&chosen, options.resume)?;
     let (begin, skipped) = (Instant::now(), chosen.len() - due.len());
     let (mut commands, mut jobs, mut omitted) = (Commands::new(workspace), Vec::new(), Vec::new());
     for suite in due {
         match commands.of(suite) {
-            Ok(command) => jobs.push(Job { suite, command }),
+            Ok(mut command) => {
+                // The file is empty. A suite that outlives this process keeps it locked.
+                command.stdin(lock.try_clone()?);
+                jobs.push(Job { suite, command });
+            }
             Err(error) => omitted.push((suite.name.clone(), error.downcast::<LeftOut>()?)),
         }
     }
@@ -63,30 +68,26 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<()
             Outcome::LeftOut(reason) => omitted.push((suite.name.clone(), reason)),
         }
     }
-    println!(
-        "\n{passed} passed, {} failed, {} left out, {skipped} passed earlier; \
-         {} s after {} s of builds",
-        failed.len(),
-        omitted.len(),
-        (begin.elapsed() - built).as_secs(),
-        built.as_secs(),
-    );
+    let ran = begin.elapsed() - built;
+    println!("\nthe builds took {} s, and the suites {} s", built.as_secs(), ran.as_secs());
     for suite in &failed {
         println!("FAILED: {}; see {}", suite.name, records.log(suite).display());
     }
     let complete = omission::report(&omitted, Some(&omission::allowed().unwrap_or_default()));
-    ensure!(failed.is_empty(), "ci full: FAILED; with --resume, only what has not passed is run");
-    complete?;
     let part: String = options.names.iter().flat_map(|name| [" ", name]).collect();
-    println!("ci full{part}: passed");
-    Ok(())
+    let (failed, omitted) = (failed.len(), omitted.len());
+    let counts = format!("{passed} passed, {failed} failed, {omitted} left out");
+    println!("ci full{part}: {counts}, {skipped} skipped because they passed earlier");
+    ensure!(failed == 0, "FAILED; with --resume, only what has not passed is run");
+    complete
 }
 
 /// What a suite is recorded to have passed on.
-fn build_name(workspace: &Workspace) -> String {
+fn build_name(workspace: &Workspace) -> anyhow::Result<String> {
     if let Some(program) = std::env::var_os(crate::milvus::PROGRAM) {
-        return program.to_string_lossy().into_owned();
+        let sum = output(workspace.command("sha256sum").arg(&program))?;
+        return Ok(format!("{} (SHA-256 {sum:.8})", program.display()));
     }
     let described = output(workspace.command("git").args(["describe", "--always", "--dirty"]));
-    described.map_or_else(|_| "sources without a repository".into(), |it| it.trim().to_owned())
+    Ok(described.as_deref().map_or("sources without a repository", str::trim).to_owned())
 }

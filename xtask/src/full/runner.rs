@@ -3,7 +3,7 @@
 
 use std::fs::{self, File};
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::Mutex;
 use std::thread;
 use std::time::Instant;
@@ -90,7 +90,7 @@ impl Records {
     fn run_one(&self, Job { suite, mut command }: Job<'_>) -> anyhow::Result<Outcome> {
         println!("=== {}", suite.name);
         let (log, begin) = (File::create(self.log(suite))?, Instant::now());
-        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        command.stdout(log.try_clone()?).stderr(log);
         let status = command.status().with_context(|| format!("cannot start {}", suite.name))?;
         let seconds = begin.elapsed().as_secs();
         let (verdict, outcome) = if status.success() {

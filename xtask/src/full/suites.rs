@@ -81,6 +81,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("group/readiness", Heavy, "example guards crowd 15"),
 
     ("upgrade/under-milvus", Light, "milvus living upgrade --old @fc1860a"),
+    ("upgrade/under-milvus-latest", Light, "milvus living upgrade --old @a194edb"),
 
     ("page/milvus", Heavy, "PAGE_KEEP_PICTURE=1 page pictures"),
     ("page/scale", Heavy, "PAGE_SIZE=10000 PAGE_ROUNDS=3 page scale"),
@@ -108,7 +109,9 @@ pub(super) fn all(workspace: &Workspace) -> anyhow::Result<Vec<Suite>> {
     let mut all: Vec<_> =
         TABLE.iter().map(|&(name, load, line)| Suite::new(name, load, line)).collect();
     for case in LIVING.split(' ') {
-        all.push(Suite::new(format!("living/{case}"), Light, format!("milvus living {case}")));
+        // Hundreds of reads pile up behind the hung node, and need the machine to be worked off.
+        let load = if matches!(case, "woken" | "returned") { Heavy } else { Light };
+        all.push(Suite::new(format!("living/{case}"), load, format!("milvus living {case}")));
     }
     all.push(Suite::new("upgrade/stored", Light, format!("test {}", upgrade::STORED.join(" "))));
     for commit in released::commits(workspace)? {
