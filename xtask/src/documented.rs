@@ -71,7 +71,7 @@ fn parse(written: &str) -> Option<(Vec<String>, Vec<String>)> {
     }
     let mut words = Vec::new();
     let mut flags = Vec::new();
-    for word in rest.split_whitespace() {
+    for word in rest.split_whitespace().take_while(|word| *word != "#") {
         let is_name = word.chars().all(|letter| letter.is_ascii_lowercase() || letter == '-');
         if word.starts_with('-') {
             flags.push(word.split('=').next().unwrap_or(word).to_owned());
@@ -96,6 +96,7 @@ mod tests {
         assert_eq!(parsed("quorate log inspect DIRECTORY"), both("log inspect", ""));
         assert_eq!(parsed("quorate explain channel NAME"), both("explain channel", ""));
         assert_eq!(parsed("target/demo/quorate events --follow"), both("events", "--follow"));
+        assert_eq!(parsed("quorate dev  # run a group"), both("dev", ""));
         let drill = "cargo run --profile demo -- dev --drill all -o json";
         assert_eq!(parsed(drill), both("dev", "--drill -o"));
         for other in ["quorate", "quorate.v1", "cargo xtask ci", "quorate-dev/x"] {
