@@ -141,7 +141,8 @@ fn a_group_on_memory_survives_the_loss_of_what_was_not_synced() {
 fn a_group_at_rest_takes_a_snapshot_so_that_a_restart_replays_nothing() {
     let mut group = Group::three(|options| {
         options.snapshot_quiet = Duration::from_millis(300);
-        options.snapshot_quiet_bytes = 200;
+        // A busy machine may pause between any two writes, and the rest must still be enough.
+        options.snapshot_quiet_bytes = 1;
     });
     let mut last = group.propose(0);
     for value in 1..50 {
@@ -149,8 +150,8 @@ fn a_group_at_rest_takes_a_snapshot_so_that_a_restart_replays_nothing() {
     }
     group.converge(last.index);
     for number in [1, 2, 3] {
-        wait_for("a snapshot of each member", || {
-            group.handle(number).status().counters.snapshots_written.gt(&0).then_some(())
+        wait_for("a snapshot of the last write", || {
+            (group.handle(number).status().snapshot >= Some(last.index)).then_some(())
         });
     }
     for number in [1, 2, 3] {
@@ -158,7 +159,7 @@ fn a_group_at_rest_takes_a_snapshot_so_that_a_restart_replays_nothing() {
     }
     for number in [1, 2, 3] {
         group.start(number).unwrap();
-        assert_eq!(group.handle(number).status().restored_from, Some(last.index));
+        assert!(group.handle(number).status().restored_from >= Some(last.index));
     }
 }
 
