@@ -1,10 +1,8 @@
 //! Replaces the three members of a group one by one while somebody writes, and back, with the etcd
-//! and Milvus ports open: `upgrade NEW_BINARY OLD...`, where an old binary may be compressed with
-//! zstd. It fails when a write fails or is lost, or members differ. Run by `cargo xtask upgrade`.
+//! and Milvus ports open: `upgrade NEW_BINARY OLD...`. It fails when a write fails or is lost, or
+//! members differ. Run by `cargo xtask upgrade`.
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a tool speaks on its terminal")]
 
-use std::fs::File;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -153,12 +151,10 @@ fn main() {
     assert!(!old.is_empty(), "give NEW_BINARY and old ones");
     for old in old {
         println!("from {}", old.display());
-        let folder = tempfile::tempdir().unwrap();
-        let old = unpacked(old, folder.path());
-        upgrade(&old, new, false);
-        if has_flag(&old, "--tls-cert") {
+        upgrade(old, new, false);
+        if has_flag(old, "--tls-cert") {
             println!("with TLS and users");
-            upgrade(&old, new, true);
+            upgrade(old, new, true);
         }
     }
 }
@@ -167,16 +163,6 @@ fn versions(group: &Group) -> String {
     let listed = json(&group.ask(&["member", "list"]));
     let version = |it: &Value| format!("{} at {}", it["version"], it["known_level"]);
     listed.as_array().unwrap().iter().map(version).collect::<Vec<_>>().join(", ")
-}
-
-fn unpacked(binary: &Path, folder: &Path) -> PathBuf {
-    if binary.extension().is_none_or(|extension| extension != "zst") {
-        return binary.to_owned();
-    }
-    let path = folder.join("quorate");
-    let file = File::options().write(true).create_new(true).mode(0o755).open(&path).unwrap();
-    zstd::stream::copy_decode(File::open(binary).unwrap(), file).unwrap();
-    path
 }
 
 fn has_flag(binary: &Path, flag: &str) -> bool {

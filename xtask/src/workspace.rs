@@ -68,6 +68,13 @@ impl Workspace {
         let mut cargo = self.command(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         // Line tables slow down every compilation; backtraces name functions without them.
         cargo.env("CARGO_PROFILE_DEV_DEBUG", "false");
+        // `cargo run` sets these for xtask, and `ring` watches them: with them, nearly all of a
+        // build that was made by hand would be compiled again.
+        let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        for name in names.filter(|it| it.starts_with("CARGO_PKG_")) {
+            cargo.env_remove(name);
+        }
+        cargo.env_remove("CARGO_MANIFEST_DIR");
         cargo
     }
 }

@@ -78,13 +78,6 @@ impl<'a> Commands<'a> {
             PathBuf::from(named)
         } else {
             let mut cargo = self.workspace.cargo();
-            // `cargo run` sets these for xtask, and `ring` watches them: with them, nearly all of
-            // a release build that was made by hand would be compiled again.
-            let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-            for name in names.filter(|it| it.starts_with("CARGO_PKG_")) {
-                cargo.env_remove(name);
-            }
-            cargo.env_remove("CARGO_MANIFEST_DIR");
             run(cargo.args(["build", "--locked", "--release", "--package", "quorate"]))?;
             target.join("release/quorate")
         };
