@@ -11,7 +11,7 @@ const HEAD: &str = "# Settings
 
 Replicated, so the same on all members. `quorate settings list` shows the present values,
 `quorate settings set NAME=VALUE ...` changes all of those named or none. What differs between
-machines is in the configuration file; see [run.md](run.md). Names that end in `_ms` are
+machines is in the [configuration file](configuration.md). Names that end in `_ms` are
 milliseconds. A setting can be changed once the group is at its *level*.
 ";
 
