@@ -56,9 +56,13 @@ class Group(ABC):
     def leader(self) -> int | None:
         """The member that leads, if the group agrees on one."""
 
+    def host(self, member: int) -> str:
+        del member
+        return "127.0.0.1"
+
     def endpoint(self, member: int) -> str:
         """Where a member serves etcd's API."""
-        return f"127.0.0.1:{self.port + 10 * (member - 1)}"
+        return f"{self.host(member)}:{self.port + 10 * (member - 1)}"
 
     @property
     def endpoints(self) -> str:
@@ -122,7 +126,7 @@ class Etcd(Group):
     programs = ETCDCTL.parent
 
     def peer(self, member: int) -> str:
-        return f"http://127.0.0.1:{self.port + 1 + 10 * (member - 1)}"
+        return f"http://{self.host(member)}:{self.port + 1 + 10 * (member - 1)}"
 
     def place(self, member: int) -> Command:
         """The flags that a start and a restore share."""
@@ -181,20 +185,20 @@ class Quorate(Group):
         return [self.binary, "serve", *flags]
 
     def environment(self, member: int) -> dict[str, str]:
-        first = 7420 + 10 * (member - 1)
+        host, first = self.host(member), 7420 + 10 * (member - 1)
         listeners = {
-            "QUORATE_CLIENT_LISTEN": f"127.0.0.1:{first}",
-            "QUORATE_PEER_LISTEN": f"127.0.0.1:{first + 1}",
-            "QUORATE_HTTP_LISTEN": f"127.0.0.1:{first + 2}",
+            "QUORATE_CLIENT_LISTEN": f"{host}:{first}",
+            "QUORATE_PEER_LISTEN": f"{host}:{first + 1}",
+            "QUORATE_HTTP_LISTEN": f"{host}:{first + 2}",
             "QUORATE_ETCD_LISTEN": self.endpoint(member),
         }
         if self.coordinator:
-            listeners["QUORATE_MILVUS__LISTEN"] = f"127.0.0.1:{first + 3}"
+            listeners["QUORATE_MILVUS__LISTEN"] = f"{host}:{first + 3}"
         return {**os.environ, **listeners}
 
     def shell(self) -> dict[str, str]:
         """The environment of commands."""
-        clients = ",".join(f"127.0.0.1:{7420 + 10 * (member - 1)}" for member in self.numbers)
+        clients = ",".join(f"{self.host(it)}:{7420 + 10 * (it - 1)}" for it in self.numbers)
         return {**os.environ, **self.variables, "QUORATE_COORDINATORS": clients}
 
     def ask(self, *arguments: str) -> subprocess.CompletedProcess[str]:

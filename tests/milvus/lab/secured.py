@@ -7,7 +7,6 @@ from pathlib import Path
 from lab.groups import Identity, Quorate
 from lab.processes import Processes, wait_for
 
-HOSTS = "127.0.0.1,localhost"
 USER = "milvus"
 
 
@@ -16,6 +15,7 @@ class Secured(Quorate):
     members, which holds even where there is no group yet."""
 
     identity: Identity
+    hosts = "127.0.0.1,localhost"
 
     def __init__(self, processes: Processes, data: Path, coordinator: bool) -> None:
         super().__init__(processes, data, coordinator)
@@ -45,7 +45,7 @@ class Secured(Quorate):
 
     def renew(self) -> None:
         """Gives the members a new key and certificate, and waits until each shows it."""
-        self.order("cert", "member", "--dir", str(self.certs), "--host", HOSTS)
+        self.order("cert", "member", "--dir", str(self.certs), "--host", self.hosts)
         for member in self.members:
             shown = partial(shows, self.endpoint(member), self.certs / "member.pem")
             wait_for(f"member {member} to show the new certificate", 10, shown)
