@@ -11,10 +11,11 @@ import sys
 from pathlib import Path
 
 from lab.network import LEFT_OUT, LeftOut
-from lab.tools import NotInstalled, conda_forge, debian, install, make, pip, run
+from lab.tools import NotInstalled, Part, conda_forge, debian, install, make, pip, run
 from reference import FOLDER, PACKAGED, VERSION
 
 MODULE = Path(__file__).absolute().parent / "versions" / VERSION
+CHECKER = Path(__file__).absolute().parent / "robustness/checker"
 GO_PACKAGES = {"etcd": "server", "etcdctl": "etcdctl", "etcdutl": "etcdutl"}
 GO = "go-nocgo=1.26"
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
@@ -65,35 +66,45 @@ def go_release(text: str) -> list[int]:
     return [int(part) for part in found[1].split(".")] if found else []
 
 
-def go(target: Path) -> str | Path:
+def go(target: Path, module: Path) -> str | Path:
     """The machine's own if it is new enough, or else that of conda-forge."""
-    needed = go_release((MODULE / "go.mod").read_text())
+    needed = go_release((module / "go.mod").read_text())
     if shutil.which("go") and go_release(run("go", "version")) >= needed:
         return "go"
     try:
         make(target / "go", lambda folder: conda_forge(folder, GO), GO)
     except (LeftOut, NotInstalled) as error:
         release = ".".join(map(str, needed))
-        raise LeftOut(f"no Go {release} or later to build etcd {VERSION}: {error}") from error
+        raise LeftOut(f"no Go {release} or later to build {module}: {error}") from error
     return target / "go/usr/bin/go"
 
 
+def go_build(folder: Path, module: Path, program: str, package: str) -> None:
+    compiler = ("env", "-u", "GOROOT", "CGO_ENABLED=0", "GOWORK=off", go(folder.parent, module))
+    flags = ("-mod=readonly", "-buildvcs=false", "-o", folder / "usr/bin" / program)
+    run(*compiler, "build", *flags, package, cwd=module)
+
+
 def built_etcd(folder: Path) -> None:
-    compiler = ("env", "-u", "GOROOT", "CGO_ENABLED=0", "GOWORK=off", go(folder.parent))
     print(f"building etcd {VERSION}, which takes minutes the first time", file=sys.stderr)
     for program, package in GO_PACKAGES.items():
-        flags = ("-mod=readonly", "-buildvcs=false", "-o", folder / "usr/bin" / program)
-        run(*compiler, "build", *flags, f"go.etcd.io/etcd/{package}/v3", cwd=MODULE)
+        go_build(folder, MODULE, program, f"go.etcd.io/etcd/{package}/v3")
 
 
-def build(target: Path) -> None:
+def checker(folder: Path) -> None:
+    print("building etcd's robustness tests, which takes minutes the first time", file=sys.stderr)
+    go_build(folder, CHECKER, "checker", ".")
+
+
+def build(name: str, part: Part, module: Path) -> None:
     """Unlike the other parts, it is made again only when its module changed. It has its own lock,
     so that tests beside Debian's etcd do not wait for it."""
-    pins = "".join((MODULE / name).read_text() for name in ("go.mod", "go.sum"))
+    target = Path(sys.argv[1]).absolute()
+    files = [module / "go.mod", module / "go.sum", *sorted(module.glob("*.go"))]
     with (target / "go.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         try:
-            make(target / FOLDER, built_etcd, pins)
+            make(target / name, part, "".join(file.read_text() for file in files))
         except NotInstalled as error:
             sys.exit(f"error: {error}")
         except LeftOut as reason:
@@ -117,4 +128,6 @@ if __name__ == "__main__":
     named = [part for test, part in more.items() if test in sys.argv[2:]]
     install(Path(__file__), etcd, *named)
     if VERSION != PACKAGED:
-        build(Path(sys.argv[1]).absolute())
+        build(FOLDER, built_etcd, MODULE)
+    if "robustness" in sys.argv[2:]:
+        build("checker", checker, CHECKER)

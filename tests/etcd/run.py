@@ -8,10 +8,14 @@ from pathlib import Path
 from lab.command import conclude, positive, seeds
 from lab.processes import Processes
 from moving import CASES
+from outages import ROWS
 from reference import PACKAGED, VERSIONS
 
 TMPFS = Path("/dev/shm")
 MOVING = {"takeover": "moving.takeover", "import": "moving.large", "import-faults": "moving.faults"}
+MODULES = MOVING | {"outages": "outages.table"}
+# Answers do not depend on the disk, and the other two decide themselves how long a sync takes.
+IN_MEMORY = ("compare", "outages", "robustness")
 
 
 def arguments() -> argparse.Namespace:
@@ -22,7 +26,7 @@ def arguments() -> argparse.Namespace:
     def test(name: str, text: str) -> argparse.ArgumentParser:
         made = tests.add_parser(name, help=text, description=text)
         made.add_argument("--keep", type=Path, metavar="FOLDER", help="keep the logs there")
-        if name not in ("compare", "streams", "replay", "bench", *MOVING):
+        if name not in ("compare", "streams", "replay", "bench", "robustness", *MOVING):
             made.add_argument("--only", choices=["quorate", "etcd"], help="leave the other out")
         return made
 
@@ -53,6 +57,15 @@ def arguments() -> argparse.Namespace:
     flag = test("import-faults", "imports with bad input, and with failures half-way").add_argument
     flag("case", nargs="*", metavar="CASE", help=f"of {', '.join(CASES)}")
     flag("--seeds", type=seeds, default=seeds("1-20"), help="of the case `kills`")
+    flag = test("outages", "a connected majority writes under faults that last").add_argument
+    flag("--rows", nargs="+", choices=ROWS, default=ROWS, metavar="ROW", help=", ".join(ROWS))
+    flag("--rounds", type=positive, default=3, help="of each row on each store")
+    flag = test("robustness", "etcd's robustness tests judge groups under faults").add_argument
+    flag("--rounds", type=positive, default=60, help="that must have a verdict")
+    flag("--seed", type=positive, help="of the first round, and counted up; random by default")
+    flag("--jobs", type=positive, default=2, help="rounds that run at the same time")
+    flag("--old", type=Path, nargs="+", default=[], metavar="BINARY", help="releases to mix in")
+    flag("--plant", action="store_true", help="also falsify answers, which must be caught")
     options = parser.parse_args()
     if options.keep and options.keep.exists():
         parser.error(f"{options.keep} exists already")
@@ -65,12 +78,11 @@ def main() -> None:
     def test(processes: Processes, data: Path, found: dict[str, object]) -> None:
         # Not at the top: gRPC is slow to load, and this process starts anew in its own network.
         found["etcd version"] = importlib.import_module("stores").use_reference()
-        module = MOVING.get(options.test, options.test)
+        module = MODULES.get(options.test, options.test)
         importlib.import_module(module).run(options, processes, data, found)
 
-    # Answers do not depend on the disk, unlike what the other tests measure.
     roomy = TMPFS.is_dir() and shutil.disk_usage(TMPFS).free > 4 << 30
-    conclude(test, options.keep, TMPFS if roomy and options.test == "compare" else None)
+    conclude(test, options.keep, TMPFS if roomy and options.test in IN_MEMORY else None)
 
 
 if __name__ == "__main__":

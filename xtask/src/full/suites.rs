@@ -65,6 +65,10 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("etcd/patroni", Light, "etcd patroni --only quorate"),
     ("etcd/kubernetes", Light, "etcd kubernetes --only quorate"),
     ("etcd/bench", Heavy, "LAB_ETCD=3.5.36 etcd bench --all"),
+    ("etcd/outages", Light, "etcd outages --rounds 1 --only quorate"),
+    // Seventeen seeds in a row begin with each fault once.
+    ("etcd/robustness", Heavy,
+        "etcd robustness --rounds 17 --seed 1 --jobs 3 --plant --old @a194edb @fc1860a"),
 
     ("group/fences", Light, "milvus fences"),
     ("group/leases", Light, "milvus leases --number 2000"),
