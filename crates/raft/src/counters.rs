@@ -1,4 +1,4 @@
-//! Counters of a running member. Everybody adds, `handle.rs` reads; nothing decides by them.
+//! Counters of a running member. Everybody adds, `handle.rs` reads.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -76,10 +76,21 @@ pub struct Link {
     pub sent_bytes: usize,
     /// Of those received from it.
     pub received_bytes: usize,
+    /// Of the last probes, newest first.
+    pub(crate) recent: [Option<Duration>; 4],
 }
 
 impl Link {
+    /// The shortest of the last few, since a single one may have waited for a processor. None: the
+    /// last probe was not answered.
+    #[must_use]
+    pub fn round_trip(&self) -> Option<Duration> {
+        self.recent[0].and(self.recent.into_iter().flatten().min())
+    }
+
     pub(crate) fn note(&mut self, round_trip: Option<Duration>) {
+        self.recent.rotate_right(1);
+        self.recent[0] = round_trip;
         match round_trip {
             Some(took) => self.round_trips.observe(took),
             None => self.failures += 1,

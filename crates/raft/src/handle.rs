@@ -14,6 +14,7 @@ use bytes::Bytes;
 use openraft::{Instant, ServerState};
 use tokio::sync::watch;
 
+use crate::election::driver;
 use crate::error::{
     BootstrapError, Fault, MembershipError, ReadError, TakeSnapshotError, TransferError,
 };
@@ -108,7 +109,7 @@ impl Handle {
     /// Who leads; just after the leader has exited, the election is waited for.
     pub async fn who_leads_after_failover(&self) -> Leadership {
         let replica = &self.replica;
-        replica.vacancy.wait(&replica.leadership, &replica.options.timers).await;
+        replica.election.vacancy.wait(&replica.leadership, &replica.options.timers).await;
         self.who_leads()
     }
 
@@ -163,7 +164,7 @@ impl Handle {
             counters: replica.meters.read(),
         };
         if let Some(metrics) = metrics {
-            status.term = metrics.current_term;
+            status.term = metrics.current_term.max(replica.log.voted_term());
             status.last_log = metrics.last_log_index;
             status.committed = metrics.local_committed.map(|at| at.index);
             status.purged = metrics.purged.map(|at| at.index);
@@ -187,7 +188,7 @@ impl Handle {
         if metrics.membership_config.nodes().next().is_none() {
             return MemberState::Waiting;
         }
-        let given_up = *replica.given_up.borrow() == Some(metrics.current_term);
+        let given_up = *replica.election.given_up.borrow() == Some(metrics.current_term);
         match metrics.state {
             ServerState::Leader if given_up || self.is_fenced() => MemberState::Follower,
             ServerState::Leader => MemberState::Leader,
@@ -305,13 +306,19 @@ impl Handle {
         self.replica.trouble()
     }
 
-    /// Hands the leadership over, to the given member or to the one that holds most.
+    /// Hands the leadership over, to the given member or to the best successor.
     /// Returns the new leader and its term.
     ///
     /// # Errors
     /// See [`TransferError`].
     pub async fn transfer_leader(&self, to: Option<u64>) -> Result<(u64, u64), TransferError> {
         operate::transfer_leader(&self.replica, to).await
+    }
+
+    /// Ends the leadership of this term, for a leader that cannot go on with its duties. If no
+    /// other member can lead, this one is elected again.
+    pub async fn resign(&self, term: u64) {
+        driver::resign(&self.replica, term).await;
     }
 
     /// Changes the members, on the leader. False: they were so already.
@@ -404,7 +411,7 @@ impl Handle {
 
     /// Members that say that their disk is nearly full, ascending.
     pub async fn low_disks(&self) -> Vec<u64> {
-        crate::election::room::low_disks(&self.replica).await
+        operate::low_disks(&self.replica).await
     }
 
     /// What the members that have TLS say of it, by their numbers.
@@ -429,7 +436,7 @@ impl Handle {
         if replica.stopping.load(Ordering::Relaxed) && replica.tasks_end.is_cancelled() {
             return;
         }
-        let _ = operate::transfer(replica, None, HAND_OVER).await;
+        let _ = driver::hand_over(replica, None, HAND_OVER).await;
         replica.stopping.store(true, Ordering::Relaxed);
         replica.tasks_end.cancel();
         let mut flushed = std::pin::pin!(async {

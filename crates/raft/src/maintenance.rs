@@ -6,9 +6,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::divergence::compare;
+use crate::election::driver;
+use crate::reads;
 use crate::replica::Replica;
 use crate::status::Leadership;
-use crate::{operate, reads};
 
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 const COMPARE_AGAIN: Duration = Duration::from_secs(1);
@@ -49,7 +50,7 @@ pub(crate) async fn fault(replica: Arc<Replica>) {
         () = replica.tasks_end.cancelled() => return,
         raised = raised => if raised.is_err() { return },
     }
-    let _ = operate::transfer(&replica, None, HAND_OVER).await;
+    let _ = driver::hand_over(&replica, None, HAND_OVER).await;
     replica.stopping.store(true, Ordering::Relaxed);
     if let Some(raft) = replica.raft() {
         let _ = raft.shutdown().await;

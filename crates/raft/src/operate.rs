@@ -6,18 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use openraft::Instant as _;
 
-use crate::election::evidence::lease;
+use crate::election::driver;
 use crate::error::{TakeSnapshotError, TransferError};
 use crate::member::Member;
 use crate::replica::Replica;
-use crate::status::{Leadership, MemberWitness, SnapshotInfo};
+use crate::status::{MemberWitness, SnapshotInfo};
 
 const TRANSFER_DEADLINE: Duration = Duration::from_secs(5);
 const SNAPSHOT_DEADLINE: Duration = Duration::from_secs(120);
 const SNAPSHOT_AGAIN: Duration = Duration::from_millis(200);
 const ADDRESS_DEADLINE: Duration = Duration::from_millis(400);
+const DISK_DEADLINE: Duration = Duration::from_millis(500);
 const WITNESS_DEADLINE: Duration = Duration::from_millis(400);
 
 /// See `Handle::service_addresses`.
@@ -46,60 +46,14 @@ pub(crate) async fn known_levels(replica: &Replica) -> BTreeMap<u64, Option<u32>
     join_all(asked).await.into_iter().chain([own]).collect()
 }
 
-/// See `Handle::transfer_leader`.
-pub(crate) async fn transfer(
-    replica: &Replica,
-    to: Option<u64>,
-    deadline: Duration,
-) -> Result<(u64, u64), TransferError> {
-    let raft = replica.raft().ok_or(TransferError::Stopped)?;
-    let metrics = replica.metrics().ok_or(TransferError::Stopped)?;
-    let mut leadership = replica.leadership.subscribe();
-    let now = leadership.borrow().clone();
-    let Leadership::Leader { term } = now else {
-        return Err(TransferError::NotLeader { hint: replica.leader() });
-    };
-    let me = replica.me.member;
-    if to == Some(me) {
-        return Ok((me, term));
-    }
-    let (_, voters) = replica.others();
-    let matched = metrics.replication.unwrap_or_default();
-    let (answered, lease) = (metrics.heartbeat.unwrap_or_default(), lease(&replica.options.timers));
-    // In an idle group a member that is away holds as much as any other.
-    let answers = |member: &u64| {
-        answered.get(member).copied().flatten().is_some_and(|at| at.elapsed() < lease)
-    };
-    let best = || {
-        let voting = matched.iter().filter(|(member, _)| voters.contains(member));
-        let others = voting.filter(|(member, _)| **member != me);
-        others
-            .max_by_key(|(member, at)| {
-                (answers(member), at.map(|at| at.index), std::cmp::Reverse(**member))
-            })
-            .map(|(member, _)| *member)
-    };
-    let to =
-        to.or_else(best).ok_or_else(|| TransferError::NoTarget("it is the only member".into()))?;
-    if !voters.contains(&to) {
-        return Err(TransferError::NoTarget(format!("member {to} does not vote")));
-    }
-    replica.transfers.begin(term);
-    raft.trigger().transfer_leader(to).await.map_err(|_| TransferError::Stopped)?;
-    let changed = leadership.wait_for(|now| match now {
-        Leadership::Follower { term: newer, .. } | Leadership::Leader { term: newer } => {
-            *newer > term
-        }
-        Leadership::Unknown { .. } => false,
-    });
-    let now = tokio::time::timeout(deadline, changed)
-        .await
-        .map_err(|_| TransferError::Timeout { to })?
-        .map_err(|_| TransferError::Stopped)?;
-    match &*now {
-        Leadership::Follower { term, leader } => Ok((leader.member, *term)),
-        Leadership::Leader { term } | Leadership::Unknown { term } => Ok((me, *term)),
-    }
+/// See `Handle::low_disks`.
+pub(crate) async fn low_disks(replica: &Replica) -> Vec<u64> {
+    let answers = replica.peers.survey(&replica.others().0, DISK_DEADLINE).await;
+    let others = answers.iter().filter(|told| told.disk_low).map(|told| told.member);
+    let own = replica.disk.is_low().then_some(replica.me.member);
+    let mut low: Vec<u64> = others.chain(own).collect();
+    low.sort_unstable();
+    low
 }
 
 /// Hands leadership over within the deadline for operators.
@@ -107,7 +61,7 @@ pub(crate) async fn transfer_leader(
     replica: &Replica,
     to: Option<u64>,
 ) -> Result<(u64, u64), TransferError> {
-    transfer(replica, to, TRANSFER_DEADLINE).await
+    driver::hand_over(replica, to, TRANSFER_DEADLINE).await
 }
 
 /// See `Handle::take_snapshot`.
@@ -190,7 +144,8 @@ async fn ask_one(replica: &Replica, member: &Member, index: u64) -> MemberWitnes
         applied: None,
         error: None,
     };
-    match replica.peers.witness(member, index, Vec::new(), WITNESS_DEADLINE).await {
+    let deadline = WITNESS_DEADLINE + replica.peers.round_trip(member.member).unwrap_or_default();
+    match replica.peers.witness(member, index, Vec::new(), deadline).await {
         Ok(answer) => {
             found.applied = Some(answer.applied_index);
             if answer.known {

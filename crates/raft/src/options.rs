@@ -31,7 +31,7 @@ pub enum BackendKind {
 ///
 /// They are long on purpose: a slow sync or a busy machine must not cost a healthy leader its
 /// place. Failover does not wait for them when the leader's process died, since a follower whose
-/// connection is refused calls an election at once (`failover.rs`).
+/// connection is refused calls an election at once (`election`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timers {
     /// Interval of the leader's heartbeats.
@@ -40,6 +40,17 @@ pub struct Timers {
     pub election_min_ms: u64,
     /// Longest election timeout; also the leader's lease.
     pub election_max_ms: u64,
+}
+
+impl Timers {
+    /// How long a leader may count on those who heard it, and they on the leader.
+    pub(crate) const fn lease(&self) -> Duration {
+        Duration::from_millis(self.election_max_ms)
+    }
+
+    pub(crate) const fn election_min(&self) -> Duration {
+        Duration::from_millis(self.election_min_ms)
+    }
 }
 
 impl Default for Timers {

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::election::evidence::lease;
 use crate::replica::Replica;
 
 const ASK_EVERY: Duration = Duration::from_millis(500);
@@ -38,7 +37,7 @@ pub(crate) async fn watch(replica: Arc<Replica>) {
 }
 
 fn is_outdated(replica: &Replica) -> bool {
-    let patience = BEHIND_AFTER + lease(&replica.options.timers) * 2;
+    let patience = BEHIND_AFTER + replica.options.timers.lease() * 2;
     replica.current_as_of.lock().is_none_or(|at| at.elapsed() > patience)
 }
 
@@ -60,9 +59,8 @@ async fn measure(replica: &Replica) {
 
 /// A leader whose disk hangs steps down, unless nobody else could lead.
 fn is_stored(replica: &Replica, index: u64) -> bool {
-    let flushed = replica.raft().and_then(|raft| raft.watch_log_progress().get()?.last_log_id);
     let in_snapshot = replica.snapshots.newest().map(|file| file.info.index);
-    flushed.map(|at| at.index).max(in_snapshot) >= Some(index) || replica.quorum_age().is_some()
+    replica.flushed().max(in_snapshot) >= Some(index) || replica.quorum_age().is_some()
 }
 
 /// Not the index of a linearizable read, which may wait for a sync: while all disks hang, load

@@ -1,7 +1,6 @@
 //! Linearizable reads: a quorum confirms that the leader still leads, and that round serves all
 //! readers who came before it began. Leases are never used: clocks may lie.
 
-pub(crate) mod heartbeats;
 pub(crate) mod quorum;
 
 use std::sync::{Arc, Weak};
@@ -94,30 +93,26 @@ async fn run(
 
 /// Confirms by a quorum that this member leads.
 async fn confirm(replica: &Replica) -> Answer {
-    let (me, heartbeats) = (replica.me.member, &replica.peers.heartbeats);
-    let began = heartbeats.ticket();
     let claim = Claim::of(replica).await.ok_or(ReadError::NoLeader)?;
-    if let Ok(Some(index)) = timeout(HEARTBEATS_AFTER, claim.confirmed(replica)).await {
-        return Ok(index);
+    let mut asked = std::pin::pin!(claim.confirmed(replica));
+    match timeout(HEARTBEATS_AFTER, &mut asked).await {
+        Ok(Some(index)) => Ok(index),
+        Ok(None) => send_heartbeats(replica).await,
+        // On long links the first answers are still the nearest.
+        Err(_) => tokio::select! {
+            biased;
+            Some(index) = asked => Ok(index),
+            answer = send_heartbeats(replica) => answer,
+        },
     }
-    let is_quorum = |others| claim.is_quorum(&[others, vec![me]].concat());
-    // Beside appends no heartbeat is sent unasked, and one that waits for another is dropped.
-    let rounds = async {
-        loop {
-            let index = send_heartbeats(replica).await?;
-            if timeout(AGAIN, heartbeats.after(began, claim.term, is_quorum)).await.is_ok() {
-                return Ok(index);
-            }
-        }
-    };
-    timeout(CONFIRM_DEADLINE, rounds).await.unwrap_or(Err(ReadError::Timeout))
 }
 
 /// Returns the index that openraft would read at.
-async fn send_heartbeats(replica: &Replica) -> Answer {
+pub(crate) async fn send_heartbeats(replica: &Replica) -> Answer {
     let raft = replica.raft().ok_or(ReadError::NoLeader)?;
     let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(CONFIRM_DEADLINE);
-    match raft.get_read_log_id(option).await {
+    let confirmed = timeout(CONFIRM_DEADLINE, raft.get_read_log_id(option)).await;
+    match confirmed.map_err(|_| ReadError::Timeout)? {
         Ok((at, _)) => Ok(at.index()),
         Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(_))) => {
             Err(ReadError::NoLeader)

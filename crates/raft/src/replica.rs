@@ -17,10 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::counters::{Counter, Meters};
 use crate::divergence::diverge::DivergenceCheck;
-use crate::election::debt::Debt;
-use crate::election::evidence::{self, Heard, Transfers};
-use crate::election::slow_votes::SlowVotes;
-use crate::election::vacancy::Vacancy;
+use crate::election::Election;
 use crate::log::data_dir::DataDir;
 use crate::log::store::LogStore;
 use crate::member::Member;
@@ -66,13 +63,7 @@ pub(crate) struct Replica {
     pub(crate) throttle: Throttle,
     pub(crate) started: Instant,
     pub(crate) leadership: watch::Sender<Leadership>,
-    /// The term in which this member neither leads nor follows any more, whatever raft says.
-    pub(crate) given_up: watch::Sender<Option<u64>>,
-    pub(crate) transfers: Transfers,
-    pub(crate) heard: Heard,
-    pub(crate) vacancy: Vacancy,
-    pub(crate) slow_votes: Arc<SlowVotes>,
-    pub(crate) debt: Debt,
+    pub(crate) election: Election,
     /// True once all that was committed when this member started is applied.
     pub(crate) caught_up: AtomicBool,
     /// All that was committed at this time is applied.
@@ -130,6 +121,11 @@ impl Replica {
         probing::is_extended(self).then(|| self.peers.exchange(to, question))?
     }
 
+    /// The last entry that raft knows to be on the disk.
+    pub(crate) fn flushed(&self) -> Option<u64> {
+        Some(self.raft()?.watch_log_progress().get()?.last_log_id?.index)
+    }
+
     /// See `Handle::quorum_age`.
     pub(crate) fn quorum_age(&self) -> Option<Duration> {
         let metrics = self.raft()?.metrics();
@@ -148,14 +144,14 @@ impl Replica {
         let leadership = self.leadership.borrow().clone();
         let me = self.me.member;
         // What was true last is not said for ever. A leader just elected was heard by a quorum.
-        let lease = evidence::lease(&self.options.timers);
+        let lease = self.options.timers.lease();
         let (term, leader, leader_age) = match leadership {
             Leadership::Leader { term } => {
                 let age = self.quorum_age();
                 (term, Some(me).filter(|_| age.is_none_or(|age| age <= lease)), age)
             }
             Leadership::Follower { term, leader } => {
-                let age = self.heard.age();
+                let age = self.election.heard.age();
                 (term, Some(leader.member).filter(|_| age.is_some_and(|age| age <= lease)), age)
             }
             Leadership::Unknown { term } => (term, None, None),

@@ -1,6 +1,6 @@
 //! Lets a simulation step in when a member starts. Its network is that of `net::host`.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 pub use crate::log::journal::files::{Blocks, Folder};
@@ -21,7 +21,26 @@ pub trait Disk: std::fmt::Debug + Send + Sync {
     fn segment_bytes(&self) -> u64;
 }
 
+/// A fault that a simulation puts in, to see that it would find it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Defect {
+    /// An answer to a heartbeat counts only until the next one is due.
+    IgnoresLateHeartbeats,
+    /// A leader without a quorum goes on sending heartbeats.
+    NeverFallsSilent,
+}
+
+/// From now on the members on this thread have it.
+pub fn plant(defect: Defect) {
+    DEFECT.set(Some(defect));
+}
+
+pub(crate) fn has(defect: Defect) -> bool {
+    DEFECT.get() == Some(defect)
+}
+
 thread_local! {
+    static DEFECT: Cell<Option<Defect>> = const { Cell::new(None) };
     static SIMULATION: RefCell<Option<Rc<dyn Starts>>> = const { RefCell::new(None) };
 }
 

@@ -19,15 +19,7 @@ use crate::counters::{Counter, Meters};
 use crate::divergence::compare;
 use crate::divergence::diverge::DivergenceCheck;
 use crate::divergence::verdict::{self, Verdicts};
-use crate::election::debt;
-use crate::election::debt::Debt;
-use crate::election::evidence::{Heard, Transfers};
-use crate::election::failover;
-use crate::election::leadership;
-use crate::election::room;
-use crate::election::slow_votes::SlowVotes;
-use crate::election::stall;
-use crate::election::vacancy::Vacancy;
+use crate::election::{Election, driver, leadership};
 use crate::error::{Fault, StartError};
 use crate::handle::Handle;
 use crate::handle::propose::ProposeHandle;
@@ -92,16 +84,17 @@ pub async fn start(
     let parts = Parts::open(&options, &dir, machine).await?;
     let replica = Arc::new(parts.replica(options, dir, address));
     serve(&replica, listener);
-    let owed = joined_at.filter(|joined| joined.index > replica.log.end().index);
-    let config = Config { enable_elect: owed.is_none(), ..config(&replica.options)? };
+    if let Some(owed) = joined_at.filter(|joined| joined.index > replica.log.end().index) {
+        replica.election.debt.incur(owed);
+    }
+    let config = config(&replica.options)?;
     let network = Network {
         peers: Arc::clone(&replica.peers),
         status: Arc::clone(&replica.status),
         level: Arc::clone(&replica.options.level),
-        slow_votes: Arc::clone(&replica.slow_votes),
+        timers: replica.options.timers,
     };
-    let log = replica.log.keeping_what_is_applied(&replica.status).with_level(&network.level);
-    let log = log.timing_votes(&replica.slow_votes);
+    let log = replica.log.keeping_what_is_applied(&replica.status);
     let raft = Raft::new(member, Arc::new(config), network, log, parts.machine).await;
     let raft = raft.map_err(|fatal| {
         replica.service_end.cancel();
@@ -109,17 +102,12 @@ pub async fn start(
         fault.unwrap_or_else(|| Fault::Log(fatal.to_string()))
     })?;
     let _ = replica.raft.set(raft.clone());
-    if let Some(owed) = owed {
-        debt::incur(&replica, owed);
-    }
     let _ = replica.local_reads.set(Rounds::start(&replica, Scope::Local));
     let _ = replica.remote_reads.set(Rounds::start(&replica, Scope::Remote));
     host::spawn(leadership::follow(Arc::clone(&replica), raft));
-    host::spawn(failover::watch_leader(Arc::clone(&replica)));
-    host::spawn(stall::watch(Arc::clone(&replica)));
+    host::spawn(driver::run(Arc::clone(&replica)));
     host::spawn(trouble::watch(Arc::clone(&replica)));
     host::spawn(membership::finish_changes(Arc::clone(&replica)));
-    host::spawn(room::watch(Arc::clone(&replica)));
     host::spawn(compare::watch(Arc::clone(&replica)));
     host::spawn(probing::watch(Arc::clone(&replica)));
     host::spawn(maintenance::catch_up(Arc::clone(&replica)));
@@ -251,16 +239,11 @@ impl Parts {
             meters: machine.meters,
             disk: machine.disk,
             leadership: watch::Sender::new(Leadership::Unknown { term: 0 }),
-            given_up: watch::Sender::new(None),
+            election: Election::default(),
             stranger: Mutex::default(),
             trouble: Mutex::default(),
             removed: CancellationToken::new(),
             started: tokio::time::Instant::now(),
-            transfers: Transfers::default(),
-            heard: Heard::default(),
-            vacancy: Vacancy::default(),
-            slow_votes: Arc::new(SlowVotes::new(&options.timers, &options.data_dir)),
-            debt: Debt::default(),
             caught_up: AtomicBool::new(false),
             local_reads: OnceLock::new(),
             remote_reads: OnceLock::new(),
@@ -416,6 +399,8 @@ fn config(options: &Options) -> Result<Config, StartError> {
         heartbeat_min_interval: Some(timers.heartbeat_ms / 2),
         election_timeout_min: timers.election_min_ms,
         election_timeout_max: timers.election_max_ms,
+        // `election::driver` decides when to stand.
+        enable_elect: false,
         enable_pre_vote: Some(true),
         // A member whose directory is an older copy gets what it lost once more, instead of
         // nothing.
@@ -425,7 +410,7 @@ fn config(options: &Options) -> Result<Config, StartError> {
         install_snapshot_timeout: INSTALL_TIMEOUT_MS,
         max_payload_entries: 1024,
         max_append_entries: Some(4096),
-        api_batch_capacity: 4096,
+        api_batch_capacity: Some(4096),
         // `retention.rs` asks for them: openraft does not know how large one is.
         snapshot_policy: SnapshotPolicy::Never,
         // `retention.rs` purges: openraft would not keep the log behind a snapshot that it sends.
@@ -434,7 +419,7 @@ fn config(options: &Options) -> Result<Config, StartError> {
             .snapshot_every_entries
             .saturating_add(options.keep_log_entries)
             .max(1000),
-        backoff: "50ms 100ms 200ms ...500ms".into(),
+        backoff: Some("50ms 100ms 200ms ...500ms".into()),
         ..Config::default()
     };
     config.validate().map_err(|error| StartError::Options(error.to_string()))

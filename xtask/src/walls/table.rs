@@ -30,8 +30,7 @@ const OURS: [(&str, &str); 19] = [
 ];
 
 /// Our packages that no crate of the program names, with the same.
-const BESIDE: [(&str, Option<&str>); 7] = [
-    ("base2histogram", Some("")),
+const BESIDE: [(&str, Option<&str>); 6] = [
     ("client", Some("client")),
     ("xtask", Some("")),
     ("build-features", Some("")),

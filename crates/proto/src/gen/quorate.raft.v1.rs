@@ -20,13 +20,17 @@ pub struct AppendRequest {
     #[prost(bool, tag = "3")]
     pub is_news: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendResponse {
     #[prost(bytes = "bytes", tag = "1")]
     pub record: ::prost::bytes::Bytes,
     /// Clients watch this member, so the news of a commit must not wait for the next entry.
     #[prost(bool, tag = "2")]
     pub is_watched: bool,
+    /// With a conflict: some entries of this member's log, up to its last. They spare the leader a
+    /// search for the last one that both have. From level 8.
+    #[prost(message, repeated, tag = "3")]
+    pub log_samples: ::prost::alloc::vec::Vec<LogEnd>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VoteRequest {
@@ -136,6 +140,12 @@ pub struct ProbeRequest {
     /// The receiver syncs its disk before it answers.
     #[prost(bool, tag = "7")]
     pub after_sync: bool,
+    /// The receiver tests whether it could commit as the leader, before it answers. From level 8.
+    #[prost(bool, tag = "8")]
+    pub test_quorum: bool,
+    /// Ignored. It keeps a link that passes only small packets from passing for a sound one.
+    #[prost(bytes = "bytes", tag = "9")]
+    pub padding: ::prost::bytes::Bytes,
 }
 /// What a member says of itself to whoever has the address of another member.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -248,6 +258,21 @@ pub struct ProbeResponse {
     /// The present stall of its disk, or else the last; absent: none, or it does not tell.
     #[prost(message, optional, tag = "22")]
     pub disk_stall: ::core::option::Option<DiskStall>,
+    /// The answer to `test_quorum`: how long it took to have its own disk and those of a quorum
+    /// synced. Absent: it failed.
+    #[prost(uint64, optional, tag = "23")]
+    pub quorum_sync_ms: ::core::option::Option<u64>,
+    /// How it reaches the other members. From level 8.
+    #[prost(message, repeated, tag = "24")]
+    pub links: ::prost::alloc::vec::Vec<PeerLink>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PeerLink {
+    #[prost(uint64, tag = "1")]
+    pub to: u64,
+    /// Absent: the last probe was not answered.
+    #[prost(uint64, optional, tag = "2")]
+    pub round_trip_us: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiskStall {

@@ -1,30 +1,24 @@
 //! What a member knows about its leader: when it was heard, and whether its address refuses. This
-//! alone decides whether a leader counts as gone: for `failover.rs`, which calls an election, and
-//! for `service.rs`, which answers others who would.
+//! alone decides whether a leader counts as gone, both for a candidate and for its voters.
 
 use std::time::Duration;
 
-use openraft::RaftLogReader;
 use parking_lot::Mutex;
-use proto::raft::v1::{LeaderDoubt, LeaderSighting};
+use proto::raft::v1::LeaderSighting;
 use tokio::time::Instant;
-use tonic::Code;
 
-use crate::log::record::Ballot;
 use crate::member::Member;
 use crate::options::Timers;
 use crate::replica::Replica;
 use net::host::{self, Connection};
 
-/// How long a leader that said it hands over is believed.
-const TRANSFER_LASTS: Duration = Duration::from_secs(2);
 /// Long enough for a name to be looked up.
 const LOOK_DEADLINE: Duration = Duration::from_millis(150);
 /// The clock of silence is looked at this often. ...
 pub(crate) const TICK: Duration = Duration::from_millis(50);
 /// ... What passed beyond this between two looks does not count: this member itself stood still, or
 /// waited for a processor, and what the leader said meanwhile waits to be read.
-const TICK_MAX: Duration = Duration::from_millis(100);
+pub(crate) const TICK_MAX: Duration = Duration::from_millis(100);
 /// Heartbeats that may be missing before an address that was never reached counts as evidence.
 const MISSED: u32 = 3;
 
@@ -51,20 +45,14 @@ pub(crate) async fn look(replica: &Replica, member: &Member, deadline: Duration)
     }
 }
 
-/// How long a leader may count on those who heard it, and they on the leader. Raft alone, which
-/// asks nobody before, waits up to twice as long.
-pub(crate) fn lease(timers: &Timers) -> Duration {
-    Duration::from_millis(timers.election_max_ms)
-}
-
 /// What this member knows of the leader that it follows in this term.
 pub(crate) async fn sight(replica: &Replica, term: u64, leader: &Member) -> LeaderSighting {
     let timers = &replica.options.timers;
-    let silence = replica.heard.silence(term);
+    let silence = replica.election.heard.silence(term);
     // A firewall or a wrong name refuses, too. It has always done so, while the leader goes on.
     let missed = Duration::from_millis(timers.heartbeat_ms).saturating_mul(MISSED);
-    let counts = silence < lease(timers)
-        && (replica.heard.was_reached(term) || silence > missed)
+    let counts = silence < timers.lease()
+        && (replica.election.heard.was_reached(term) || silence > missed)
         && !replica.peers.faults.is_cut(replica.me.member, leader.member);
     LeaderSighting {
         follows: true,
@@ -76,51 +64,21 @@ pub(crate) async fn sight(replica: &Replica, term: u64, leader: &Member) -> Lead
 /// Whether a member that saw this takes the leader for gone.
 pub(crate) fn is_gone(sighting: &LeaderSighting, timers: &Timers) -> bool {
     let silence = Duration::from_millis(sighting.silent_ms);
-    sighting.follows && (sighting.refused || silence >= lease(timers))
-}
-
-/// A restart forgets until when the leader may count on this member. For one lease, a leader that
-/// still answers keeps its vote.
-pub(crate) async fn has_forgotten_its_leader(replica: &Replica) -> bool {
-    let timers = &replica.options.timers;
-    if !replica.heard.may_have_forgotten(lease(timers)) {
-        return false;
-    }
-    let Ok(Some(stored)) = replica.log.clone().read_vote().await else { return false };
-    let Ballot { term, member, committed } = Ballot::of(&stored);
-    if !committed || member == replica.me.member {
-        return false;
-    }
-    // The members are known a moment after the start.
-    let Some(leader) = replica.status.member(member) else { return true };
-    let told = replica.peers.doubt(&leader, LeaderDoubt { leader: member, term }, LOOK_DEADLINE);
-    match told.await {
-        Ok(told) => told.sighting.is_none_or(|sighting| sighting.follows),
-        // It may only be slow.
-        Err(status) => status.code() == Code::DeadlineExceeded,
-    }
+    sighting.follows && (sighting.refused || silence >= timers.lease())
 }
 
 /// When this member heard the leader of the newest term that it knows.
 pub(crate) struct Heard {
-    began: Instant,
     hearing: Mutex<Hearing>,
 }
 
 impl Default for Heard {
     fn default() -> Self {
-        let now = Instant::now();
-        Self { began: now, hearing: Mutex::new(Hearing::begin(0, now)) }
+        Self { hearing: Mutex::new(Hearing::begin(0, Instant::now())) }
     }
 }
 
 impl Heard {
-    /// True while a leader may count on this member from before its restart, which has forgotten
-    /// it. A message of that leader does not end this: raft may take a request for a vote first.
-    fn may_have_forgotten(&self, lease: Duration) -> bool {
-        self.began.elapsed() < lease
-    }
-
     /// From now on this member follows the leader of this term.
     pub(crate) fn follow(&self, term: u64) {
         self.hearing.lock().follow(term, Instant::now());
@@ -147,6 +105,24 @@ impl Heard {
         hearing.reached && term == hearing.term
     }
 
+    /// The leader of this term says that it hands over.
+    pub(crate) fn resignation(&self, term: u64) {
+        let mut hearing = self.hearing.lock();
+        hearing.has_resigned |= term == hearing.term;
+    }
+
+    pub(crate) fn has_resigned(&self, term: u64) -> bool {
+        let hearing = self.hearing.lock();
+        hearing.has_resigned && term == hearing.term
+    }
+
+    /// As [`Self::silence`], but only raft's messages end it: a leader may answer while its raft
+    /// is stuck.
+    pub(crate) fn unheard(&self, term: u64) -> Duration {
+        let hearing = self.hearing.lock();
+        if term == hearing.term { hearing.unheard } else { Duration::ZERO }
+    }
+
     /// Has to be called every [`TICK`]: the time between two calls tells whether this member runs.
     pub(crate) fn tick(&self) {
         self.hearing.lock().tick(Instant::now());
@@ -170,12 +146,22 @@ struct Hearing {
     /// Silence until `looked`, as far as this member was running.
     silence: Duration,
     looked: Instant,
+    unheard: Duration,
     reached: bool,
+    has_resigned: bool,
 }
 
 impl Hearing {
     fn begin(term: u64, now: Instant) -> Self {
-        Self { term, message: None, silence: Duration::ZERO, looked: now, reached: false }
+        Self {
+            term,
+            message: None,
+            silence: Duration::ZERO,
+            looked: now,
+            unheard: Duration::ZERO,
+            reached: false,
+            has_resigned: false,
+        }
     }
 
     fn follow(&mut self, term: u64, now: Instant) {
@@ -186,45 +172,28 @@ impl Hearing {
 
     fn message(&mut self, term: u64, now: Instant) {
         self.follow(term, now);
-        if term == self.term {
-            self.message = Some(now);
-        }
         self.sign(term, now);
+        if term == self.term && !self.has_resigned {
+            (self.message, self.unheard) = (Some(now), Duration::ZERO);
+        }
     }
 
     fn sign(&mut self, term: u64, now: Instant) {
-        if term == self.term {
-            (self.silence, self.looked) = (Duration::ZERO, now);
+        if term == self.term && !self.has_resigned {
+            self.tick(now);
+            self.silence = Duration::ZERO;
         }
     }
 
     fn tick(&mut self, now: Instant) {
-        (self.silence, self.looked) = (self.silence(self.term, now), now);
+        let silence = self.silence(self.term, now);
+        self.unheard = self.unheard.saturating_add(silence - self.silence);
+        (self.silence, self.looked) = (silence, now);
     }
 
     fn silence(&self, term: u64, now: Instant) -> Duration {
         let since = now.saturating_duration_since(self.looked).min(TICK_MAX);
         if term == self.term { self.silence.saturating_add(since) } else { Duration::ZERO }
-    }
-}
-
-/// Leaders that said they hand over.
-#[derive(Default)]
-pub(crate) struct Transfers {
-    begun: Mutex<Option<(u64, Instant)>>,
-}
-
-impl Transfers {
-    /// The leader of a term hands over.
-    pub(crate) fn begin(&self, term: u64) {
-        let mut begun = self.begun.lock();
-        *begun = Some((term, Instant::now()));
-    }
-
-    /// True while the leader of that term hands over.
-    pub(crate) fn is_on(&self, term: u64) -> bool {
-        let begun = self.begun.lock();
-        begun.is_some_and(|(of, at)| of == term && at.elapsed() < TRANSFER_LASTS)
     }
 }
 
@@ -258,11 +227,12 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_raft_may_not_have_taken_yet_does_not_free_the_vote() {
-        let heard = Heard::default();
-        heard.message(3);
-        assert!(heard.may_have_forgotten(Duration::from_secs(3600)));
-        assert!(!heard.may_have_forgotten(Duration::ZERO));
+    fn entries_that_still_arrive_from_a_leader_that_has_resigned_do_not_keep_it_alive() {
+        let mut now = Instant::now();
+        let mut hearing = Hearing { has_resigned: true, ..Hearing::begin(3, now) };
+        pass(&mut hearing, &mut now, 4);
+        hearing.message(3, now);
+        assert_eq!((hearing.silence(3, now), hearing.unheard), (4 * TICK, 4 * TICK));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use openraft::ServerState;
+use openraft::alias::WatchReceiverOf;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
 
@@ -14,10 +15,9 @@ use crate::types::{Raft, TypeConfig};
 
 /// Runs until the member stops.
 pub(crate) async fn follow(replica: Arc<Replica>, raft: Raft) {
-    // These change with the role and the members, not with every entry.
     let mut metrics = raft.server_metrics();
     let mut applied = replica.status.applied.subscribe();
-    let mut given_up = replica.given_up.subscribe();
+    let mut given_up = replica.election.given_up.subscribe();
     let mut fence = replica.peers.fence.subscribe();
     let mut members_at = None;
     loop {
@@ -43,7 +43,7 @@ pub(crate) async fn follow(replica: Arc<Replica>, raft: Raft) {
             () = replica.tasks_end.cancelled() => return,
             changed = given_up.changed() => if changed.is_err() { break },
             changed = fence.changed() => if changed.is_err() { break },
-            changed = metrics.changed() => if changed.is_err() { break },
+            runs = changed(&mut metrics, &now) => if !runs { break },
             changed = applied.changed(), if waits => if changed.is_err() { break },
         }
     }
@@ -53,6 +53,22 @@ pub(crate) async fn follow(replica: Arc<Replica>, raft: Raft) {
         *present = Leadership::Unknown { term };
         changed
     });
+}
+
+/// These also change with every message from the leader. False: raft has stopped.
+async fn changed(
+    metrics: &mut WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
+    before: &RaftServerMetrics<TypeConfig>,
+) -> bool {
+    let role = |it: &RaftServerMetrics<TypeConfig>| {
+        (it.vote, it.state, it.current_leader, *it.membership_config.log_id())
+    };
+    while metrics.changed().await.is_ok() {
+        if role(&metrics.borrow_watched()) != role(before) {
+            return true;
+        }
+    }
+    false
 }
 
 pub(crate) fn term(leadership: &Leadership) -> u64 {
@@ -70,7 +86,7 @@ fn judge(
 ) -> Leadership {
     let term = Ballot::of(&metrics.vote).term;
     let own = applied.is_some_and(|applied| applied.term == term);
-    let given_up = *replica.given_up.borrow() == Some(term);
+    let given_up = *replica.election.given_up.borrow() == Some(term);
     match metrics.current_leader.filter(|_| !given_up && !replica.peers.is_fenced()) {
         Some(leader) if leader == replica.me.member => {
             if metrics.state == ServerState::Leader && own {

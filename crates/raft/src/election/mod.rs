@@ -1,10 +1,41 @@
-//! Who leads: noticing that a leader is gone, and when a member must not lead or vote.
+//! Who leads. `gather` turns what a member has seen into `facts`, the pure `rules` decide by them,
+//! and the `driver` alone acts on raft. docs/design/raft.md says why each rule is safe.
 
 pub(crate) mod debt;
+pub(crate) mod driver;
 pub(crate) mod evidence;
-pub(crate) mod failover;
+pub(crate) mod facts;
+pub(crate) mod gather;
 pub(crate) mod leadership;
-pub(crate) mod room;
-pub(crate) mod slow_votes;
-pub(crate) mod stall;
-pub(crate) mod vacancy;
+pub(crate) mod quorum_test;
+pub(crate) mod rules;
+mod sensors;
+mod vacancy;
+pub(crate) mod waiting;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+
+/// What a member remembers for the rules, beside what raft and the log know.
+#[derive(Default)]
+pub(crate) struct Election {
+    /// The term in which this member neither leads nor follows any more, whatever raft says.
+    pub(crate) given_up: watch::Sender<Option<u64>>,
+    pub(crate) heard: evidence::Heard,
+    pub(crate) vacancy: vacancy::Vacancy,
+    pub(crate) debt: debt::Debt,
+    /// Of the entries of the leader, be it this member or another.
+    pub(crate) commits: Mutex<waiting::Waiting>,
+    resignation: Mutex<Option<Resignation>>,
+    /// Told when the leader's address refuses a connection.
+    refused: Notify,
+}
+
+/// This member has begun to hand over. Raft does not take that back within the term.
+#[derive(Clone, Copy)]
+struct Resignation {
+    term: u64,
+    at: Instant,
+    is_unfit: bool,
+}

@@ -5,7 +5,7 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 
 use crate::error::StartError;
 use crate::log::record::{Kind, Position, decode_small, encode_small};
@@ -49,7 +49,8 @@ pub(crate) struct Format {
 /// A locked directory of one member.
 pub(crate) struct DataDir {
     path: PathBuf,
-    format: Mutex<Format>,
+    /// Readers include every probe, so they are kept out only after the disk has taken a change.
+    format: RwLock<Format>,
     _lock: File,
 }
 
@@ -106,12 +107,12 @@ impl DataDir {
             let dir = path.to_owned();
             return Err(StartError::OtherMember { dir, found: format.member, wanted: member });
         }
-        Ok(Self { path: path.to_owned(), format: Mutex::new(format), _lock: lock })
+        Ok(Self { path: path.to_owned(), format: RwLock::new(format), _lock: lock })
     }
 
     /// A locked directory that is taken for this member's, whatever is left of its FORMAT file.
     pub(crate) fn assume(path: &Path, lock: File, member: u64, cluster: Option<ClusterId>) -> Self {
-        let format = Mutex::new(Format { version: FORMAT, member, cluster });
+        let format = RwLock::new(Format { version: FORMAT, member, cluster });
         Self { path: path.to_owned(), format, _lock: lock }
     }
 
@@ -122,21 +123,21 @@ impl DataDir {
 
     /// The number of the member.
     pub(crate) fn member(&self) -> u64 {
-        self.format.lock().member
+        self.format.read().member
     }
 
     /// The group, once there is one.
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
-        self.format.lock().cluster.clone()
+        self.format.read().cluster.clone()
     }
 
     /// Says where the log is; durable when it returns.
     pub(crate) fn set_layout(&self, layout: Layout) -> io::Result<()> {
-        let mut format = self.format.lock();
+        let mut format = self.format.upgradable_read();
         if format.version != layout.format() {
             let changed = Format { version: layout.format(), ..format.clone() };
             write_format(&self.path, &changed)?;
-            *format = changed;
+            format.with_upgraded(|format| *format = changed);
         }
         Ok(())
     }
@@ -157,7 +158,7 @@ impl DataDir {
 
     /// Makes this a member of a group; durable when it returns. The same group twice is fine.
     pub(crate) fn found(&self, cluster: &ClusterId, joins_at: Option<Position>) -> io::Result<()> {
-        let mut format = self.format.lock();
+        let mut format = self.format.upgradable_read();
         if let Some(present) = format.cluster.as_ref().filter(|present| *present != cluster) {
             return Err(io::Error::other(format!("it belongs to group {present}")));
         }
@@ -169,7 +170,7 @@ impl DataDir {
         }
         let founded = Format { cluster: Some(cluster.clone()), ..format.clone() };
         write_format(&self.path, &founded)?;
-        *format = founded;
+        format.with_upgraded(|format| *format = founded);
         Ok(())
     }
 }
@@ -286,4 +287,31 @@ fn unwritable(dir: &Path, source: io::Error) -> StartError {
 pub(crate) fn is_locked(dir: &Path) -> bool {
     let Ok(lock) = File::open(dir.join("LOCK")) else { return false };
     matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock))
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::fs::{CWD, Mode, mkfifoat};
+
+    use super::*;
+
+    #[test]
+    fn a_disk_that_hangs_while_a_member_joins_holds_up_nobody_who_asks_for_its_group() {
+        let home = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(home.path(), 1).unwrap();
+        // Opening it for writing waits for a reader.
+        let pipe = home.path().join(format!("{JOINED}.tmp"));
+        mkfifoat(CWD, &pipe, Mode::RWXU).unwrap();
+        std::thread::scope(|scope| {
+            let at = Some(Position { index: 1, term: 1 });
+            let dir = &dir;
+            scope.spawn(move || dir.found(&ClusterId::random().unwrap(), at));
+            while !dir.format.is_locked() {
+                std::thread::yield_now();
+            }
+            let is_readable = dir.format.try_read().is_some();
+            fs::read(&pipe).unwrap();
+            assert!(is_readable);
+        });
+    }
 }

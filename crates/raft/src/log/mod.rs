@@ -17,4 +17,5 @@ pub(crate) mod sled;
 pub(crate) mod stall;
 pub(crate) mod store;
 pub(crate) mod stores;
+mod votes;
 pub(crate) mod writer;

@@ -185,7 +185,7 @@ impl Position {
 }
 
 /// A vote as it is stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ballot {
     pub(crate) term: u64,
     pub(crate) member: u64,
@@ -200,6 +200,11 @@ impl Ballot {
 
     pub(crate) fn vote(self) -> Vote {
         vote(self.term, self.member, self.committed)
+    }
+
+    /// Whether this only says that the member of the earlier vote has won.
+    pub(crate) fn is_result_of(self, earlier: Option<Self>) -> bool {
+        self.committed && earlier == Some(Self { committed: false, ..self })
     }
 
     /// True when this vote is not older than the other one.

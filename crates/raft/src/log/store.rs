@@ -5,7 +5,6 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -15,7 +14,7 @@ use proto::raft::v1::LogEnd;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::counters::{Counter, Meters};
-use crate::election::slow_votes::SlowVotes;
+use crate::election::facts::LastVote;
 use crate::error::Fault;
 use crate::log::backend::{LogBackend, MarkStore};
 use crate::log::cache::Cache;
@@ -23,22 +22,25 @@ use crate::log::open::Opened;
 use crate::log::record::{Ballot, Position, decode_entry, entry_bytes};
 use crate::log::sizes::Sizes;
 use crate::log::stall::StallTimer;
+use crate::log::votes::Votes;
 use crate::log::writer::{Closing, Done, Op, QUEUE, Writer, spawn_cleaner};
 use crate::member_status::MemberStatus;
-use crate::membership::probing::EXTENDED_LEVEL;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 use net::host;
 
-/// Bytes of entries in one append message between members.
+/// Bytes of entries that are read at once for a follower; `transport::pace` cuts them further.
 const APPEND_BYTES: usize = 4 << 20;
-/// The same for a message that does not continue the one before. A new leader finds the end of a
+/// The same for a read that does not continue the one before. A leader may look for the end of a
 /// follower's log by bisection, and commits nothing meanwhile; a follower that is down is offered
 /// the same entries again and again.
 const PROBE_BYTES: usize = 32 << 10;
+/// The result of an election is stored after a pause as long as this many votes, so that the new
+/// leader's first entries do not wait for it.
+const RESULT_AFTER_VOTES: u32 = 10;
 
 /// The state of the log in memory.
 pub(crate) struct Inner {
-    vote: Option<Ballot>,
+    votes: Votes,
     purged: Option<Position>,
     last: Option<Position>,
     /// Where a log begins from which nothing was purged.
@@ -57,8 +59,6 @@ pub(crate) struct LogStore {
     applied: Option<Arc<MemberStatus>>,
     /// Where the last message ended; openraft has a clone for each follower.
     sent_until: Option<u64>,
-    level: Arc<AtomicU32>,
-    slow_votes: Option<Arc<SlowVotes>>,
 }
 
 struct Shared {
@@ -81,7 +81,7 @@ impl LogStore {
         failed: impl Fn(String) + Send + Clone + 'static,
     ) -> io::Result<Self> {
         let inner = Arc::new(Mutex::new(Inner {
-            vote: opened.vote,
+            votes: Votes::new(opened.vote),
             purged: opened.purged,
             last: opened.last,
             begin: 0,
@@ -102,6 +102,7 @@ impl LogStore {
             stall: Arc::clone(&stall),
             mark: opened.mark,
             tail: opened.last,
+            ballot: opened.vote,
             freed,
             failed: Box::new(failed),
             marked_at: Instant::now(),
@@ -112,29 +113,13 @@ impl LogStore {
         host::spawn_thread("raft-log", writer.run(queue))?;
         let (grown_bytes, voted_term) = (Counter::default(), Counter::default());
         let shared = Shared { backend, inner, ops, grown_bytes, voted_term, closing, stall };
-        Ok(Self {
-            shared: Arc::new(shared),
-            applied: None,
-            sent_until: None,
-            level: Arc::default(),
-            slow_votes: None,
-        })
+        Ok(Self { shared: Arc::new(shared), applied: None, sent_until: None })
     }
 
     /// The same log for the core of raft. A leader that replaces what was applied here has lost
     /// what a majority had acknowledged, or this member has.
     pub(crate) fn keeping_what_is_applied(&self, status: &Arc<MemberStatus>) -> Self {
         Self { applied: Some(Arc::clone(status)), ..self.clone() }
-    }
-
-    /// The same log, which cuts its messages as the level of the group allows.
-    pub(crate) fn with_level(self, level: &Arc<AtomicU32>) -> Self {
-        Self { level: Arc::clone(level), ..self }
-    }
-
-    /// The same log, which reports how long each vote takes to store.
-    pub(crate) fn timing_votes(self, slow_votes: &Arc<SlowVotes>) -> Self {
-        Self { slow_votes: Some(Arc::clone(slow_votes)), ..self }
     }
 
     /// Fails, and stops the member, when an entry at `from` or behind it was applied.
@@ -167,13 +152,13 @@ impl LogStore {
     /// True when there is a vote, an entry, or room where entries were.
     pub(crate) fn holds_data(&self) -> bool {
         let inner = self.shared.inner.lock();
-        inner.vote.is_some() || inner.last.is_some()
+        inner.votes.stored.is_some() || inner.last.is_some()
     }
 
     /// The vote, if there is nothing else.
     pub(crate) fn lone_vote(&self) -> Option<Ballot> {
         let inner = self.shared.inner.lock();
-        inner.vote.filter(|_| inner.last.is_none())
+        inner.votes.stored.filter(|_| inner.last.is_none())
     }
 
     /// The last entry that is known to be committed; 0 before the first.
@@ -197,6 +182,15 @@ impl LogStore {
         self.shared.voted_term.get()
     }
 
+    pub(crate) fn last_vote(&self) -> LastVote {
+        self.shared.inner.lock().votes.last()
+    }
+
+    /// The vote that counts as stored.
+    pub(crate) fn ballot(&self) -> Option<Ballot> {
+        self.shared.inner.lock().votes.stored
+    }
+
     /// Bytes on disk.
     pub(crate) fn size_bytes(&self) -> u64 {
         self.shared.backend.size_bytes()
@@ -206,8 +200,15 @@ impl LogStore {
         &self.shared.stall
     }
 
-    /// Returns after a write and a sync, even if there was nothing to store.
+    /// Shows that the disk syncs, and how quickly, even if there is nothing to store. A disk that
+    /// has just shown itself to be slow or stalled is spared the work.
     pub(crate) async fn sync(&self) -> Result<(), io::Error> {
+        let begun = tokio::time::Instant::now();
+        self.stall().present_write().await?;
+        if let Some(took) = self.stall().just_took() {
+            tokio::time::sleep_until(begun + took).await;
+            return self.stall().present_write().await;
+        }
         let (done, synced) = done();
         self.send(Op::Sync { done }).await?;
         synced.await.map_err(|_| stopped())?
@@ -216,6 +217,9 @@ impl LogStore {
     /// Makes everything durable and ends the writer. Later writes fail.
     pub(crate) async fn close(&self) {
         self.shared.closing.begin();
+        if let Some(ballot) = self.ballot() {
+            let _failed = self.send(Op::Elected { ballot }).await;
+        }
         let (done, closed) = done();
         if self.shared.ops.send(Op::Close { done }).await.is_ok() {
             let _ = closed.await;
@@ -335,8 +339,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        let is_probe =
-            self.sent_until != Some(start) && self.level.load(Ordering::Relaxed) >= EXTENDED_LEVEL;
+        let is_probe = self.sent_until != Some(start);
         let max_bytes = if is_probe { PROBE_BYTES } else { APPEND_BYTES };
         let entries = self.read(start, end, max_bytes).await?;
         self.sent_until = entries.last().map(|last| last.log_id.index.saturating_add(1));
@@ -344,7 +347,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.shared.inner.lock().vote.map(Ballot::vote))
+        Ok(self.ballot().map(Ballot::vote))
     }
 }
 
@@ -366,14 +369,21 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let ballot = Ballot::of(vote);
         self.shared.voted_term.set(ballot.term);
+        if !self.shared.inner.lock().votes.begin(ballot) {
+            // Raft needs only the term and the member on the disk. Who has won matters to a member
+            // that restarts, which then keeps that leader's lease.
+            let pause = self.last_vote().took.saturating_mul(RESULT_AFTER_VOTES);
+            let ops = self.shared.ops.downgrade();
+            host::spawn(async move {
+                tokio::time::sleep(pause).await;
+                ops.upgrade()?.send(Op::Elected { ballot }).await.ok()
+            });
+            return Ok(());
+        }
         let (done, saved) = done();
-        let begun = tokio::time::Instant::now();
         self.send(Op::Vote { ballot, done }).await?;
         saved.await.map_err(|_| stopped())??;
-        self.shared.inner.lock().vote = Some(ballot);
-        if let Some(slow_votes) = &self.slow_votes {
-            slow_votes.stored(ballot.member, begun.elapsed());
-        }
+        self.shared.inner.lock().votes.end();
         Ok(())
     }
 

@@ -44,6 +44,7 @@ pub(crate) type Done = Box<dyn FnOnce(Result<(), io::Error>) + Send>;
 pub(crate) enum Op {
     Append { entries: Vec<Entry>, done: Done },
     Vote { ballot: Ballot, done: Done },
+    Elected { ballot: Ballot },
     Truncate { from: u64, keep: Option<Position>, done: Done },
     Purge { upto: Position },
     Sync { done: Done },
@@ -60,6 +61,8 @@ pub(crate) struct Writer {
     pub(crate) mark: Mark,
     /// The last entry in the backend.
     pub(crate) tail: Option<Position>,
+    /// The last vote in the backend.
+    pub(crate) ballot: Option<Ballot>,
     pub(crate) freed: mpsc::Sender<u64>,
     /// Told the first error.
     pub(crate) failed: Box<dyn Fn(String) + Send>,
@@ -103,8 +106,7 @@ impl Closing {
             if !std::mem::replace(&mut told, true) {
                 tracing::error!(%error, "the log waits for room on the disk");
             }
-            // A disk that says it is full has answered.
-            stall.start();
+            stall.note_full();
             if self.wait(LOOK_FOR_ROOM) {
                 return Err(error);
             }
@@ -133,10 +135,7 @@ impl Writer {
                 tokio::time::timeout(MARK_EVERY, ops.recv()).await
             };
             if host::is_simulated() {
-                while self.backend.sync_delay().is_none() {
-                    tokio::time::sleep(LOOK_FOR_ROOM).await;
-                }
-                tokio::time::sleep(self.backend.sync_delay().unwrap_or_default()).await;
+                wait_for_simulated_disk(&*self.backend, &self.stall).await;
             }
             let outcome = match waited {
                 Ok(Some(first)) => self.batch(first, &mut ops),
@@ -173,7 +172,7 @@ impl Writer {
             answer(op, result.clone().map_err(io::Error::other));
         }
         result?;
-        let is_due = self.marked_at.elapsed() >= MARK_EVERY && self.mark.position != self.tail;
+        let is_due = self.marked_at.elapsed() >= MARK_EVERY && self.is_mark_behind();
         if is_due && !self.may_pass_mark_sync() {
             self.guard(Self::move_mark_in_background)?;
         }
@@ -181,15 +180,16 @@ impl Writer {
     }
 
     fn write(&mut self, batch: &[Op]) -> Result<(), LogError> {
-        let mut ballot = None;
         let mut purged = None;
         let mut must_mark = false;
         for op in batch {
             match op {
                 Op::Append { entries, .. } => self.append(entries)?,
-                Op::Vote { ballot: vote, .. } => {
-                    self.backend.save_meta(MetaKey::Vote, &encode_small(Kind::BALLOT, vote))?;
-                    ballot = Some(*vote);
+                // A later vote has overtaken it.
+                Op::Elected { ballot } if !ballot.is_result_of(self.ballot) => {}
+                Op::Vote { ballot, .. } | Op::Elected { ballot } => {
+                    self.backend.save_meta(MetaKey::Vote, &encode_small(Kind::BALLOT, ballot))?;
+                    self.ballot = Some(*ballot);
                 }
                 Op::Truncate { from, keep, .. } => self.truncate(*from, *keep)?,
                 Op::Purge { upto } => {
@@ -200,18 +200,25 @@ impl Writer {
                     }
                     purged = Some(upto.index);
                 }
-                Op::Sync { .. } | Op::Close { .. } => must_mark = true,
+                // Entries make the disk show that it syncs; without any, the mark has to.
+                Op::Sync { .. } => {
+                    must_mark |= !batch.iter().any(|it| matches!(it, Op::Append { .. }))
+                }
+                Op::Close { .. } => must_mark = true,
             }
         }
-        self.save_committed()?;
+        // It goes into another file than a vote or the mark, and would cost those one more sync.
+        if !batch.iter().all(|it| matches!(it, Op::Vote { .. } | Op::Sync { .. })) {
+            self.save_committed()?;
+        }
         self.sync()?;
-        if ballot.is_some() || purged.is_some() || must_mark {
-            self.move_mark(ballot)?;
-        } else if self.mark.position != self.tail {
+        if purged.is_some() || must_mark {
+            self.write_mark(self.due_mark())?;
+        } else if self.is_mark_behind() {
             // Before anybody is answered: what was acknowledged is missed even if only the process
             // dies.
             self.mark.sequence = self.mark.sequence.saturating_add(1);
-            let noted = Mark { position: self.tail, ..self.mark };
+            let noted = self.due_mark();
             self.closing.with_room(&self.stall, || self.marks.note(&noted))?;
         }
         if let Some(index) = purged {
@@ -284,7 +291,7 @@ impl Writer {
     /// Nothing is left to do when no write comes.
     fn is_settled(&self) -> bool {
         let inner = self.inner.lock();
-        self.mark.position == self.tail
+        !self.is_mark_behind()
             && self.mark_sync.is_none()
             && !inner.committed_dirty
             && inner.cache.is_at_rest()
@@ -297,7 +304,7 @@ impl Writer {
             self.save_committed()?;
             self.sync()?;
         }
-        if self.mark.position != self.tail { self.move_mark_in_background() } else { Ok(()) }
+        if self.is_mark_behind() { self.move_mark_in_background() } else { Ok(()) }
     }
 
     /// Settles without a pause, since no write can come any more.
@@ -307,19 +314,22 @@ impl Writer {
         self.join_mark_sync()
     }
 
-    fn move_mark(&mut self, ballot: Option<Ballot>) -> Result<(), LogError> {
-        let ballot = ballot.or(self.mark.ballot);
-        self.write_mark(Mark { position: self.tail, ballot, ..self.mark })
+    fn due_mark(&self) -> Mark {
+        Mark { position: self.tail, ballot: self.ballot, ..self.mark }
+    }
+
+    fn is_mark_behind(&self) -> bool {
+        self.mark != self.due_mark()
     }
 
     /// On a slow disk the mark is due after every batch, and the next would wait for two syncs.
     fn move_mark_in_background(&mut self) -> Result<(), LogError> {
         if host::is_simulated() {
-            return self.move_mark(None);
+            return self.write_mark(self.due_mark());
         }
         self.join_mark_sync()?;
         let sequence = self.mark.sequence.saturating_add(1);
-        let (mark, mut sync) = (Mark { sequence, position: self.tail, ..self.mark }, None);
+        let (mark, mut sync) = (Mark { sequence, ..self.due_mark() }, None);
         let start = || self.marks.start_write(&mark).map(|left| sync = left);
         self.closing.with_room(&self.stall, start)?;
         (self.mark, self.marked_at) = (mark, Instant::now());
@@ -371,6 +381,22 @@ impl Writer {
     }
 }
 
+/// A simulation has one thread, so its syncs cannot block. Their time is spent before them.
+async fn wait_for_simulated_disk(backend: &dyn LogBackend, stall: &StallTimer) {
+    let begun = tokio::time::Instant::now();
+    stall.start();
+    loop {
+        let left = backend.sync_delay().map(|delay| delay.saturating_sub(begun.elapsed()));
+        if left.is_none() {
+            stall.note_full();
+        }
+        tokio::time::sleep(left.unwrap_or(LOOK_FOR_ROOM).min(LOOK_FOR_ROOM)).await;
+        if left.is_some_and(|left| left <= LOOK_FOR_ROOM) {
+            return stall.stop();
+        }
+    }
+}
+
 fn weight(op: &Op) -> usize {
     match op {
         Op::Append { entries, .. } => {
@@ -387,7 +413,7 @@ fn answer(op: Op, result: Result<(), io::Error>) {
         | Op::Truncate { done, .. }
         | Op::Sync { done }
         | Op::Close { done } => done(result),
-        Op::Purge { .. } => {}
+        Op::Elected { .. } | Op::Purge { .. } => {}
     }
 }
 

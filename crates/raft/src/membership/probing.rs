@@ -9,20 +9,24 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
-use proto::raft::v1::{DiskStall, OldMember, ProbeResponse, Prober};
+use proto::raft::v1::{DiskStall, OldMember, PeerLink, ProbeResponse, Prober};
 use tokio::time::{Instant, sleep_until};
 
 use super::addresses::Addresses;
-use crate::election::evidence::lease;
-use crate::election::stall;
+use crate::election::leadership;
+use crate::election::waiting::Progress;
 use crate::member::Member;
 use crate::replica::Replica;
+use crate::status::Leadership;
 use crate::succession::fence::{self, Successor};
 
 pub(crate) const EVERY: Duration = Duration::from_millis(400);
 /// Below this level members tell each other only what every released version does, until somebody
 /// else answers at one of their addresses: the fence is a matter between two groups.
 pub(crate) const EXTENDED_LEVEL: u32 = 7;
+/// From this level on members tell each other how they reach the others, test that for a leader,
+/// and describe their log when it conflicts with the leader's.
+pub(crate) const LINKS_LEVEL: u32 = 8;
 /// Nothing depends on clocks but the times that people read, so this is generous.
 const CLOCK_SKEW_MAX_MS: u64 = 10_000;
 
@@ -43,12 +47,20 @@ pub struct Probed {
     pub old_members: Vec<OldMember>,
     /// By how many seconds the clock of a member is ahead of the one here, where they differ.
     pub clock_skews_s: BTreeMap<u64, i64>,
+    /// How each member reaches the others, as far as it tells.
+    pub links: BTreeMap<u64, Vec<PeerLink>>,
+    /// For how long entries of the leader have waited to be committed.
+    pub commit_wait: Duration,
+    /// The members that have received those entries, whether or not they have synced them.
+    pub holders: Vec<u64>,
 }
 
 pub(crate) struct Probes {
     /// Held for a whole round, so that no late answer fences again. Has the fence that is on disk.
     pub(crate) round: tokio::sync::Mutex<Option<Successor>>,
     others: Mutex<Probed>,
+    /// Of the last round.
+    answers: Mutex<BTreeMap<u64, ProbeResponse>>,
     pub(crate) addresses: Arc<Addresses>,
 }
 
@@ -57,8 +69,13 @@ impl Probes {
         Self {
             round: tokio::sync::Mutex::new(fence),
             others: Mutex::default(),
+            answers: Mutex::default(),
             addresses: Addresses::read(dir),
         }
+    }
+
+    pub(crate) fn answer_of(&self, member: u64) -> Option<ProbeResponse> {
+        self.answers.lock().get(&member).cloned()
     }
 }
 
@@ -68,7 +85,7 @@ pub(crate) async fn watch(replica: Arc<Replica>) {
         loop {
             let next = Instant::now() + EVERY;
             // One that is joining goes through the members of the past.
-            if replica.debt.is_none() || replica.place().leader.is_none() {
+            if replica.election.debt.is_none() || replica.place().leader.is_none() {
                 round(&replica).await;
             }
             sleep_until(next).await;
@@ -82,11 +99,44 @@ pub(crate) fn probed(replica: &Replica) -> Probed {
     let mut probed = replica.probes.others.lock().clone();
     probed.disk_full.extend(replica.disk.is_full().then_some(replica.me.member));
     probed.has_low_disk |= replica.disk.is_low();
-    probed.disk_stalls.extend(stall::report(replica).map(|stall| (replica.me.member, stall)));
+    probed.disk_stalls.extend(disk_stall(replica).map(|stall| (replica.me.member, stall)));
     probed.old_members.extend(replica.old_members());
     probed.old_members.sort_by_key(|old| (old.cluster_id.clone(), old.member));
     probed.old_members.dedup_by_key(|old| (old.cluster_id.clone(), old.member));
+    probed.links.insert(replica.me.member, links(replica));
+    let (term, commits) =
+        (leadership::term(&replica.leadership.borrow()), &replica.election.commits);
+    probed.commit_wait = commits.lock().in_term(term);
+    let awaited = commits.lock().index();
+    let own = (replica.me.member, replica.log.end());
+    let answers = replica.probes.answers.lock();
+    let ends = answers.values().filter_map(|it| Some((it.member, it.log_end?))).chain([own]);
+    probed.holders = ends.filter(|(_, end)| Some(end.index) >= awaited).map(|it| it.0).collect();
     probed
+}
+
+/// The present stall of this member's disk, or else the last.
+pub(crate) fn disk_stall(replica: &Replica) -> Option<DiskStall> {
+    let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    let (lasted, ended_ago_ms) = match replica.log.stall().current() {
+        Some(lasted) => (lasted, None),
+        None => replica.log.stall().last().map(|(lasted, ago)| (lasted, Some(ms(ago))))?,
+    };
+    let data_dir = replica.dir.path().display().to_string();
+    Some(DiskStall { data_dir, lasted_ms: ms(lasted), ended_ago_ms })
+}
+
+/// How this member reaches those that it has probed.
+pub(crate) fn links(replica: &Replica) -> Vec<PeerLink> {
+    let links = replica.peers.links.lock();
+    let probed = links.iter().filter(|(_, link)| link.failures > 0 || link.round_trip().is_some());
+    let us = |link: &crate::Link| link.round_trip()?.as_micros().try_into().ok();
+    probed.map(|(to, link)| PeerLink { to: *to, round_trip_us: us(link) }).collect()
+}
+
+/// See [`LINKS_LEVEL`].
+pub(crate) fn shares_links(replica: &Replica) -> bool {
+    replica.options.level.load(Ordering::Relaxed) >= LINKS_LEVEL
 }
 
 /// See `Handle::relay`.
@@ -128,7 +178,7 @@ async fn ask(
     prober: Option<&Prober>,
 ) -> Vec<(Member, ProbeResponse)> {
     let asked = others.iter().map(|other| async move {
-        let (began, deadline) = (Instant::now(), lease(&replica.options.timers));
+        let (began, deadline) = (Instant::now(), replica.options.timers.lease());
         let told = match prober {
             Some(prober) => replica.peers.introduce(other, prober.clone(), deadline).await.ok(),
             None => replica.peers.probe(other, None, deadline).await.ok(),
@@ -143,14 +193,18 @@ async fn ask(
 async fn round(replica: &Replica) {
     let mut stored = replica.probes.round.lock().await;
     let before_ms = (replica.options.wall_ms)();
-    let answers = ask_all(replica).await;
+    let (begun, followed) = (Instant::now(), replica.leadership.borrow().clone());
+    let mut answers = ask_all(replica).await;
     let after_ms = (replica.options.wall_ms)();
     fence::judge(replica, &answers, &mut stored).await;
+    answers.retain(|(asked, told)| replica.peers.is_ours(asked, told));
+    *replica.probes.answers.lock() =
+        answers.iter().map(|(_, it)| (it.member, it.clone())).collect();
+    if followed == *replica.leadership.borrow() {
+        note_progress(replica, &followed, begun.elapsed().clamp(EVERY, EVERY * 2));
+    }
     let mut probed = Probed::default();
     for (asked, told) in answers {
-        if !replica.peers.is_ours(&asked, &told) {
-            continue;
-        }
         replica.probes.addresses.note(&asked, &told);
         replica.learn_lineage(&told.lineage).await;
         let member = asked.member;
@@ -162,6 +216,7 @@ async fn round(replica: &Replica) {
         probed.disk_stalls.extend(told.disk_stall.map(|stall| (member, stall)));
         probed.leader = probed.leader.or((told.leader == member).then_some(member));
         probed.old_members.extend(told.old_members);
+        probed.links.insert(member, told.links);
         if let Some(ahead_s) = skew_s(told.wall_ms, before_ms, after_ms) {
             probed.clock_skews_s.insert(member, ahead_s);
             if !replica.probes.others.lock().clock_skews_s.contains_key(&member) {
@@ -174,6 +229,21 @@ async fn round(replica: &Replica) {
         }
     }
     *replica.probes.others.lock() = probed;
+}
+
+/// A follower's own log would not show the entries that do not reach it.
+fn note_progress(replica: &Replica, followed: &Leadership, passed: Duration) {
+    let Leadership::Follower { term, leader } = followed else { return };
+    let Some(told) = replica.probes.answer_of(leader.member) else { return };
+    let last = told.log_end.unwrap_or_default().index;
+    let progress = Progress {
+        term: *term,
+        last,
+        committed: told.committed.unwrap_or(last),
+        // Version 0.1.0 tells neither its level nor its leader.
+        has_quorum: told.leader == told.member || told.known_level == 0,
+    };
+    replica.election.commits.lock().note(progress, passed);
 }
 
 /// The other clock was read between two readings of ours, however long the answer took.

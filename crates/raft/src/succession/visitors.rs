@@ -8,7 +8,6 @@ use parking_lot::{Mutex, MutexGuard};
 use proto::raft::v1::{OldMember, Prober};
 use tokio::time::Instant;
 
-use crate::election::evidence::lease;
 use crate::member::{ClusterId, Member};
 use crate::replica::Replica;
 use crate::succession::lineage::Lineage;
@@ -33,7 +32,7 @@ pub(crate) struct Visitor {
 impl Replica {
     /// A member without a leader calls once in every election; one that stops calling is gone.
     pub(crate) fn visit_lasts(&self) -> Duration {
-        lease(&self.options.timers) * 4
+        self.options.timers.lease() * 4
     }
 
     /// Takes in a call, which is a probe if there is a `prober`.

@@ -166,23 +166,30 @@ fn the_leader_knows_which_follower_is_watched() {
 }
 
 #[test]
-fn answers_to_appends_confirm_no_read() {
-    let group = Group::three(|options| {
-        slow_timers(options);
-        options.level.store(6, Ordering::Relaxed);
-    });
-    group.caught_up();
-    let members = group.members();
-    group.block(group.leader(), |it| async move {
+fn a_late_answer_to_an_append_confirms_no_read_that_began_after_it_was_sent() {
+    let group = Group::on_memory(3, slow_timers);
+    let (leader, members) = (group.leader(), group.members());
+    let [first, late] = [leader % 3 + 1, (leader + 1) % 3 + 1];
+    group.block(leader, |it| async move {
         members.iter().for_each(|to| it.replica.peers.break_connection(to, Purpose::Control));
     });
-    let (runtime, handle) = group.node(group.leader()).running.as_ref().unwrap();
-    let handle: Handle = handle.clone();
-    let read = runtime.spawn(async move { crate::reads::leader_index(&handle.replica).await });
-    while !read.is_finished() {
-        group.propose(1);
+    let log = |member| &group.handle(member).replica.log;
+    let index = log(leader).end().index + 1;
+    for member in [first, late] {
+        group.disk(member).set_sync_delay(Duration::from_secs(3_600));
     }
-    assert!(group.block(group.leader(), |_| read).unwrap().is_err());
+    let (runtime, handle) = group.node(leader).running.as_ref().unwrap();
+    let [writer, reader]: [Handle; 2] = [handle.clone(), handle.clone()];
+    runtime.spawn(async move { writer.propose(1, vec![0; 8].into()).await });
+    let has_arrived = || [first, late].iter().all(|it| log(*it).end().index == index);
+    wait_for("the entry", || has_arrived().then_some(()));
+    let mut read = Box::pin(crate::reads::send_heartbeats(&reader.replica));
+    assert!(group.block(leader, |_| async { futures::poll!(&mut read) }).is_pending());
+    // The commit notification ends at the same entry as the append, and is sent after the read.
+    group.disk(first).set_sync_delay(Duration::ZERO);
+    wait_for("the commit", || (log(late).committed() == index).then_some(()));
+    group.disk(late).set_sync_delay(Duration::ZERO);
+    assert!(group.block(leader, |_| read).is_err());
 }
 
 #[test]

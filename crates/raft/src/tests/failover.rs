@@ -1,7 +1,5 @@
 //! What lies between the exit of a leader and the next write.
 
-use std::sync::atomic::Ordering;
-
 use bytes::Bytes;
 use futures::FutureExt;
 
@@ -20,15 +18,6 @@ fn bytes_sent_by_the_next_leader(mut group: Group) -> usize {
     group.converge(group.propose(1).index);
     let links = group.handle(group.leader()).links();
     links.values().map(|link| link.sent_bytes).max().unwrap()
-}
-
-#[test]
-fn below_their_level_probes_are_not_cut() {
-    let sent = bytes_sent_by_the_next_leader(Group::three(|options| {
-        slow_timers(options);
-        options.level.store(6, Ordering::Relaxed);
-    }));
-    assert!(sent >= 1 << 20, "only {sent} bytes were sent");
 }
 
 #[test]

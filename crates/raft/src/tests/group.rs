@@ -100,6 +100,20 @@ impl Group {
         group
     }
 
+    /// A group at rest, on disks that can be made to hang.
+    pub(crate) fn on_memory(size: u64, tweak: fn(&mut Options)) -> Self {
+        let mut group = Self::bare(0, tweak);
+        group.disks = (0..size).map(|_| MemoryDisk::default()).collect();
+        (1..=size).for_each(|number| group.add(number));
+        group.block(1, async |handle| handle.bootstrap(group.members()).await).unwrap();
+        group.converge(group.propose(1).index);
+        group
+    }
+
+    pub(crate) fn disk(&self, member: u64) -> &MemoryDisk {
+        &self.disks[usize::try_from(member - 1).unwrap()]
+    }
+
     pub(crate) fn add(&mut self, number: u64) {
         let dir = self.home.path().join(format!("member-{number}"));
         let listen = free_address();

@@ -35,13 +35,10 @@ fn purges(group: &Group, member: u64, index: u64) {
 
 /// With its leader, a follower, and the disk of that one.
 fn in_memory(tweak: fn(&mut Options)) -> (Group, u64, u64, MemoryDisk) {
-    let mut group = Group::bare(0, tweak);
-    group.disks = (0..3).map(|_| MemoryDisk::default()).collect();
-    (1..=3).for_each(|number| group.add(number));
-    group.block(1, async |handle| handle.bootstrap(group.members()).await).unwrap();
+    let group = Group::on_memory(3, tweak);
     group.caught_up();
     let leader = group.leader();
-    let disk = group.disks[usize::try_from(leader % 3).unwrap()].clone();
+    let disk = group.disk(leader % 3 + 1).clone();
     (group, leader, leader % 3 + 1, disk)
 }
 

@@ -1,4 +1,4 @@
-//! The periodic sync of the high-water mark: appends pass it, other writes of the mark do not.
+//! The periodic sync of the high-water mark: appends and votes pass it, truncations do not.
 
 use std::io;
 use std::path::Path;
@@ -91,20 +91,13 @@ async fn appends_pass_a_sync_of_the_mark_until_it_stalls() {
 }
 
 #[tokio::test]
-async fn votes_and_truncations_wait_for_a_sync_of_the_mark() {
-    for truncates in [false, true] {
-        let Syncing { mut log, result, .. } = Syncing::new().await;
-        let mut write = Box::pin(async {
-            if truncates {
-                log.truncate_after(None).await
-            } else {
-                log.save_vote(&vote(2, 1, true)).await
-            }
-        });
-        assert!(timeout(WAITING, &mut write).await.is_err(), "truncates: {truncates}");
-        result.send(Ok(())).unwrap();
-        timeout(DEADLINE, write).await.unwrap().unwrap();
-    }
+async fn a_vote_passes_a_sync_of_the_mark_and_a_truncation_waits_for_it() {
+    let Syncing { mut log, result, .. } = Syncing::new().await;
+    timeout(DEADLINE, log.save_vote(&vote(2, 1, true))).await.unwrap().unwrap();
+    let mut truncation = Box::pin(log.truncate_after(None));
+    assert!(timeout(WAITING, &mut truncation).await.is_err());
+    result.send(Ok(())).unwrap();
+    timeout(DEADLINE, truncation).await.unwrap().unwrap();
 }
 
 #[tokio::test]

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use proto::raft::v1::VoteRequest;
 
 use super::group::{Group, stays, wait_beyond, wait_for};
-use crate::election::evidence::lease;
 use crate::log::data_dir::DataDir;
 use crate::log::record::Position;
 use crate::transport::peers::{Peers, Purpose};
@@ -149,7 +148,7 @@ fn a_restarted_member_keeps_its_vote_for_the_leader_it_had() {
             VoteRequest { header: Some(header.clone()), record: wire::encode_vote(&request) };
         let asked = || peers.client(&member, Purpose::Control).unwrap();
         let answer = group.block(leader, |_| async { asked().pre_vote(message).await });
-        let in_time = begun.elapsed() < lease(&group.options(restarted).timers);
+        let in_time = begun.elapsed() < group.options(restarted).timers.lease();
         let granted = answer.is_ok_and(|answer| {
             wire::decode_vote_reply(&answer.into_inner().record).unwrap().vote_granted
         });

@@ -1,12 +1,13 @@
 //! Leaders that hang, and members that only believe so.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
 use super::group::{Group, slow_timers, stays, wait_for};
-use crate::{AskError, BackendKind, Handle, Leadership, MemoryDisk, Patience};
+use crate::{AskError, Handle, Leadership, Patience};
 
 fn followers(group: &Group) -> (u64, [u64; 2]) {
     let leader = group.leader();
@@ -128,26 +129,13 @@ fn who_asked_a_leader_that_hangs_is_told_once_another_one_leads() {
     assert!(took < Duration::from_millis(1500), "told after {took:?}");
 }
 
-/// A group at rest, on disks that can be made to hang.
-fn on_memory_disks() -> Group {
-    let mut group = Group::bare(0, |_| {});
-    group.disks = (0..3).map(|_| MemoryDisk::default()).collect();
-    (1..=3).for_each(|number| group.add(number));
-    assert!(matches!(group.options(1).backend, BackendKind::Memory(_)));
-    let members = group.members();
-    group.block(1, |handle| async move { handle.bootstrap(members).await }).unwrap();
-    let committed = group.propose(1);
-    group.converge(committed.index);
-    group
-}
-
 #[test]
 fn a_member_that_cannot_store_a_newer_vote_no_longer_names_the_old_leader() {
     for stuck_leads in [true, false] {
-        let group = on_memory_disks();
+        let group = Group::on_memory(3, |_| {});
         let (leader, [next, other]) = followers(&group);
         let stuck = if stuck_leads { leader } else { other };
-        let disk = &group.disks[usize::try_from(stuck - 1).unwrap()];
+        let disk = group.disk(stuck);
         disk.set_sync_delay(Duration::from_secs(3600));
         let (runtime, handle) = group.node(leader).running.as_ref().unwrap();
         let handle = handle.clone();
@@ -162,35 +150,72 @@ fn a_member_that_cannot_store_a_newer_vote_no_longer_names_the_old_leader() {
 }
 
 #[test]
-fn a_leader_whose_disk_hangs_gives_up_its_role() {
-    let group = on_memory_disks();
-    let (leader, others) = followers(&group);
-    let disk = group.disks[usize::try_from(leader - 1).unwrap()].clone();
-    disk.set_sync_delay(Duration::from_secs(3600));
-    // What a majority holds is committed without that disk: writes go on until the role is given
-    // up.
-    let next = wait_for("another leader", || {
-        let _ = group.propose_at(leader, 1);
-        group.leader_among(&others)
-    });
-    group.propose_at(next, 1).unwrap();
-    let leadership = group.handle(leader).leadership().borrow().clone();
-    assert!(!matches!(leadership, Leadership::Leader { .. }), "{leadership:?}");
-    disk.break_writes();
+fn a_leader_whose_disk_hangs_gives_up_its_role_from_level_8_even_with_a_link_down() {
+    for level in [6, 7, 8] {
+        let group = Group::on_memory(3, |_| {});
+        let (leader, others) = followers(&group);
+        for member in 1..=3 {
+            group.handle(member).replica.options.level.store(level, Ordering::Relaxed);
+        }
+        if level == 8 {
+            group.faults.isolate(leader, &others[..1]);
+        }
+        group.disk(leader).set_sync_delay(Duration::from_secs(3600));
+        let (runtime, handle) = group.node(leader).running.as_ref().unwrap();
+        let writer = handle.clone();
+        runtime.spawn(async move { writer.propose(1, Bytes::from_static(&[0; 8])).await });
+        let next = wait_for("another leader", || group.leader_among(&others));
+        group.propose_at(next, 1).unwrap();
+        wait_for("its end", || (!handle.replica.leads()).then_some(()));
+        group.disk(leader).break_writes();
+    }
+}
+
+#[test]
+fn a_leader_that_reaches_a_minority_does_not_keep_it_from_voting() {
+    let group = Group::on_memory(4, |_| {});
+    let (leader, cut_off) = followers(&group);
+    group.handle(leader).replica.options.level.store(5, Ordering::Relaxed);
+    group.faults.isolate(leader, &cut_off);
+    let others: Vec<u64> = (1..=4).filter(|it| *it != leader).collect();
+    group.propose_at(wait_for("another leader", || group.leader_among(&others)), 1).unwrap();
+}
+
+#[test]
+fn a_leader_that_resigns_is_succeeded_if_need_be_by_itself() {
+    for size in [1, 3] {
+        let group = Group::on_memory(size, |_| {});
+        let leader = group.leader();
+        let before = term(&group, leader);
+        group.block(leader, async |it| it.resign(before).await);
+        let next = wait_for("the next term", || {
+            let leads = |it: &u64| {
+                let now = group.handle(*it).who_leads();
+                matches!(now, Leadership::Leader { term } if term > before)
+            };
+            (1..=size).find(leads)
+        });
+        assert_eq!(next == leader, size == 1);
+        group.propose(1);
+    }
 }
 
 #[test]
 fn a_leader_stays_when_the_other_disks_stall_a_moment_later_even_if_it_is_briefly_cut_off() {
-    let group = on_memory_disks();
+    let group = Group::on_memory(3, |_| {});
     let (leader, others) = followers(&group);
     let (handle, held) = (group.handle(leader).clone(), Duration::from_secs(3600));
     let leads = handle.who_leads();
-    group.disks[usize::try_from(leader - 1).unwrap()].set_sync_delay(held);
+    group.disk(leader).set_sync_delay(held);
     group.propose_at(leader, 1).unwrap();
     group.disks.iter().for_each(|disk| disk.set_sync_delay(held));
     stays("the leader", Duration::from_secs(3), || handle.who_leads() == leads);
 
     wait_for("every stall to be known", || (handle.probed().disk_stalls.len() == 3).then_some(()));
+    for to in [None, Some(others[0])] {
+        let refused = group.block(leader, async |it| it.transfer_leader(to).await);
+        assert!(matches!(refused, Err(crate::TransferError::NoTarget(_))), "{refused:?}");
+    }
     let follow = || {
         others.iter().all(|it| matches!(group.handle(*it).who_leads(), Leadership::Follower { .. }))
     };
@@ -204,13 +229,7 @@ fn a_leader_stays_when_the_other_disks_stall_a_moment_later_even_if_it_is_briefl
 
 #[test]
 fn slow_disks_do_not_cost_a_leader_its_quorum() {
-    let mut group = Group::bare(0, |_| {});
-    group.disks = (0..3).map(|_| MemoryDisk::default()).collect();
-    (1..=3).for_each(|number| group.add(number));
-    let members = group.members();
-    group.block(1, |handle| async move { handle.bootstrap(members).await }).unwrap();
-    let committed = group.propose(1);
-    group.converge(committed.index);
+    let group = Group::on_memory(3, |_| {});
     let leader = group.leader();
     let before = term(&group, leader);
     group.disks.iter().for_each(|disk| disk.set_sync_delay(Duration::from_millis(300)));

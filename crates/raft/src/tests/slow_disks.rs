@@ -5,38 +5,37 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::FutureExt;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
 use proto::raft::v1::raft_service_server::RaftService;
 use proto::raft::v1::{self as pb, PeerHeader};
 use tonic::Request;
 
 use super::group::{Group, stays, wait_beyond, wait_for};
-use crate::MemoryDisk;
 use crate::log::backend::{LogBackend, MetaKey};
 use crate::log::open::open_log;
+use crate::log::record::{Ballot, Kind, decode_small};
 use crate::log::store::LogStore;
-use crate::membership::probing::EXTENDED_LEVEL;
+use crate::membership::probing::{EXTENDED_LEVEL, LINKS_LEVEL};
 use crate::transport::service::Service;
 use crate::transport::wire;
 use crate::types::{Entry, Payload, VoteRequest, log_id, vote};
+use crate::{Leadership, MemoryDisk};
 
-/// An election takes about eight writes, one after the other, and may have to be repeated.
-const WRITES_MAX: u32 = 20;
+/// An election takes three writes, one after the other; the machine may be busy.
+const WRITES_MAX: u32 = 6;
 
 /// Loses the leader of a group in which a vote takes so long on each of the other members. Only
 /// the first of them has the last entry, and can win.
 fn fails_over(ahead_ms: u64, behind_ms: u64, is_killed: bool) {
-    let mut group = Group::bare(0, |_| {});
-    group.disks = (0..3).map(|_| MemoryDisk::default()).collect();
-    (1..=3).for_each(|number| group.add(number));
-    group.block(1, async |handle| handle.bootstrap(group.members()).await).unwrap();
-    group.converge(group.propose(1).index);
+    let mut group = Group::on_memory(3, |_| {});
     let old = group.leader();
+    let term = group.handle(old).status().term;
     let (ahead, behind) = (old % 3 + 1, (old + 1) % 3 + 1);
     group.faults.cut(old, behind);
     group.propose_at(old, 2).unwrap();
     for (member, delay_ms) in [(ahead, ahead_ms), (behind, behind_ms)] {
-        let disk = &group.disks[usize::try_from(member - 1).unwrap()];
+        let disk = group.disk(member);
         disk.set_sync_delay(Duration::from_millis(delay_ms));
     }
     if is_killed {
@@ -47,6 +46,7 @@ fn fails_over(ahead_ms: u64, behind_ms: u64, is_killed: bool) {
     let due = Duration::from_millis(ahead_ms.max(behind_ms)) * WRITES_MAX;
     wait_beyond(due, "a leader", || group.leader_among(&[ahead]));
     let leads = group.handle(ahead).who_leads();
+    assert_eq!(leads, Leadership::Leader { term: term + 1 }, "an election was wasted");
     stays("the leader", Duration::from_secs(2), || {
         group.propose_at(ahead, 3).is_ok() && group.handle(ahead).who_leads() == leads
     });
@@ -84,8 +84,11 @@ fn a_leader_steps_down_when_it_is_refused_with_a_later_vote_for_itself() {
     let leader = group.leader();
     let (voter, term) = (leader % 3 + 1, group.handle(leader).status().term + 1);
     let last_log_id = Some(log_id(u64::MAX, term));
-    let early =
-        VoteRequest { vote: vote(term, leader, false), last_log_id, leadership_transfer: true };
+    let early = VoteRequest {
+        vote: vote(term, leader, false),
+        last_log_id,
+        leadership_transfer_from: Some(vote(term - 1, leader, true)),
+    };
     let answer = group.block(voter, async |it| it.replica.raft().unwrap().vote(early).await);
     assert!(answer.unwrap().vote_granted);
     wait_for("a later term", || (group.handle(group.leader()).status().term > term).then_some(()));
@@ -93,11 +96,12 @@ fn a_leader_steps_down_when_it_is_refused_with_a_later_vote_for_itself() {
 }
 
 #[test]
-fn a_slow_member_votes_early_only_once_all_members_can_bear_that() {
-    for (level, terms_ahead) in [(EXTENDED_LEVEL - 1, 0), (EXTENDED_LEVEL, 1)] {
-        let group = Group::three(|_| {});
-        group.converge(group.propose(1).index);
-        let voter = group.leader() % 3 + 1;
+fn a_slow_member_votes_early_only_for_candidates_that_need_it_and_can_bear_it() {
+    for (level, terms_ahead) in [(EXTENDED_LEVEL - 1, 0), (EXTENDED_LEVEL, 1), (LINKS_LEVEL, 0)] {
+        let group = Group::on_memory(3, |_| {});
+        let voter = group.leader();
+        group.disk(voter).set_sync_delay(Duration::from_millis(150));
+        group.block(voter, async |it| it.transfer_leader(None).await).unwrap();
         let (handle, candidate) = (group.handle(voter), voter % 3 + 1);
         handle.replica.options.level.store(level, Ordering::Relaxed);
         group.faults.isolate(voter, &[1, 2, 3]);
@@ -107,7 +111,6 @@ fn a_slow_member_votes_early_only_once_all_members_can_bear_that() {
         let asked = pb::VoteRequest { header, record: wire::encode_vote(&asked) };
         let service = Service { replica: Arc::clone(&handle.replica) };
         wait_for("the lease of the leader to expire", || {
-            handle.replica.slow_votes.stored(candidate, Duration::from_secs(1));
             let answer = group.block(voter, |_| service.pre_vote(Request::new(asked.clone())));
             let answer = wire::decode_vote_reply(&answer.ok()?.into_inner().record).unwrap();
             answer.vote_granted.then_some(())
@@ -116,12 +119,51 @@ fn a_slow_member_votes_early_only_once_all_members_can_bear_that() {
     }
 }
 
+#[tokio::test]
+async fn the_result_of_an_election_waits_for_no_sync_and_never_replaces_a_later_vote() {
+    for later in [None, Some(vote(3, 2, false))] {
+        let disk = MemoryDisk::default();
+        let mut log = log_on(&disk);
+        disk.set_sync_delay(Duration::from_millis(20));
+        log.save_vote(&vote(2, 1, false)).await.unwrap();
+        log.save_vote(&vote(2, 1, true)).now_or_never().unwrap().unwrap();
+        if let Some(later) = &later {
+            log.save_vote(later).await.unwrap();
+        }
+        let tasks = tokio::runtime::Handle::current().metrics();
+        while tasks.num_alive_tasks() > 0 {
+            tokio::task::yield_now().await;
+        }
+        log.blocking_append([Entry { log_id: log_id(0, 1), payload: Payload::Blank }])
+            .await
+            .unwrap();
+        let stored = decode_small(Kind::BALLOT, &disk.read_meta(MetaKey::Vote).unwrap().unwrap());
+        assert_eq!(stored, Ok(Ballot::of(&later.unwrap_or(vote(2, 1, true)))));
+    }
+}
+
+#[tokio::test]
+async fn a_test_sync_adds_no_work_to_a_disk_that_has_just_been_slow_and_takes_as_long() {
+    let (disk, slow) = (MemoryDisk::default(), Duration::from_millis(1_200));
+    let mut log = log_on(&disk);
+    disk.set_sync_delay(slow);
+    log.save_vote(&vote(2, 1, false)).await.unwrap();
+    disk.set_sync_delay(Duration::from_secs(3_600));
+    let begun = std::time::Instant::now();
+    tokio::time::timeout(slow * 20, log.sync()).await.unwrap().unwrap();
+    assert!(begun.elapsed() >= slow);
+}
+
+fn log_on(disk: &MemoryDisk) -> LogStore {
+    let opened = open_log(Path::new("log"), disk, &mut disk.clone(), None, 1 << 20).unwrap();
+    let (backend, marks) = (Arc::new(disk.clone()), Box::new(disk.clone()));
+    LogStore::start(opened, backend, marks, Arc::default(), drop).unwrap()
+}
+
 #[test]
 fn the_committed_index_alone_is_synced_only_after_a_pause_of_several_syncs() {
     let (disk, sync) = (MemoryDisk::default(), Duration::from_millis(300));
-    let opened = open_log(Path::new("log"), &disk, &mut disk.clone(), None, 1 << 20).unwrap();
-    let (backend, marks) = (Arc::new(disk.clone()), Box::new(disk.clone()));
-    let log = LogStore::start(opened, backend, marks, Arc::default(), drop).unwrap();
+    let log = log_on(&disk);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let commit = |index| runtime.block_on(log.clone().save_committed(Some(log_id(index, 1))));
     let stored = || disk.read_meta(MetaKey::Committed).unwrap();

@@ -204,7 +204,8 @@ async fn lost(replica: &Replica, former: &Member) {
     let mut leadership = replica.leadership.subscribe();
     let _ = leadership.wait_for(|now| !follows(now)).await;
     // Meanwhile the next one is elected.
-    while Box::pin(replica.peers.probe(former, None, SIGN_DEADLINE)).await.is_ok() {
+    let deadline = SIGN_DEADLINE + replica.peers.round_trip(former.member).unwrap_or_default();
+    while Box::pin(replica.peers.probe(former, None, deadline)).await.is_ok() {
         tokio::time::sleep(AGAIN_MAX).await;
     }
     let another = |now: &Leadership| !matches!(now, Leadership::Unknown { .. }) && !follows(now);

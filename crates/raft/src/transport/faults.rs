@@ -1,5 +1,5 @@
 //! Cuts links between members on purpose. Only tests and simulations cut; a default value cuts
-//! nothing. Asked by `network.rs` and `failover.rs` before each call and while a stream runs.
+//! nothing. Asked by `network.rs` and `election` before each call and while a stream runs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

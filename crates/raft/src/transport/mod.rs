@@ -5,6 +5,7 @@ pub(crate) mod exchange;
 pub(crate) mod faults;
 mod lent;
 pub(crate) mod network;
+mod pace;
 pub(crate) mod peers;
 pub(crate) mod piggyback;
 pub(crate) mod service;

@@ -2,7 +2,7 @@
 //! stream, everything that must not wait goes over calls of its own, snapshots over a third.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,45 +10,45 @@ use futures::stream::{self, BoxStream, StreamExt};
 use futures::{Stream, future::BoxFuture};
 use openraft::error::{NetworkError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory};
-use openraft::raft::{
-    AppendEntriesResponse, SnapshotResponse, StreamAppendError, TransferLeaderResponse,
-};
+use openraft::raft::{AppendError, SnapshotResponse, TransferLeaderResponse};
 use openraft::{OptionalSend, RaftNetworkV2};
+use parking_lot::Mutex;
 use proto::raft::v1 as pb;
-use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 
-use crate::election::slow_votes::{SlowVotes, without_early_vote};
 use crate::log::record::Ballot;
 use crate::member::Member;
 use crate::member_status::MemberStatus;
 use crate::membership::probing::EXTENDED_LEVEL;
+use crate::options::Timers;
+use crate::simulation::{self, Defect};
 use crate::snapshot::snapshot_file::SnapshotFile;
 use crate::state_machine::RaftSnapshot;
+use crate::transport::pace::{Pace, STALL};
 use crate::transport::peers::{Client, Peers, Purpose};
 use crate::transport::wire;
 use crate::transport::{lent, piggyback};
 use crate::types::{
     AppendRequest, AppendResult, RpcError, TransferRequest, TypeConfig, Vote, VoteRequest,
-    VoteResponse,
+    VoteResponse, vote,
 };
 use net::host;
 
-/// A stream that owes an answer for that long is broken.
-const STREAM_STALL: Duration = Duration::from_secs(3);
+/// A vote waits for the voter's disk, and counts whenever it comes within its term.
+const VOTE_DEADLINE: Duration = Duration::from_secs(30);
 /// Bytes of a snapshot in one message.
 const CHUNK: usize = 1 << 20;
 /// A snapshot that makes no progress for that long has failed.
 const SNAPSHOT_STALL: Duration = Duration::from_secs(60);
-/// Least time for a call, whatever the heartbeat interval asks for.
-const CALL_MIN: Duration = Duration::from_millis(50);
 
 /// Makes links to members.
 pub(crate) struct Network {
     pub(crate) peers: Arc<Peers>,
     pub(crate) status: Arc<MemberStatus>,
     pub(crate) level: Arc<AtomicU32>,
-    pub(crate) slow_votes: Arc<SlowVotes>,
+    pub(crate) timers: Timers,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -72,11 +72,10 @@ pub(crate) struct Link {
     peers: Arc<Peers>,
     status: Arc<MemberStatus>,
     level: Arc<AtomicU32>,
-    slow_votes: Arc<SlowVotes>,
+    timers: Timers,
     to: Member,
     purpose: Purpose,
-    /// A heartbeat that has no answer yet.
-    under_way: Option<JoinHandle<Result<pb::AppendResponse, Status>>>,
+    stall_warnings: net::LogThrottle,
 }
 
 type ResponseStream<'s> = BoxStream<'s, Result<AppendResult, RpcError>>;
@@ -85,8 +84,16 @@ impl Link {
     fn new(network: &Network, target: u64, node: &Member, purpose: Purpose) -> Self {
         let to = Member { member: target, ..node.clone() };
         let (peers, status) = (Arc::clone(&network.peers), Arc::clone(&network.status));
-        let (level, slow_votes) = (Arc::clone(&network.level), Arc::clone(&network.slow_votes));
-        Self { peers, status, level, slow_votes, to, purpose, under_way: None }
+        let (level, timers) = (Arc::clone(&network.level), network.timers);
+        Self {
+            peers,
+            status,
+            level,
+            timers,
+            to,
+            purpose,
+            stall_warnings: net::LogThrottle::default(),
+        }
     }
 
     /// Where the member is now: openraft keeps its links when addresses change.
@@ -105,11 +112,10 @@ impl Link {
 
     async fn call<T>(
         &self,
-        option: &RPCOption,
+        deadline: Duration,
         kind: RPCTypes,
         call: impl Future<Output = Result<tonic::Response<T>, Status>>,
     ) -> Result<T, RpcError> {
-        let deadline = option.soft_ttl().max(CALL_MIN);
         let answer = self.peers.call(self.to.member, deadline, call).await;
         let answer = self.peers.answered(&self.target(), answer);
         answer.map_err(|status| match status.code() {
@@ -123,70 +129,74 @@ impl Link {
         })
     }
 
-    /// openraft gives each heartbeat a moment, then drops it. A call that is dropped resets its
-    /// stream, and a member that stood still would get all of those at once, and end the
-    /// connection. So a call is left to end by itself, and the next heartbeat waits for it.
-    async fn heartbeat(&mut self, request: &AppendRequest) -> Result<AppendResult, RpcError> {
-        if let Some(before) = &mut self.under_way {
-            let _ = before.await;
-            self.under_way = None;
+    /// For what only a leader sends.
+    fn leader_client(&self, request: &AppendRequest, purpose: Purpose) -> Result<Client, RpcError> {
+        if !self.peers.speaks_to(self.to.member, Ballot::of(&request.vote).term) {
+            return Err(rpc_error(&Status::aborted("not sent: this leader makes way for another")));
         }
-        let mut client = self.client(Purpose::Control)?;
+        self.client(purpose)
+    }
+
+    async fn heartbeat(&self, request: &AppendRequest) -> Result<AppendResult, RpcError> {
+        let mut client = self.leader_client(request, Purpose::Control)?;
         let header = Some(self.peers.header(self.to.member));
         let message =
             pb::AppendRequest { header, record: wire::encode_append(request), is_news: false };
-        let (peers, to) = (Arc::clone(&self.peers), self.target());
-        let (term, ticket) = (Ballot::of(&request.vote).term, peers.heartbeats.ticket());
-        let call = self.under_way.insert(host::spawn(async move {
-            let answer = peers.call(to.member, STREAM_STALL, client.heartbeat(message)).await;
-            let result = answer.as_ref().map(|it| wire::decode_append_result(&it.record));
-            if let Ok(Ok(Ok(_) | Err(StreamAppendError::Conflict(_)))) = result {
-                peers.heartbeats.note_accepted(to.member, term, ticket);
-            }
-            peers.answered(&to, answer)
-        }));
-        let answer = call.await;
-        self.under_way = None;
-        let answer = answer.unwrap_or_else(|error| Err(Status::internal(error.to_string())));
-        let answer = answer.map_err(|status| rpc_error(&status))?;
-        let result = self.read(&answer);
-        if let Ok(Err(StreamAppendError::Conflict(_))) = &result {
+        let deadline = if simulation::has(Defect::IgnoresLateHeartbeats) {
+            Duration::from_millis(self.timers.heartbeat_ms)
+        } else {
+            STALL.max(self.timers.lease())
+        };
+        let answer =
+            self.call(deadline, RPCTypes::AppendEntries, client.heartbeat(message)).await?;
+        let result = self.read(&answer)?;
+        if let Err(AppendError::Conflict { .. }) = &result {
             // A heartbeat names what that member is known to hold.
+            // openraft would panic if that were nothing.
+            request.prev_log_id.ok_or_else(|| network_error(&"a conflict with no entry"))?;
             let member = &self.to;
             tracing::error!(%member, "follower lost acknowledged entries; resending");
         }
-        result
+        Ok(result)
     }
 
     fn read(&self, answer: &pb::AppendResponse) -> Result<AppendResult, RpcError> {
         if answer.is_watched {
             self.peers.askers.note(self.to.member);
         }
-        match wire::decode_append_result(&answer.record).map_err(|error| network_error(&error))? {
-            Err(StreamAppendError::HigherVote(vote)) => {
-                Ok(Err(StreamAppendError::HigherVote(self.refusal(vote))))
+        let result = wire::decode_append_result(&answer.record).map_err(|it| network_error(&it))?;
+        Ok(result.map_err(|error| match error {
+            AppendError::HigherVote(vote) => AppendError::HigherVote(self.refusal(vote)),
+            AppendError::Conflict { log_id, .. } => {
+                AppendError::Conflict { log_id, hint: wire::decode_hint(&answer.log_samples) }
             }
-            result @ (Ok(_) | Err(StreamAppendError::Conflict(_))) => Ok(result),
-        }
+        }))
     }
 
-    fn refusal(&self, vote: Vote) -> Vote {
-        without_early_vote(vote, self.peers.me(), self.to.member)
+    /// The vote with which the other member has refused this one, as raft may see it. A vote for
+    /// this member becomes one for the other, who cannot be elected in that term either.
+    ///
+    /// 1. Member 1 is a candidate in term 5, times out, and asks for pre-votes in term 6.
+    /// 2. Member 2 stores its vote early. Meanwhile member 1 wins term 5 after all.
+    /// 3. Member 2 refuses it with that vote. openraft takes it for its own and never steps down.
+    fn refusal(&self, refusal: Vote) -> Vote {
+        let Ballot { term, member, committed } = Ballot::of(&refusal);
+        let is_early = member == self.peers.me() && !committed;
+        if is_early { vote(term, self.to.member, false) } else { refusal }
     }
 
     async fn ask_vote(
         &self,
         request: &VoteRequest,
-        option: &RPCOption,
         only_ask: bool,
     ) -> Result<VoteResponse, RpcError> {
         let mut client = self.client(Purpose::Control)?;
         let header = Some(self.peers.header(self.to.member));
         let message = pb::VoteRequest { header, record: wire::encode_vote(request) };
         let answer = if only_ask {
-            self.call(option, RPCTypes::Vote, client.pre_vote(message)).await?
+            self.call(self.timers.lease(), RPCTypes::PreVote, client.pre_vote(message)).await?
         } else {
-            self.call(option, RPCTypes::Vote, client.vote(message)).await?
+            self.call(VOTE_DEADLINE, RPCTypes::Vote, client.vote(message)).await?
         };
         let mut reply = wire::decode_vote_reply(&answer.record).map_err(|it| network_error(&it))?;
         if !reply.vote_granted {
@@ -199,80 +209,88 @@ impl Link {
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
-        // The first request is pulled before connecting: openraft backs off only inside it, and
-        // a link to a member that is down would otherwise spin.
+        // openraft ends a session before it has sent anything when its plan has changed.
         let Some(first) = input.next().await else { return Ok(stream::empty().boxed()) };
-        let mut client = self.client(Purpose::Append)?;
-        let owed = Arc::new(AtomicUsize::new(0));
-        let owing = Arc::clone(&owed);
-        let mut header = Some(self.peers.header(self.to.member));
-        let faults = self.peers.faults.clone();
-        let (me, to) = (self.peers.me(), self.to.member);
-        let peers = Arc::clone(&self.peers);
-        let may_wait = move |request: &AppendRequest| {
-            request.entries.is_empty() && !peers.askers.is_waiting(to)
-        };
+        let mut client = self.leader_client(&first, Purpose::Append)?;
+        let (me, to, pace) = (self.peers.me(), self.to.member, Arc::default());
         let broken = self.peers.followers.streams(to);
-        let peers = Arc::clone(&self.peers);
-        let (level, mut sent) = (Arc::clone(&self.level), None);
         let (input, lent) = lent::lend(input);
-        let outbound = stream::once(async { first })
-            .chain(piggyback::merged(input, may_wait))
+        let opening = client.append(self.messages(first, input, Arc::clone(&pace)));
+        let opened = self.answered(self.unless_stalled(&pace, &broken, opening).await)?;
+        let open = Some((opened.into_inner(), lent, broken, pace));
+        let responses = stream::unfold(open, move |open| async move {
+            let (mut open, lent, broken, pace) = open?;
+            let answer = self.unless_stalled(&pace, &broken, open.message()).await.transpose()?;
+            pace.lock().answered();
+            let answer = answer.map_err(|it| rpc_error(&it)).and_then(|it| self.read(&it));
+            if let Ok(Ok(Some(held))) = &answer {
+                self.peers.followers.holds(to, held.index);
+            }
+            let open = answer.is_ok().then_some((open, lent, broken, pace));
+            Some((answer, open))
+        });
+        Ok(responses.take_until(self.peers.faults.cut_of(to, me)).boxed())
+    }
+
+    /// What goes out on one stream.
+    fn messages<S>(
+        &self,
+        first: AppendRequest,
+        rest: S,
+        pace: Arc<Mutex<Pace>>,
+    ) -> impl Stream<Item = pb::AppendRequest> + Send + use<S>
+    where
+        S: Stream<Item = AppendRequest> + Send + Unpin + 'static,
+    {
+        let (me, to, term) = (self.peers.me(), self.to.member, Ballot::of(&first.vote).term);
+        let (mut header, faults) = (Some(self.peers.header(to)), self.peers.faults.clone());
+        let [asked, speaking, counting] = [(); 3].map(|()| Arc::clone(&self.peers));
+        let may_wait =
+            move |it: &AppendRequest| it.entries.is_empty() && !asked.askers.is_waiting(to);
+        let (level, cutting, mut sent) = (Arc::clone(&self.level), Arc::clone(&pace), None);
+        stream::iter([first])
+            .chain(piggyback::merged(rest, may_wait))
+            .flat_map(move |request| {
+                let (pace, mut left) = (Arc::clone(&cutting), Some(request));
+                stream::iter(std::iter::from_fn(move || pace.lock().cut(&mut left)))
+            })
+            .take_while(move |_| std::future::ready(speaking.speaks_to(to, term)))
             .map(move |request| {
-                let end = request.entries.last().map(|last| last.log_id).or(request.prev_log_id);
+                let end = request.last_log_id();
                 let is_news = sent.replace(end) == Some(end)
                     && level.load(Ordering::Relaxed) >= EXTENDED_LEVEL;
-                owing.fetch_add((!is_news).into(), Ordering::Relaxed);
                 let record = wire::encode_append(&request);
-                peers.link(to).sent_bytes += record.len();
+                if !is_news {
+                    pace.lock().sent(record.len());
+                }
+                counting.link(to).sent_bytes += record.len();
                 pb::AppendRequest { header: header.take(), record, is_news }
             })
-            .take_until(async move { faults.cut_of(me, to).await });
-        let opened = tokio::time::timeout(STREAM_STALL, client.append(outbound))
-            .await
-            .map_err(|_| rpc_error(&Status::deadline_exceeded("the stream does not open")))?;
-        let opened = self.answered(opened)?;
-        let faults = self.peers.faults.clone();
-        let responses = stream::unfold(Some((opened.into_inner(), lent, broken)), move |open| {
-            let owed = Arc::clone(&owed);
-            async move {
-                let (mut open, lent, broken) = open?;
-                if broken.is_cancelled() {
-                    let status = Status::aborted("the follower is too far behind");
-                    return Some((Err(rpc_error(&status)), None));
-                }
-                let answer = next_response(&mut open, &owed).await?.and_then(|it| self.read(&it));
-                if let Ok(Ok(Some(held))) = &answer {
-                    self.peers.followers.holds(to, held.index);
-                }
-                let open = answer.is_ok().then_some((open, lent, broken));
-                Some((answer, open))
-            }
-        });
-        Ok(responses.take_until(async move { faults.cut_of(to, me).await }).boxed())
+            .take_until(async move { faults.cut_of(me, to).await })
     }
-}
 
-/// The next answer of a stream. One that owes an answer for too long has failed; an idle one not.
-async fn next_response(
-    open: &mut tonic::Streaming<pb::AppendResponse>,
-    owed: &AtomicUsize,
-) -> Option<Result<pb::AppendResponse, RpcError>> {
-    loop {
-        let before = owed.load(Ordering::Relaxed);
-        match tokio::time::timeout(STREAM_STALL, open.message()).await {
-            Ok(Ok(Some(message))) => {
-                owed.fetch_sub(1, Ordering::Relaxed);
-                return Some(Ok(message));
+    /// A stream fails if it owes an answer for too long, not if it is idle.
+    async fn unless_stalled<T>(
+        &self,
+        pace: &Mutex<Pace>,
+        broken: &CancellationToken,
+        answer: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        let mut answer = std::pin::pin!(answer);
+        while !broken.is_cancelled() {
+            if let Ok(answer) = timeout(STALL / 6, &mut answer).await {
+                return answer;
             }
-            Ok(Ok(None)) => return None,
-            Ok(Err(status)) => return Some(Err(rpc_error(&status))),
-            Err(_) if before == 0 => {}
-            Err(_) => {
-                let status = Status::deadline_exceeded("the stream stalled");
-                return Some(Err(rpc_error(&status)));
+            if pace.lock().is_overdue() {
+                if self.stall_warnings.allows() {
+                    tracing::warn!(member = %self.to, "entries are not acknowledged; resending");
+                }
+                // What the old connection has yet to send would come first.
+                self.peers.reconnect(&self.target(), Purpose::Append);
+                return Err(Status::deadline_exceeded("the stream stalled"));
             }
         }
+        Err(Status::aborted("the follower is too far behind"))
     }
 }
 
@@ -293,8 +311,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         rpc: AppendRequest,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        self.heartbeat(&rpc).await.map(AppendEntriesResponse::from)
+    ) -> Result<AppendResult, RpcError> {
+        self.heartbeat(&rpc).await
     }
 
     fn stream_append<'s, S>(
@@ -319,20 +337,23 @@ impl RaftNetworkV2<TypeConfig> for Link {
     async fn vote(
         &mut self,
         rpc: VoteRequest,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
-        self.ask_vote(&rpc, &option, false).await
+        self.ask_vote(&rpc, false).await
     }
 
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
-        if self.slow_votes.awaited().is_some() {
-            return Err(network_error(&"not sent: an election on slow disks is under way"));
+        let begun = Instant::now();
+        let reply = self.ask_vote(&rpc, true).await?;
+        // After a pause of this process the voter may long have a leader again.
+        if begun.elapsed() > self.timers.lease() {
+            return Err(network_error(&"the answer is out of date"));
         }
-        self.ask_vote(&rpc, &option, true).await
+        Ok(reply)
     }
 
     async fn full_snapshot(
@@ -358,11 +379,11 @@ impl RaftNetworkV2<TypeConfig> for Link {
                 biased;
                 closed = &mut cancel => return Err(StreamingError::Closed(closed)),
                 answer = &mut call => break self.answered(answer)?,
-                moved = tokio::time::timeout(SNAPSHOT_STALL, progress.changed()) => match moved {
+                moved = timeout(SNAPSHOT_STALL, progress.changed()) => match moved {
                     Ok(Ok(())) => {}
                     // All is sent: the other side restores, within the same patience.
                     Ok(Err(_)) => {
-                        let answer = tokio::time::timeout(SNAPSHOT_STALL, &mut call).await;
+                        let answer = timeout(SNAPSHOT_STALL, &mut call).await;
                         break self.answered(answer.unwrap_or_else(|_| Err(stalled())))?;
                     }
                     Err(_) => return Err(rpc_error(&stalled()).into()),
@@ -378,13 +399,13 @@ impl RaftNetworkV2<TypeConfig> for Link {
     async fn transfer_leader(
         &mut self,
         req: TransferRequest,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
         let mut client = self.client(Purpose::Control)?;
         let header = Some(self.peers.header(self.to.member));
         let message = pb::TransferLeaderRequest { header, record: wire::encode_transfer(&req) };
         let call = client.transfer_leader(message);
-        self.call(&option, RPCTypes::TransferLeader, call).await?;
+        self.call(STALL, RPCTypes::TransferLeader, call).await?;
         Ok(Ok(()))
     }
 }

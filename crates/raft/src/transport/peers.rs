@@ -19,9 +19,9 @@ use tokio::sync::watch;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
+use crate::election::rules::stay::Audience;
 use crate::log::data_dir::DataDir;
 use crate::member::{ClusterId, Member};
-use crate::reads::heartbeats::Heartbeats;
 use crate::space::followers::Followers;
 use crate::succession::fence::Successor;
 use crate::transport::exchange::client::{Exchange, Pending};
@@ -30,8 +30,13 @@ use crate::transport::piggyback::Askers;
 use crate::transport::wire::MESSAGE_MAX;
 use net::host;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// TCP and TLS take a round trip each.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(800);
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
+/// On a thin link a ping waits behind all that the socket has yet to send.
+const BULK_PING_TIMEOUT: Duration = Duration::from_secs(8);
+/// Several packets, and few enough for TCP to send them at once.
+static PADDING: [u8; 8 << 10] = [0; 8 << 10];
 const STREAM_WINDOW: u32 = 4 << 20;
 const CONNECTION_WINDOW: u32 = 8 << 20;
 
@@ -45,6 +50,8 @@ pub(crate) enum Purpose {
     Ask,
     /// The stream that small calls share.
     Exchange,
+    /// Padded probes, which would hold up heartbeats on a link that drops large packets.
+    Test,
 }
 
 /// A client of one member.
@@ -60,7 +67,8 @@ pub(crate) struct Peers {
     dial: Dial,
     /// Raft's own. A connection stays on the runtime that made it, and callers have another.
     runtime: Option<Handle>,
-    pub(crate) heartbeats: Heartbeats,
+    /// Of this member as the leader of a term.
+    audience: Mutex<(u64, Audience)>,
     pub(crate) faults: Faults,
     pub(crate) askers: Askers,
     pub(crate) followers: Followers,
@@ -81,7 +89,7 @@ impl Peers {
             dir,
             dial: Box::new(host::channel),
             runtime: Handle::try_current().ok(),
-            heartbeats: Heartbeats::default(),
+            audience: Mutex::default(),
             faults,
             askers: Askers::default(),
             followers: Followers::default(),
@@ -128,6 +136,24 @@ impl Peers {
         Ok(())
     }
 
+    /// Returns the one before.
+    pub(crate) fn set_audience(&self, term: u64, audience: Audience) -> Audience {
+        let (of, before) = std::mem::replace(&mut *self.audience.lock(), (term, audience));
+        if of == term { before } else { Audience::All }
+    }
+
+    /// Whether this member, as the leader of that term, does not speak to all.
+    pub(crate) fn is_silent(&self, term: u64) -> bool {
+        matches!(*self.audience.lock(), (of, Audience::Only(_)) if of == term)
+    }
+
+    pub(crate) fn speaks_to(&self, member: u64, term: u64) -> bool {
+        match &*self.audience.lock() {
+            (of, Audience::Only(members)) => *of != term || members.contains(&member),
+            (_, Audience::All) => true,
+        }
+    }
+
     /// A client of a member; connects when it is used.
     pub(crate) fn client(&self, to: &Member, purpose: Purpose) -> Result<Client, Status> {
         self.refuse_if_fenced()?;
@@ -144,7 +170,7 @@ impl Peers {
             Some(channel) => channel.clone(),
             None => {
                 let _entered = self.runtime.as_ref().map(Handle::enter);
-                let channel = (self.dial)(&endpoint(&to.peer_address)?);
+                let channel = (self.dial)(&endpoint(&to.peer_address, purpose)?);
                 channels.insert(key, channel.clone());
                 channel
             }
@@ -157,7 +183,7 @@ impl Peers {
     /// From now on calls of this purpose fail, while the others arrive.
     #[cfg(test)]
     pub(crate) fn break_connection(&self, to: &Member, purpose: Purpose) {
-        let nowhere = (self.dial)(&endpoint("127.0.0.1:0").unwrap());
+        let nowhere = (self.dial)(&endpoint("127.0.0.1:0", purpose).unwrap());
         self.channels.lock().insert((to.peer_address.clone(), purpose), nowhere);
     }
 
@@ -232,6 +258,16 @@ impl Peers {
         parking_lot::MutexGuard::map(self.links.lock(), |links| links.entry(member).or_default())
     }
 
+    /// Of the last probe, if it was answered.
+    pub(crate) fn round_trip(&self, member: u64) -> Option<Duration> {
+        self.links.lock().get(&member)?.recent[0]
+    }
+
+    /// The next call of this purpose makes a new connection.
+    pub(crate) fn reconnect(&self, to: &Member, purpose: Purpose) {
+        self.channels.lock().remove(&(to.peer_address.clone(), purpose));
+    }
+
     /// Forgets all but these members.
     pub(crate) fn retain(&self, members: &[Member]) {
         self.disconnect(|address| members.iter().all(|member| member.peer_address != address));
@@ -297,10 +333,18 @@ impl Peers {
     }
 
     /// Whether the disk of a member completes a sync that begins now.
-    pub(crate) async fn syncs(&self, to: &Member, deadline: Duration) -> bool {
+    pub(crate) async fn syncs(&self, to: &Member, is_padded: bool, deadline: Duration) -> bool {
         let header = Some(self.header(to.member));
-        let request = ProbeRequest { header, after_sync: true, ..ProbeRequest::default() };
+        let padding = if is_padded { &PADDING[..] } else { &[] }.into();
+        let request = ProbeRequest { header, after_sync: true, padding, ..ProbeRequest::default() };
         self.ask(to, request, deadline).await.is_ok()
+    }
+
+    /// How long a member takes to have a quorum sync. None: it fails, or does not answer.
+    pub(crate) async fn test_quorum(&self, to: &Member, deadline: Duration) -> Option<Duration> {
+        let header = Some(self.header(to.member));
+        let request = ProbeRequest { header, test_quorum: true, ..ProbeRequest::default() };
+        self.ask(to, request, deadline).await.ok()?.quorum_sync_ms.map(Duration::from_millis)
     }
 
     /// Tells a member that it was removed. One that does not hear it finds out by asking.
@@ -357,7 +401,8 @@ impl Peers {
         request: ProbeRequest,
         deadline: Duration,
     ) -> Result<ProbeResponse, Status> {
-        let mut client = self.connect(to, Purpose::Control)?;
+        let purpose = if request.padding.is_empty() { Purpose::Control } else { Purpose::Test };
+        let mut client = self.connect(to, purpose)?;
         let told = self.call(to.member, deadline, client.probe(request)).await?;
         if told.member != to.member {
             self.disconnect(|address| address == to.peer_address);
@@ -380,14 +425,18 @@ impl Peers {
     }
 }
 
-fn endpoint(address: &str) -> Result<Endpoint, Status> {
+fn endpoint(address: &str, purpose: Purpose) -> Result<Endpoint, Status> {
+    let ping_timeout = match purpose {
+        Purpose::Append | Purpose::Snapshot => BULK_PING_TIMEOUT,
+        Purpose::Control | Purpose::Ask | Purpose::Exchange | Purpose::Test => KEEP_ALIVE,
+    };
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| Status::invalid_argument(format!("bad address {address}: {error}")))?;
     Ok(endpoint
         .tcp_nodelay(true)
         .connect_timeout(CONNECT_TIMEOUT)
         .http2_keep_alive_interval(KEEP_ALIVE)
-        .keep_alive_timeout(KEEP_ALIVE)
+        .keep_alive_timeout(ping_timeout)
         .keep_alive_while_idle(true)
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW))

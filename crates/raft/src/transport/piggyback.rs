@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use proto::raft::v1::AppendResponse;
 use tokio::time::{Instant, timeout_at};
 
-use crate::membership::probing::is_extended;
+use crate::membership::probing::{is_extended, shares_links};
 use crate::replica::Replica;
 use crate::transport::wire;
 use crate::types::AppendResult;
@@ -29,7 +29,8 @@ pub struct Watcher {
 /// A follower's answer to an append or a heartbeat.
 pub(crate) fn response(replica: &Replica, result: &AppendResult) -> AppendResponse {
     let is_watched = Arc::strong_count(&replica.watchers) > 1 && is_extended(replica);
-    AppendResponse { record: wire::encode_append_result(result), is_watched }
+    let log_samples = if shares_links(replica) { wire::encode_hint(result) } else { Vec::new() };
+    AppendResponse { record: wire::encode_append_result(result), is_watched, log_samples }
 }
 
 /// For each append of a stream that has no result yet, whether it is only the news of a commit.

@@ -7,23 +7,23 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::stream::{self, Stream, StreamExt};
-use openraft::RaftLogReader;
-use openraft::raft::AppendEntriesResponse;
+use openraft::raft::AppendError;
 use parking_lot::Mutex;
 use proto::raft::v1 as pb;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::election::debt;
-use crate::election::evidence::{has_forgotten_its_leader, is_gone, sight};
+use crate::election::driver::voting;
+use crate::election::quorum_test;
 use crate::error::AnswerError;
 use crate::log::record::{Ballot, Position, RecordError};
 use crate::member::ClusterId;
+use crate::membership::probing;
 use crate::membership::trouble::Trouble;
 use crate::replica::Replica;
 use crate::snapshot::receive;
 use crate::status::Leadership;
 use crate::transport::{exchange, piggyback, wire};
-use crate::types::{AppendRequest, LogId, Raft, Vote, VoteRequest};
+use crate::types::{AppendRequest, Raft};
 use net::host;
 
 /// The service of one member.
@@ -72,75 +72,6 @@ impl Service {
             return Err(Status::unavailable("this member is stopping"));
         }
         self.replica.raft().ok_or_else(|| Status::unavailable("this member is starting"))
-    }
-
-    /// A voter lets a candidate pass its lease only when the leader is gone for this member too,
-    /// or hands over. Else anybody could depose a leader at will.
-    async fn judge_transfer(&self, request: &mut VoteRequest) {
-        if !request.leadership_transfer {
-            return;
-        }
-        let leadership = self.replica.leadership.borrow().clone();
-        let (term, gone) = match leadership {
-            Leadership::Leader { term } => (term, false),
-            Leadership::Follower { term, leader } => {
-                let sighting = sight(&self.replica, term, &leader).await;
-                (term, is_gone(&sighting, &self.replica.options.timers))
-            }
-            Leadership::Unknown { .. } => return,
-        };
-        request.leadership_transfer = gone || self.replica.transfers.is_on(term);
-    }
-
-    /// What raft itself does not know: this member may have lost entries, or forgotten its leader.
-    async fn may_vote(&self, request: &VoteRequest) -> Result<(), Status> {
-        if self.replica.debt.forbids(request.last_log_id.as_ref()) {
-            return Err(Status::unavailable(
-                "entries are missing there that were acknowledged here",
-            ));
-        }
-        if !request.leadership_transfer && has_forgotten_its_leader(&self.replica).await {
-            return Err(Status::unavailable("this member has a leader, which answers"));
-        }
-        Ok(())
-    }
-
-    /// Ends once raft has taken a heartbeat of this leader. Its own answer waits until all earlier
-    /// entries are on the disk: a slow one would cost the leader its quorum.
-    async fn accepted(&self, vote: Vote, prev: Option<LogId>) {
-        let replica = &self.replica;
-        // Not `with_raft_state`, which logs an error whenever its caller is answered otherwise.
-        let (tell, told) = tokio::sync::oneshot::channel();
-        if let Some(raft) = replica.raft() {
-            let asked = raft.external_request(move |now| _ = tell.send(*now.vote_ref() == vote));
-            let _stopped = asked.await;
-        }
-        let follows = told.await;
-        let stored = replica.log.clone().read_vote().await;
-        let durable = stored.is_ok_and(|stored| stored == Some(vote));
-        let holds = prev.is_none_or(|prev| prev.index <= replica.log.end().index);
-        if !(follows.is_ok_and(|follows| follows) && durable && holds) {
-            std::future::pending().await
-        }
-    }
-
-    /// What this member knows of a leader that another one takes for gone.
-    async fn sighting(&self, doubt: pb::LeaderDoubt) -> pb::LeaderSighting {
-        let leadership = self.replica.leadership.borrow().clone();
-        match leadership {
-            Leadership::Leader { term } => {
-                let follows = term == doubt.term && doubt.leader == self.replica.me.member;
-                pb::LeaderSighting { follows, ..pb::LeaderSighting::default() }
-            }
-            Leadership::Follower { term, leader }
-                if term == doubt.term && doubt.leader == leader.member =>
-            {
-                sight(&self.replica, term, &leader).await
-            }
-            Leadership::Follower { .. } | Leadership::Unknown { .. } => {
-                pb::LeaderSighting::default()
-            }
-        }
     }
 }
 
@@ -196,7 +127,7 @@ impl pb::raft_service_server::RaftService for Service {
                     }
                 })
             }))
-            .inspect(move |request| heard.heard.message(Ballot::of(&request.vote).term))
+            .inspect(move |request| heard.election.heard.message(Ballot::of(&request.vote).term))
             .take_until(async move { faults.cut_of(from, me).await });
         // A member that stops must not wait for the leader to end an idle stream: until then its
         // directory would stay locked.
@@ -222,26 +153,16 @@ impl pb::raft_service_server::RaftService for Service {
         let message = request.into_inner();
         self.check(message.header)?;
         let request = wire::decode_append(&message.record).map_err(bad)?;
-        self.replica.heard.message(Ballot::of(&request.vote).term);
-        let (prev, last) = (request.prev_log_id, request.entries.last().map(|last| last.log_id));
-        let vote = request.vote;
-        let answer = tokio::select! {
-            biased;
-            answer = self.raft()?.append_entries(request) => {
-                answer.map_err(|error| stopped(&error))?
-            }
-            () = self.accepted(vote, prev) => AppendEntriesResponse::Success,
-        };
-        if let (AppendEntriesResponse::Conflict, Some(acknowledged)) = (&answer, &prev) {
+        self.replica.election.heard.message(Ballot::of(&request.vote).term);
+        let prev = request.prev_log_id;
+        let result = self.raft()?.append_entries(request).await.map_err(|it| stopped(&it))?;
+        if let (Err(AppendError::Conflict { .. }), Some(acknowledged)) = (&result, &prev) {
             // A heartbeat names what the leader knows this member to hold.
-            debt::found(&self.replica, Position::of(acknowledged));
+            self.replica
+                .election
+                .debt
+                .found(Position::of(acknowledged), self.replica.log.end().index);
         }
-        let result = match answer {
-            AppendEntriesResponse::Conflict if prev.is_none() => {
-                return Err(Status::internal("a conflict without a position"));
-            }
-            answer => answer.into_stream_result(prev, last.or(prev)),
-        };
         Ok(Response::new(piggyback::response(&self.replica, &result)))
     }
 
@@ -251,10 +172,8 @@ impl pb::raft_service_server::RaftService for Service {
     ) -> Result<Response<pb::VoteResponse>, Status> {
         let message = request.into_inner();
         self.check(message.header)?;
-        let mut request = wire::decode_vote(&message.record).map_err(bad)?;
-        self.judge_transfer(&mut request).await;
-        self.may_vote(&request).await?;
-        let answer = self.raft()?.vote(request).await.map_err(|error| stopped(&error))?;
+        let request = wire::decode_vote(&message.record).map_err(bad)?;
+        let answer = voting::vote(&self.replica, self.raft()?, request).await?;
         Ok(Response::new(pb::VoteResponse { record: wire::encode_vote_reply(&answer) }))
     }
 
@@ -265,12 +184,7 @@ impl pb::raft_service_server::RaftService for Service {
         let message = request.into_inner();
         self.check(message.header)?;
         let request = wire::decode_vote(&message.record).map_err(bad)?;
-        self.may_vote(&request).await?;
-        if self.replica.log.stall().current().is_some() {
-            return Err(Status::unavailable("this member's disk is stalled: it cannot vote"));
-        }
-        let early = crate::membership::probing::is_extended(&self.replica);
-        let answer = self.replica.slow_votes.pre_vote(self.raft()?, request, early).await?;
+        let answer = voting::pre_vote(&self.replica, self.raft()?, request).await?;
         Ok(Response::new(pb::VoteResponse { record: wire::encode_vote_reply(&answer) }))
     }
 
@@ -285,7 +199,7 @@ impl pb::raft_service_server::RaftService for Service {
         if leader.voted_for != from {
             return Err(Status::aborted("only a leader hands over"));
         }
-        self.replica.transfers.begin(leader.term);
+        self.replica.election.heard.resignation(leader.term);
         let answer = self.raft()?.handle_transfer_leader(request).await;
         answer
             .map_err(|error| stopped(&error))?
@@ -402,11 +316,26 @@ impl pb::raft_service_server::RaftService for Service {
             self.check(Some(header.clone()))?;
             self.replica.log.sync().await.map_err(|error| stopped(&error))?;
         }
-        let caller = self.replica.status.member(header.from_member);
+        let mut quorum_sync_ms = None;
+        if message.test_quorum {
+            self.check(Some(header.clone()))?;
+            self.raft()?;
+            let took = quorum_test::own(&self.replica).await;
+            quorum_sync_ms = took.and_then(|took| took.as_millis().try_into().ok());
+        }
         let sighting = match message.doubt {
-            Some(doubt) => Some(self.sighting(doubt).await),
+            Some(doubt) => Some(voting::sighting(&self.replica, doubt).await),
             None => None,
         };
+        let told = self.report(header.from_member, message.prober.is_some()).await;
+        Ok(Response::new(pb::ProbeResponse { sighting, quorum_sync_ms, ..told }))
+    }
+}
+
+impl Service {
+    /// What this member says of itself in the answer to every probe.
+    async fn report(&self, caller: u64, is_introduced: bool) -> pb::ProbeResponse {
+        let caller = self.replica.status.member(caller);
         let mut told = pb::ProbeResponse {
             cluster_id: self.replica.dir.cluster().map(|id| id.to_string()).unwrap_or_default(),
             member: self.replica.me.member,
@@ -417,7 +346,6 @@ impl pb::raft_service_server::RaftService for Service {
             known_level: self.replica.options.known_level,
             disk_low: self.replica.disk.is_low(),
             tls: crate::transport::tls_report::own(&self.replica),
-            sighting,
             wanted_by: self.replica.wanted_by().map(|id| id.to_string()).unwrap_or_default(),
             leader: self.replica.place().leader.unwrap_or_default(),
             caller_address: caller.map(|caller| caller.peer_address).unwrap_or_default(),
@@ -427,19 +355,20 @@ impl pb::raft_service_server::RaftService for Service {
             old_members: self.replica.old_members(),
             ..pb::ProbeResponse::default()
         };
-        if message.prober.is_some() || crate::membership::probing::is_extended(&self.replica) {
+        if is_introduced || probing::is_extended(&self.replica) {
             let seats = self.replica.status.seats().into_iter();
             told.member_addresses = seats.map(|seat| seat.member.peer_address).collect();
             told.committed = Some(self.replica.log.committed());
             told.has_room = !self.replica.disk.is_full();
-            told.disk_stall = crate::election::stall::report(&self.replica);
+            told.disk_stall = probing::disk_stall(&self.replica);
             told.wall_ms = (self.replica.options.wall_ms)();
         }
-        Ok(Response::new(told))
+        if probing::shares_links(&self.replica) {
+            told.links = probing::links(&self.replica);
+        }
+        told
     }
-}
 
-impl Service {
     fn services(&self) -> Vec<pb::ServiceAddress> {
         let told = self.replica.options.service_addresses.iter();
         told.map(|(name, address)| pb::ServiceAddress {
@@ -471,7 +400,7 @@ impl Service {
             .map_err(|error| Status::internal(error.to_string()))?
             .map_err(|error| Status::failed_precondition(error.to_string()))?;
         if let Some(owed) = joins_at {
-            debt::incur(&self.replica, owed);
+            self.replica.election.debt.incur(owed);
         }
         Ok(())
     }

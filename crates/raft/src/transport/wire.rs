@@ -4,14 +4,15 @@
 use bytes::{Buf, BufMut, Bytes};
 use serde::{Deserialize, Serialize};
 
-use openraft::raft::StreamAppendError;
+use openraft::raft::{AppendError, ConflictHint};
+use proto::raft::v1::LogEnd;
 
 use crate::log::record::{
     self, Ballot, HEADER, Kind, MembershipRecord, Position, RecordError, decode_small, encode_small,
 };
 use crate::types::{
-    AppendRequest, AppendResult, LogId, SnapshotMeta, StoredMembership, TransferRequest, Vote,
-    VoteRequest, VoteResponse, log_id, term_of, vote,
+    AppendRequest, AppendResult, LogId, SnapshotMeta, StoredMembership, TransferRequest,
+    TypeConfig, Vote, VoteRequest, VoteResponse, log_id, term_of, vote,
 };
 
 /// Largest message between members.
@@ -100,11 +101,11 @@ pub(crate) fn encode_append_result(result: &AppendResult) -> Bytes {
             out.put_u8(0);
             put_id(&mut out, matched.as_ref());
         }
-        Err(StreamAppendError::Conflict(at)) => {
+        Err(AppendError::Conflict { log_id: at, .. }) => {
             out.put_u8(1);
             put_id(&mut out, Some(at));
         }
-        Err(StreamAppendError::HigherVote(vote)) => {
+        Err(AppendError::HigherVote(vote)) => {
             out.put_u8(2);
             put_vote(&mut out, vote);
         }
@@ -121,12 +122,28 @@ pub(crate) fn decode_append_result(bytes: &Bytes) -> Result<AppendResult, Record
         1 => {
             let id =
                 get_id(&mut at)?.ok_or(RecordError::Malformed("a conflict without a position"))?;
-            Err(StreamAppendError::Conflict(id))
+            Err(AppendError::Conflict { log_id: id, hint: None })
         }
-        2 => Err(StreamAppendError::HigherVote(get_vote(&mut at)?)),
+        2 => Err(AppendError::HigherVote(get_vote(&mut at)?)),
         _ => return Err(RecordError::Malformed("unknown answer")),
     };
     finished(&at).map(|()| result)
+}
+
+/// What a conflict says of the follower's log.
+pub(crate) fn encode_hint(result: &AppendResult) -> Vec<LogEnd> {
+    let Err(AppendError::Conflict { hint: Some(hint), .. }) = result else { return Vec::new() };
+    hint.log_ids.iter().map(|at| LogEnd { term: term_of(at), index: at.index }).collect()
+}
+
+/// None if there is nothing that a log could hold: the leader then searches by itself.
+pub(crate) fn decode_hint(samples: &[LogEnd]) -> Option<ConflictHint<TypeConfig>> {
+    let last = samples.last()?;
+    let is_sound = samples
+        .is_sorted_by(|one, next| one.index < next.index && one.term <= next.term)
+        && record::check_count(last.index.max(last.term)).is_ok();
+    is_sound
+        .then(|| ConflictHint::new(samples.iter().map(|at| log_id(at.index, at.term)).collect()))
 }
 
 /// A request for a vote, or for what a vote would be.
@@ -134,7 +151,7 @@ pub(crate) fn encode_vote(request: &VoteRequest) -> Bytes {
     let mut out = record::begin(40);
     put_vote(&mut out, &request.vote);
     put_id(&mut out, request.last_log_id.as_ref());
-    out.put_u8(u8::from(request.leadership_transfer));
+    out.put_u8(u8::from(request.leadership_transfer_from.is_some()));
     record::seal(Kind::VOTE, out).into()
 }
 
@@ -143,7 +160,8 @@ pub(crate) fn decode_vote(bytes: &Bytes) -> Result<VoteRequest, RecordError> {
     record::open_small(Kind::VOTE, bytes)?;
     let mut at = bytes.slice(HEADER..);
     let mut request = VoteRequest::new(get_vote(&mut at)?, get_id(&mut at)?);
-    request.leadership_transfer = at.try_get_u8()? == 1;
+    // Only a flag travels. The voter itself finds out whose lease it is asked to waive.
+    request.leadership_transfer_from = (at.try_get_u8()? == 1).then_some(request.vote);
     finished(&at).map(|()| request)
 }
 

@@ -52,7 +52,7 @@ pub(crate) const RISING_PROGRESS: u32 = 2;
 pub(crate) const SHORT_COOLDOWN: u32 = 2;
 
 /// The highest level this program knows.
-pub const KNOWN: u32 = 7;
+pub const KNOWN: u32 = 8;
 
 impl State {
     /// Whether its first leader has yet to raise it to the level of its members.

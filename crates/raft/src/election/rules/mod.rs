@@ -1,0 +1,23 @@
+//! Whether to vote, stand, stay or hand over, and to whom: pure functions of the facts. They only
+//! withhold or time what Raft allows anyway, so a wrong answer costs availability and no data.
+
+pub(crate) mod stand;
+pub(crate) mod stay;
+#[cfg(test)]
+mod tests;
+pub(crate) mod vote;
+
+use std::time::Duration;
+
+use super::facts::Facts;
+
+/// For how long after its vote a member leaves that election alone.
+///
+/// 1. Member 2 votes for member 1, which has won as soon as the answer arrives.
+/// 2. Before the first heartbeat is back, member 2 helps to start the next election.
+/// 3. That one ends the same way.
+///
+/// A winner of version 0.1.2 syncs up to three times before its first heartbeat.
+fn result_wait(facts: &Facts) -> Duration {
+    facts.timers.election_min() + (facts.vote.took * 3).min(facts.timers.lease() * 2)
+}
