@@ -16,6 +16,7 @@ mod damaged;
 mod descriptors;
 mod directories;
 mod drains;
+mod duties;
 mod elements;
 mod etcd;
 mod etcd_http;

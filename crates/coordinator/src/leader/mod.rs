@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use raft::Leadership;
@@ -32,6 +33,8 @@ pub mod planning;
 pub(crate) mod renewals;
 pub mod sessions;
 pub mod silence;
+
+const RESIGN_AFTER: Duration = Duration::from_millis(500);
 
 /// What this member is to the group, as far as writers are concerned.
 #[derive(Debug, Clone)]
@@ -184,6 +187,15 @@ async fn lead(
             }
         }
     };
+    let leading = async {
+        leading.await;
+        over.cancel();
+        phase.send_replace(Phase::Following);
+        // Raft would go on sending heartbeats for a leader that takes no writes. The pause keeps a
+        // duty that fails on every member from causing one election after the other.
+        tokio::time::sleep(RESIGN_AFTER).await;
+        parts.raft.resign(term.0).await;
+    };
     tokio::select! {
         () = leading => {}
         () = ended(leadership, term) => {}
@@ -209,7 +221,7 @@ async fn establish(
     let last_write = parts.views.now().state.now();
     parts.clock.lead_from(last_write);
     let start = Command::LeaderStart { term, member: parts.member };
-    // Raft keeps a leader whose disk is full or whose followers are away, and elects no other.
+    // A leader whose disk is full or whose followers are away stays if nobody would do better.
     let warning = net::LogThrottle::default();
     while let Err(error) = parts.record(vec![parts.request("leader", start.clone())]).await {
         if warning.allows() {
