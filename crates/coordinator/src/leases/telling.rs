@@ -85,6 +85,11 @@ async fn tell(parts: &Parts, leader: &LeaderTerm, member: u64, voters: &[u64]) {
     let mut number = leader.leases.number.subscribe();
     let (mut from, mut pause) = (0, AGAIN);
     loop {
+        // The next leader takes the age of the newest copy for the length of the outage.
+        if parts.raft.place().leader != Some(parts.member.0) {
+            sleep(AGAIN).await;
+            continue;
+        }
         number.mark_unchanged();
         let Some(heard) = leader.leases.say(voters, from) else {
             // There is no lease.
