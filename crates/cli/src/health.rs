@@ -16,6 +16,8 @@ const OF_MILVUS: [&str; 4] =
     ["milvus_process_down", ROLE_MISSING, "milvus_channel_orphaned", "milvus_checkpoint_stalled"];
 /// The code of gRPC for a call that a coordinator does not know.
 const UNIMPLEMENTED: i32 = 12;
+/// A round trip from which on all are shown unasked.
+const LONG_LINK_US: u64 = 100_000;
 
 /// Arguments of `health` and `status`.
 #[derive(Debug, Args)]
@@ -37,6 +39,9 @@ pub(crate) struct Health {
     /// stalled checkpoint, or if there is no Milvus.
     #[arg(long)]
     milvus: bool,
+    /// Show the round trips between the members, even if all are below 100 ms.
+    #[arg(long)]
+    links: bool,
 }
 
 /// The findings, gravest first, and the word for all of them.
@@ -44,6 +49,15 @@ pub(crate) struct Health {
 pub(crate) struct Verdict {
     verdict: Grade,
     findings: Vec<Finding>,
+    #[serde(skip)]
+    links: Vec<Link>,
+}
+
+#[derive(Debug, Serialize)]
+struct Link {
+    from: u64,
+    to: u64,
+    round_trip_us: Option<u64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -70,6 +84,7 @@ struct Shown<'a> {
     reasons: Vec<String>,
     #[serde(flatten)]
     verdict: &'a Verdict,
+    links: &'a [Link],
 }
 
 /// Shows the verdict and ends with its code.
@@ -96,9 +111,13 @@ pub(crate) async fn run(
     let counts = |it: &&Finding| arguments.milvus && OF_MILVUS.contains(&&*it.reason);
     let of_milvus = verdict.findings.iter().find(counts);
     let reasons = verdict.reasons();
-    let shown = Shown { healthy: reasons.is_empty(), reasons, verdict: &verdict };
+    let shown =
+        Shown { healthy: reasons.is_empty(), reasons, verdict: &verdict, links: &verdict.links };
     let head = of_milvus.map_or("healthy", |_| "the group is healthy, but Milvus is not");
-    output.show(&shown, |_| verdict.text_under(head))?;
+    let is_long = |it: &Link| it.round_trip_us >= Some(LONG_LINK_US);
+    let shows_links = arguments.links || verdict.links.iter().any(is_long);
+    let links: String = verdict.links.iter().filter(|_| shows_links).map(Link::line).collect();
+    output.show(&shown, |_| verdict.text_under(head) + &links)?;
     verdict.end(|_| arguments.strictness.strict)?;
     of_milvus.map_or(Ok(()), |finding| Err(finding.failure(Code::Unhealthy)))
 }
@@ -106,6 +125,14 @@ pub(crate) async fn run(
 /// Whether the coordinator is too old for a call.
 pub(crate) fn is_unimplemented(error: &client::Error) -> bool {
     error.refused().is_some_and(|refused| i32::from(refused.code) == UNIMPLEMENTED)
+}
+
+impl Link {
+    fn line(&self) -> String {
+        let time = self.round_trip_us.map(|us| format!("{}.{} ms", us / 1_000, us % 1_000 / 100));
+        let (Self { from, to, .. }, time) = (self, time.as_deref().unwrap_or("no answer"));
+        format!("\nround trip from member {from} to member {to}: {time}")
+    }
 }
 
 impl Finding {
@@ -117,7 +144,18 @@ impl Finding {
 impl Verdict {
     pub(crate) async fn ask(operator: &Operator, global: &Global) -> Result<Self, Failure> {
         match operator.list_findings(ListFindingsRequest { read: global.read() }).await {
-            Ok(answer) => Ok(Self::of(answer.findings.into_iter().map(Finding::from).collect())),
+            Ok(answer) => {
+                let link = |proto::MemberLink { from, to, round_trip_us }| Link {
+                    from,
+                    to,
+                    round_trip_us,
+                };
+                let findings = answer.findings.into_iter().map(Finding::from).collect();
+                Ok(Self {
+                    links: answer.links.into_iter().map(link).collect(),
+                    ..Self::of(findings)
+                })
+            }
             Err(error) if is_unimplemented(&error) => {
                 pieced_together(operator, global).await.map(Self::of)
             }
@@ -133,13 +171,13 @@ impl Verdict {
             text,
             remedy: String::from("leave one group behind these addresses: etcd clients use both"),
         }));
-        Self::of(self.findings)
+        Self { links: self.links, ..Self::of(self.findings) }
     }
 
     fn of(mut findings: Vec<Finding>) -> Self {
         findings.sort_by_key(|finding| finding.severity);
         let verdict = findings.iter().map(|one| one.severity).fold(Grade::Healthy, Grade::min);
-        Self { verdict, findings }
+        Self { verdict, findings, links: Vec::new() }
     }
 
     /// Why it is not healthy; empty if there are only warnings.

@@ -55,6 +55,14 @@ fn latencies(page: &mut Page, api: &ApiContext) {
         "For how long the log has been waiting for the disk; 0 below 2 s",
         u64::try_from(stall.as_millis()).unwrap_or(u64::MAX),
     );
+    let waited_ms = api.core.raft.probed().commit_wait.as_millis().try_into().unwrap_or(u64::MAX);
+    let help = "For how long entries of the leader have waited to be committed";
+    page.gauge("quorate_raft_commit_wait_milliseconds", help, waited_ms);
+    let links = api.core.raft.links().into_iter();
+    let links =
+        links.filter_map(|(to, it)| Some((to, it.round_trip()?.as_micros().try_into().ok()?)));
+    let help = "Round trip to each member that answers";
+    page.gauges(("quorate_raft_round_trip_microseconds", "member"), help, links);
     let commits = api.core.proposer.counters().commit_times.0.clone();
     let help = "Time from proposing a log entry here until it is applied here";
     page.add("quorate_commit_duration_seconds", help, commits);

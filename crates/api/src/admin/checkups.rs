@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 
 use crate::{ApiContext, local, past, status};
 
-/// Longest wait for a quorum: the group may have none.
+/// Longest wait for a quorum on short links: the group may have none.
 const QUORUM_WAIT: Duration = Duration::from_secs(1);
 
 /// Everything that was found.
@@ -26,7 +26,19 @@ pub async fn findings(
     let (header, verdict) = judge(api, read.unwrap_or_default()).await?;
     let findings =
         verdict.into_findings().map(wire).chain(past::asked().map(|_| caveat())).collect();
-    Ok(v1::ListFindingsResponse { header: Some(header), findings })
+    let links = if past::asked().is_none() { links(api) } else { Vec::new() };
+    Ok(v1::ListFindingsResponse { header: Some(header), findings, links })
+}
+
+fn links(api: &ApiContext) -> Vec<v1::MemberLink> {
+    let all = api.core.raft.probed().links.into_iter().flat_map(|(from, links)| {
+        links.into_iter().map(move |it| v1::MemberLink {
+            from,
+            to: it.to,
+            round_trip_us: it.round_trip_us,
+        })
+    });
+    all.collect()
 }
 
 /// The same in short.
@@ -52,10 +64,11 @@ async fn judge(
         let (view, verdict) = api.verdict_at(revision).await?;
         return Ok((api.reads.header(&view), verdict));
     }
-    let (view, answers) = tokio::join!(
-        timeout(QUORUM_WAIT, api.reads.view(Some(&options))),
-        members::ask(&api.core.raft)
-    );
+    // A read takes up to two round trips, and may first wait for the one before it.
+    let longest = api.core.raft.links().values().filter_map(raft::Link::round_trip).max();
+    let wait = QUORUM_WAIT + QUORUM_WAIT.min(longest.unwrap_or_default() * 4);
+    let (view, answers) =
+        tokio::join!(timeout(wait, api.reads.view(Some(&options))), members::ask(&api.core.raft));
     let for_leader =
         options.consistency() == v1::Consistency::Leader && api.core.readiness().writable;
     let for_others = for_leader || matches!(api.core.raft.trouble(), Some(Trouble::Removed { .. }));

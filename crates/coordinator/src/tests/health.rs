@@ -1,6 +1,6 @@
 //! What the verdict finds in the answers of members and in ended sessions.
 
-use proto::raft::v1::DiskStall;
+use proto::raft::v1::{DiskStall, PeerLink};
 use raft::{Member, MemberWitness, PeerStatus};
 use state::State;
 use state::epoch::{Revision, Term, Timestamp};
@@ -49,6 +49,27 @@ fn members_that_are_silent_or_differ_are_named() {
     });
     let differ = "damaged: members 1 and 3 have different data at index 7";
     assert_eq!(both, [differ, "warning: member 2 does not answer"]);
+}
+
+#[test]
+fn writes_that_wait_are_unhealthy_and_the_links_are_named() {
+    let after = |waited_s, holders: &[u64]| {
+        found(|_, Answers { probed, .. }| {
+            let links = [(2, Some(600_000)), (3, None)];
+            let links = links.map(|(to, round_trip_us)| PeerLink { to, round_trip_us });
+            probed.links = [(1, links.into()), (3, Vec::new())].into();
+            probed.commit_wait = std::time::Duration::from_secs(waited_s);
+            probed.holders = holders.into();
+        })
+    };
+    assert_eq!(after(2, &[1]), [""; 0]);
+    let expected = [
+        "unwell: writes have waited 3 s for a majority: they have not reached members 2, 3",
+        "warning: member 1 does not reach member 3",
+        "warning: a round trip from member 1 to member 2 takes 600 ms",
+    ];
+    assert_eq!(after(3, &[1]), expected);
+    assert!(after(3, &[1, 2])[0].contains("members 1, 2 received them"));
 }
 
 #[test]

@@ -37,6 +37,7 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
     differing(&answers.witnesses, verdict);
     absent(answers, verdict);
     super::stalls::judge(seats, answers, verdict);
+    super::commits::judge(seats, answers, verdict);
     lagging(&answers.witnesses, verdict);
     for member in &answers.low_disks {
         let remedy = "free space on it, or enlarge it; the member goes on by itself";
@@ -114,10 +115,13 @@ fn absent(answers: &Answers, verdict: &mut Verdict) {
             None => format!("member {member} does not answer"),
         };
         let or_tls = if has_tls { ", or check its tls.ca and tls.cert" } else { "" };
-        let remedy = format!(
+        let mut remedy = format!(
             "start it{or_tls}; if it lost its data, run `quorate member replace {member}`; if it \
              moved, `quorate member update {member}=PEER,CLIENT`"
         );
+        if super::commits::is_reached(answers, member) {
+            remedy += "; but a member has just reached it, so run `quorate health --links` first";
+        }
         verdict.add(Reason::MemberAway, || (text, remedy));
     }
 }

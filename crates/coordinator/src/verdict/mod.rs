@@ -1,6 +1,7 @@
 //! The one verdict on the group and what it serves: behind `health`, `status`, the metrics and
 //! `/readyz?verbose`. Made when somebody asks, never by a timer. What cannot be asked is not well.
 
+mod commits;
 pub mod findings;
 pub mod invariants;
 pub mod members;

@@ -15,7 +15,7 @@ const REMEDY: &str = "check that device (`iostat -x 1`, `dmesg`), its I/O limits
 
 /// To be called once the verdict says whether the asked member works.
 pub(super) fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
-    let writes_wait = !majority_syncs(seats, answers);
+    let writes_wait = !majority_syncs(seats, answers) || super::commits::is_stalled(answers);
     let is_grave =
         writes_wait || verdict.count(Reason::NoQuorum) + verdict.count(Reason::NotCaughtUp) > 0;
     let reason = if is_grave { Reason::DiskStalled } else { Reason::MemberDiskStalled };
@@ -37,7 +37,7 @@ pub(super) fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdi
     }
 }
 
-fn majority_syncs(seats: &[PeerStatus], answers: &Answers) -> bool {
+pub(super) fn majority_syncs(seats: &[PeerStatus], answers: &Answers) -> bool {
     let syncs = |member: &u64| {
         answers.probed.disk_stalls.get(member).is_none_or(|stall| stall.ended_ago_ms.is_some())
             && answers.witnesses.iter().any(|it| it.member == *member && it.error.is_none())

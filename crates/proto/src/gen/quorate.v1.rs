@@ -6980,6 +6980,20 @@ pub struct ListFindingsResponse {
     /// Gravest first. After 100 of one reason, a last one says how many more there are.
     #[prost(message, repeated, tag = "2")]
     pub findings: ::prost::alloc::vec::Vec<Finding>,
+    /// Those of the asked member; from level 8 also those of the members that it reaches.
+    #[prost(message, repeated, tag = "3")]
+    pub links: ::prost::alloc::vec::Vec<MemberLink>,
+}
+/// How one member of the group reaches another.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberLink {
+    #[prost(uint64, tag = "1")]
+    pub from: u64,
+    #[prost(uint64, tag = "2")]
+    pub to: u64,
+    /// The shortest of the last few probes. Absent: the last one was not answered.
+    #[prost(uint64, optional, tag = "3")]
+    pub round_trip_us: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Finding {
