@@ -2,7 +2,7 @@
 //! and for a setting as operators do. What they are told goes into the history.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use proto::etcdserverpb as pb;
@@ -20,7 +20,7 @@ use super::history::{Answer, Call, History};
 use super::member::{CLIENT_PORT, ETCD_PORT};
 use super::seeds::Planted;
 use super::wire::Machines;
-use super::world::SPARE;
+use super::world::MACHINES_MAX;
 use sim::Rng;
 
 /// Registers that are keys; the last one is the setting.
@@ -47,11 +47,14 @@ pub(super) struct Client {
     history: History,
     pub(super) counts: Counts,
     pub(super) planted: Option<Planted>,
+    /// The first thing that any of them has seen and must never see.
+    pub(super) complaint: Arc<OnceLock<String>>,
 }
 
 impl Client {
     pub(super) fn new(
         machines: &Machines,
+        voters: usize,
         history: &History,
         counts: &Counts,
         planted: Option<Planted>,
@@ -63,16 +66,26 @@ impl Client {
             machines.dial_channel(&endpoint.keep_alive_timeout(Duration::from_secs(1)))
         };
         let both = |member| [ETCD_PORT, CLIENT_PORT].map(|port| channel(member, port));
-        let ports: Vec<_> = (1..=SPARE).map(both).collect();
+        let ports: Vec<_> = (1..=MACHINES_MAX).map(both).collect();
         let member =
             |[etcd, client]: [Channel; 2]| (KvClient::new(etcd), AdminServiceClient::new(client));
         Self {
-            members: ports.iter().take(3).cloned().map(member).collect(),
+            members: ports.iter().take(voters).cloned().map(member).collect(),
             ports,
             history: history.clone(),
             counts: Arc::clone(counts),
             planted,
+            complaint: Arc::default(),
         }
+    }
+
+    pub(super) fn voters(&self) -> usize {
+        self.members.len()
+    }
+
+    /// Writes a key outside the history, and gives the revision.
+    pub(super) async fn write_aside(&self, member: usize) -> Option<u64> {
+        self.put(member, KEYS + 1, 0).await.ok()?.1
     }
 
     pub(super) async fn bootstrap(&self, members: Vec<v1::MemberAddress>) -> Result<(), Status> {

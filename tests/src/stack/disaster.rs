@@ -113,8 +113,8 @@ impl Disaster<'_> {
             keys
         };
         self.world.members[self.new].back_at = 0;
-        // The others are the registers, and "early".
-        let kept = keys.saturating_sub(KEYS + 1);
+        // The others are the registers, the key of `write_aside`, and "early".
+        let kept = keys.saturating_sub(KEYS + 2);
         if kept < whole {
             return Err(format!("{whole} keys lie before the damage, but only {kept} are kept"));
         }

@@ -114,7 +114,7 @@ impl Faults {
 
 fn apply(world: &World, mend: &Mend) {
     match mend {
-        Mend::Way(from, to) => world.net.set(*from, *to, Way::Open(2)),
+        Mend::Way(from, to) => world.net.set(*from, *to, Way::SOUND),
         Mend::Disk(at) => world.members[*at].disk.condition().sync_delay = Duration::ZERO,
         Mend::Room(at) => world.members[*at].disk.condition().is_full = false,
     }

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -12,6 +12,7 @@ use raft::BackendKind;
 use server::Coordinator;
 use server::config::Config;
 use tokio::runtime::{Builder, EnterGuard, Runtime};
+use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{advance, sleep};
 
@@ -29,6 +30,9 @@ const HTTP_PORT: u16 = 7422;
 pub(super) enum Life {
     Starting,
     Running,
+    /// It was told to stop.
+    Stopping,
+    Stopped,
     /// It ended by itself, and says why.
     Ended(String),
 }
@@ -78,6 +82,8 @@ pub(super) struct Member {
     lives: u64,
     pub(super) process: Option<Process>,
     life: Arc<Mutex<Life>>,
+    raft: Arc<OnceLock<raft::Handle>>,
+    terminate: Arc<Notify>,
     /// When its process starts again.
     pub(super) back_at: u64,
     /// Until then its process gets no time.
@@ -103,6 +109,8 @@ impl Member {
             lives: 0,
             process: None,
             life: Arc::new(Mutex::new(Life::Starting)),
+            raft: Arc::default(),
+            terminate: Arc::default(),
             back_at: 0,
             stopped_until: 0,
             ahead_ms: 0,
@@ -119,6 +127,16 @@ impl Member {
 
     pub(super) fn life(&self) -> Life {
         self.life.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(super) fn raft(&self) -> Option<&raft::Handle> {
+        self.raft.get()
+    }
+
+    /// As SIGTERM does.
+    pub(super) fn terminate(&mut self, back_at: u64) {
+        self.terminate.notify_one();
+        self.back_at = back_at;
     }
 
     /// Its directory, while it does not run.
@@ -144,17 +162,25 @@ impl Member {
         let process = Process::new(now);
         self.life = Arc::new(Mutex::new(Life::Starting));
         let (life, config, disk) = (Arc::clone(&self.life), self.config.clone(), self.disk.clone());
+        self.terminate = Arc::default();
+        let (raft, terminate) = (Arc::clone(&self.raft), Arc::clone(&self.terminate));
         process.spawn(async move {
             let set = |now| *life.lock().unwrap_or_else(PoisonError::into_inner) = now;
             match Coordinator::start_on(&config, BackendKind::Simulated(Arc::new(disk))).await {
                 Ok(coordinator) => {
                     set(Life::Running);
+                    raft.set(coordinator.raft().clone()).unwrap();
                     let mut fault = coordinator.fault();
-                    let found = fault.wait_for(Option::is_some).await;
-                    set(Life::Ended(found.map_or_else(
-                        |_| String::new(),
-                        |found| found.as_ref().map(ToString::to_string).unwrap_or_default(),
-                    )));
+                    tokio::select! {
+                        biased;
+                        _ = fault.wait_for(Option::is_some) => {}
+                        () = terminate.notified() => set(Life::Stopping),
+                    }
+                    let mut found = fault.borrow().clone();
+                    if found.is_none() {
+                        found = coordinator.stop().await;
+                    }
+                    set(found.map_or(Life::Stopped, |found| Life::Ended(found.to_string())));
                 }
                 Err(error) => set(Life::Ended(error.to_string())),
             }
@@ -165,6 +191,7 @@ impl Member {
     /// Ends the process between two instructions.
     pub(super) fn kill(&mut self, back_at: u64) {
         wire::enter(self.number);
+        self.raft = Arc::default();
         self.process = None;
         self.life = Arc::new(Mutex::new(Life::Starting));
         self.back_at = back_at;

@@ -8,12 +8,14 @@ mod disaster;
 mod disk;
 mod faults;
 mod history;
+mod lasting;
 mod member;
 mod net;
 mod operator;
 mod seeds;
+mod streams;
 mod watched;
 mod wire;
 mod world;
 
-pub use seeds::{Ended, Planted, Report, find, hold, run, run_one};
+pub use seeds::{Ended, Planted, Report, Scenario, find, hold, run, run_one};

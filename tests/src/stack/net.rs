@@ -23,10 +23,18 @@ const BACKLOG: usize = 128;
 pub(super) enum Way {
     /// Everything, after so many milliseconds at most.
     Open(u64),
+    /// Everything, after exactly so many milliseconds.
+    Long(u64),
+    /// So many bytes in a millisecond, on each connection.
+    Thin(usize),
     /// Nothing: whoever waits for an answer waits.
     Cut,
     /// Nothing, and it says so: a firewall that rejects.
     Refused,
+}
+
+impl Way {
+    pub(super) const SOUND: Self = Self::Open(2);
 }
 
 /// One end of a connection: who opened it has `false`.
@@ -79,7 +87,7 @@ pub(super) struct State {
     under_way: BTreeMap<(u64, u64), Sent>,
     held: BTreeMap<u64, Sent>,
     /// Machines without power: they answer nothing, and nobody is told.
-    dark: [bool; super::world::SPARE + 1],
+    dark: [bool; super::world::MACHINES_MAX + 1],
     listeners: BTreeMap<SocketAddr, mpsc::Sender<Wire>>,
     pairs: BTreeMap<u64, Pair>,
     wake: Vec<Waker>,
@@ -131,13 +139,23 @@ impl Net {
     pub(super) fn set(&self, from: usize, to: usize, way: Way) {
         self.with(|state| {
             state.ways.insert((from, to), way);
+            if way == Way::SOUND {
+                state.hurry(from, to);
+            }
             state.release();
         });
     }
 
+    pub(super) fn way(&self, from: usize, to: usize) -> Way {
+        self.with(|state| state.ways.get(&(from, to)).copied().unwrap_or(Way::SOUND))
+    }
+
     /// A machine loses its power or gets it back.
     pub(super) fn set_dark(&self, machine: usize, dark: bool) {
-        self.with(|state| state.dark[machine] = dark);
+        self.with(|state| {
+            state.dark[machine] = dark;
+            state.release();
+        });
     }
 
     /// A number for everything that was ever delivered, and when; and how many packets that was.
@@ -257,15 +275,30 @@ impl State {
     fn send(&mut self, end: EndId, packet: Packet) {
         let Some(pair) = self.pairs.get_mut(&end.0) else { return };
         let (from, to) = (pair.machines[side(!end.1)], pair.machines[side(end.1)]);
-        let slowest = match self.ways.get(&(from, to)) {
-            Some(Way::Open(slowest)) => *slowest,
-            _ => 2,
-        };
-        let took = self.chance.as_mut().map_or(1, |chance| chance.between(1, slowest.max(1)));
-        let at = (self.now + took).max(pair.last[side(end.1)]);
+        let (way, last) = (self.ways.get(&(from, to)), pair.last[side(end.1)]);
+        let mut within = |slowest| self.chance.as_mut().map_or(1, |it| it.between(1, slowest));
+        let at = last.max(match (way, &packet) {
+            (Some(Way::Open(slowest)), _) => self.now + within(*slowest),
+            (Some(Way::Long(delay)), _) => self.now + delay,
+            (Some(Way::Thin(rate)), Packet::Data(bytes)) => {
+                last.max(self.now) + u64::try_from(bytes.len().div_ceil(*rate)).unwrap()
+            }
+            (Some(Way::Thin(_) | Way::Cut | Way::Refused) | None, _) => self.now + within(2),
+        });
         pair.last[side(end.1)] = at;
         self.sequence += 1;
         self.under_way.insert((at, self.sequence), Sent { from, to, end, packet });
+    }
+
+    /// What is queued for a thin way passes at once when that is mended.
+    fn hurry(&mut self, from: usize, to: usize) {
+        let queued = self.under_way.extract_if(.., |_, it| (it.from, it.to) == (from, to));
+        for ((_, sequence), sent) in queued {
+            if let Some(pair) = self.pairs.get_mut(&sent.end.0) {
+                pair.last[side(sent.end.1)] = self.now;
+            }
+            self.held.insert(sequence, sent);
+        }
     }
 
     fn next_due(&mut self) -> Option<(u64, Sent)> {
@@ -285,11 +318,8 @@ impl State {
 
     fn arrive(&mut self, sequence: u64, sent: Sent, net: &Net) {
         let way = self.ways.get(&(sent.from, sent.to)).copied();
-        if way == Some(Way::Cut) {
+        if way == Some(Way::Cut) || self.dark[sent.to] {
             self.held.insert(sequence, sent);
-            return;
-        }
-        if self.dark[sent.to] {
             return;
         }
         let Sent { end, packet, .. } = sent;

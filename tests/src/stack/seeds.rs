@@ -7,9 +7,10 @@ use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 
+use raft::simulation::{Defect, plant};
 use serde_json::{Value, json};
 
-use super::{disaster, faults, operator, world};
+use super::{disaster, faults, lasting, operator, world};
 use sim::running::{number, on_all_cores, say};
 
 /// Says to a process of the tests which seed to run, and what to break in it.
@@ -24,8 +25,17 @@ const MET: &[&str] = &[
     "writes answered",
     "calls without answer",
     "snapshots restored",
-    "torn writes",
+    "events watched",
 ];
+
+/// What kind of faults a run has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scenario {
+    /// Many that end within 2 s, beside changes of the members or before a disaster.
+    Brief,
+    /// A few that last until the group has dealt with them.
+    Lasting,
+}
 
 /// A fault of the product, put in to see that it is found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,6 +50,28 @@ pub enum Planted {
     MissingFence,
     /// A restore applies every entry that can be read, also behind a hole.
     UncheckedHole,
+    /// A leader ignores answers to heartbeats that take longer than their interval.
+    LateHeartbeats,
+    /// A leader that reaches a minority goes on sending it heartbeats.
+    LeaderOfMinority,
+    /// A leader with a hung disk judges its successors by its own links.
+    OwnLinksOnly,
+    /// A watch that is resumed leaves out an event.
+    SkippedEvent,
+    /// Renewals do not reach their lease.
+    LostRenewals,
+}
+
+impl Planted {
+    /// Gives the level that the group must stay at for it, since level 8 has a second remedy.
+    pub(super) fn put_into_raft(self) -> Option<u32> {
+        if self == Self::LateHeartbeats {
+            plant(Defect::IgnoresLateHeartbeats);
+        } else if self == Self::LeaderOfMinority {
+            plant(Defect::NeverFallsSilent);
+        }
+        matches!(self, Self::LeaderOfMinority | Self::OwnLinksOnly).then_some(7)
+    }
 }
 
 const PLANTED: &[Planted] = &[
@@ -48,6 +80,11 @@ const PLANTED: &[Planted] = &[
     Planted::SkippedEntry,
     Planted::MissingFence,
     Planted::UncheckedHole,
+    Planted::LateHeartbeats,
+    Planted::LeaderOfMinority,
+    Planted::OwnLinksOnly,
+    Planted::SkippedEvent,
+    Planted::LostRenewals,
 ];
 
 /// How a run ended.
@@ -80,7 +117,7 @@ pub struct Report {
 
 /// Runs the seed that this process was started for; without one, that of the variable `SEED`, and
 /// tells it. Panics when something happened that must not.
-pub fn run_one() {
+pub fn run_one(scenario: Scenario) {
     let asked = std::env::var(RUN).ok();
     let mut parts = asked.as_deref().unwrap_or_default().split(' ');
     let seed = parts.next().and_then(|seed| seed.parse().ok());
@@ -94,8 +131,11 @@ pub fn run_one() {
     let dir = dir.unwrap();
     let path = dir.path().to_owned();
     note_panics();
+    if let Ok(filter) = std::env::var("STACK_LOG") {
+        tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).init();
+    }
     let run = thread::Builder::new().name(THREAD.into());
-    let run = run.spawn(move || world::run(seed, planted, &path)).unwrap();
+    let run = run.spawn(move || world::run(scenario, seed, planted, &path)).unwrap();
     let mut ended = run.join().unwrap();
     let panicked = PANICS.lock().unwrap().first().cloned();
     ended.failure = ended.failure.or(panicked);
@@ -147,7 +187,7 @@ pub fn run(test: &str, seed: u64, planted: Option<Planted>) -> Report {
 
 /// Runs so many seeds, or as many as the variable `STACK_SEEDS` asks for: none may fail, and all
 /// together must have met everything.
-pub fn hold(test: &str, seeds: u64) {
+pub fn hold(test: &str, scenario: Scenario, seeds: u64) {
     let seeds = number("STACK_SEEDS").unwrap_or(seeds);
     let reports = Mutex::new(Vec::new());
     on_all_cores(seeds, |seed| {
@@ -169,15 +209,13 @@ pub fn hold(test: &str, seeds: u64) {
         failed.is_empty(),
         "{} of {seeds} seeds: {:#?}",
         failed.len(),
-        &failed[..failed.len().min(5)]
+        &failed[..failed.len().min(20)]
     );
-    let missing: Vec<_> = faults::ALL
-        .iter()
-        .chain(MET)
-        .chain(operator::MET)
-        .chain(disaster::MET)
-        .filter(|what| !counts.contains_key(**what))
-        .collect();
+    let own = match scenario {
+        Scenario::Brief => [faults::ALL, &["torn writes"], operator::MET, disaster::MET].concat(),
+        Scenario::Lasting => lasting::met(),
+    };
+    let missing: Vec<_> = own.iter().chain(MET).filter(|it| !counts.contains_key(**it)).collect();
     assert!(missing.is_empty(), "what no run met proves nothing: {missing:?}");
 }
 

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use raft::{EntryMeta, Fault, Machine, Reply, RestoreError, SectionReader, SnapshotJob};
 
 use super::seeds::Planted;
+use super::world::MACHINES_MAX;
 
 const TERMS_OF_A_GENERATION: u64 = 1_000_000_000;
 
@@ -16,7 +17,7 @@ pub(super) struct Applied {
     planted: Option<Planted>,
     /// By generation and index.
     witnesses: BTreeMap<(u64, u64), (u64, [u8; 16])>,
-    last: [u64; 4],
+    last: [u64; MACHINES_MAX + 1],
     pub(super) restored: u64,
     /// The first difference.
     pub(super) differs: Option<String>,
@@ -28,7 +29,7 @@ impl Applied {
     }
 
     /// The last entry that each member applied.
-    pub(super) fn last(&self) -> [u64; 4] {
+    pub(super) fn last(&self) -> [u64; MACHINES_MAX + 1] {
         self.last
     }
 

@@ -83,6 +83,8 @@ impl AsyncWrite for Wire {
 pub(super) struct Machines {
     pub(super) net: Net,
     pub(super) applied: Arc<Mutex<Applied>>,
+    /// The newest that its members say they know, and so that of the group.
+    pub(super) level: u32,
 }
 
 impl Machines {
@@ -103,6 +105,7 @@ impl Starts for Machines {
         (options.keep_log_entries, options.keeps_past) = (20, false);
         // The room on the disk of this machine is no matter of chance.
         options.disk_low_bytes = 0;
+        options.known_level = self.level;
         let applied = Arc::clone(&self.applied);
         let watched = Watched { member: options.member, machine, applied };
         (options, Box::new(watched))

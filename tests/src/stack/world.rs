@@ -1,4 +1,4 @@
-//! The world of one run: three members and their clients on one thread, one millisecond after the
+//! The world of one run: the members and their clients on one thread, one millisecond after the
 //! other. Founds a group, lets faults happen, mends everything, and expects it to come to rest.
 //! An operator changes the members meanwhile, or deals with a disaster afterwards.
 
@@ -15,20 +15,23 @@ use super::clock;
 use super::disaster;
 use super::faults::Faults;
 use super::history::History;
+use super::lasting;
 use super::member::{Life, Member, Process};
 use super::net::Net;
 use super::operator::Turnover;
-use super::seeds::{Ended, Planted};
+use super::seeds::{Ended, Planted, Scenario};
+use super::streams::Watcher;
 use super::watched::Applied;
 use super::wire::{self, Machines};
 use sim::Rng;
 
-/// The wall clock at the start: some day in 2026.
-const EPOCH_MS: u64 = 1_790_000_000_000;
+/// The wall clock at the start: a full hour in 2026, so that logs show the time of the run.
+const EPOCH_MS: u64 = 1_789_999_200_000;
 /// How long the machines run already.
 const BOOT_MS: u64 = 1_000_000;
-/// The number of the last machine, which is not in the group at first.
+/// Under brief faults: the number of the last machine, which is not in the group at first.
 pub(super) const SPARE: usize = 4;
+pub(super) const MACHINES_MAX: usize = 5;
 const CLIENTS: u64 = 4;
 /// How long faults happen.
 const TROUBLE_MS: u64 = 7_000;
@@ -48,19 +51,27 @@ pub(super) struct World {
 }
 
 /// Runs one seed on a thread of its own.
-pub(super) fn run(seed: u64, planted: Option<Planted>, dir: &Path) -> Ended {
+pub(super) fn run(scenario: Scenario, seed: u64, planted: Option<Planted>, dir: &Path) -> Ended {
     clock::seed(seed);
     clock::set(BOOT_MS, EPOCH_MS);
     let mut chance = Rng::new(seed);
     let net = Net::new(Rng::new(chance.next()));
     let applied = Arc::new(Mutex::new(Applied::new(planted)));
-    let machines = Rc::new(Machines { net: net.clone(), applied: Arc::clone(&applied) });
+    let (voters, machine_count, level) = match scenario {
+        Scenario::Brief => (3, SPARE, state::level::KNOWN),
+        Scenario::Lasting => {
+            let voters = 3 + chance.index(3);
+            (voters, voters, lasting::level(seed))
+        }
+    };
+    let level = planted.and_then(Planted::put_into_raft).unwrap_or(level);
+    let machines = Rc::new(Machines { net: net.clone(), applied: Arc::clone(&applied), level });
     net::host::simulate(Rc::<Machines>::clone(&machines));
     raft::simulation::on_start(Rc::<Machines>::clone(&machines));
     let mut world = World {
         now: 0,
         net,
-        members: (1..=SPARE).map(|number| Member::new(number, dir)).collect(),
+        members: (1..=machine_count).map(|number| Member::new(number, dir)).collect(),
         clients: Process::new(0),
         chance: Rng::new(chance.next()),
         counts: Counts::default(),
@@ -71,14 +82,22 @@ pub(super) fn run(seed: u64, planted: Option<Planted>, dir: &Path) -> Ended {
     let client = {
         wire::enter(0);
         let _runtime = world.clients.enter();
-        Client::new(&machines, &history, &world.counts, planted)
+        Client::new(&machines, voters, &history, &world.counts, planted)
     };
     if planted == Some(Planted::EarlyAcknowledgement) {
         world.members.iter().for_each(|member| member.disk.condition().acknowledges_early = true);
     }
-    let outcome = world.live(&client, chance, seed.is_multiple_of(2));
-    let outcome = outcome.and_then(|()| checker::check(&history.ops())).and_then(|()| {
-        if seed.is_multiple_of(2) { Ok(()) } else { disaster::strike(&mut world, &client) }
+    let outcome = world.found(&client).and_then(|()| {
+        let watcher = Watcher::start(&mut world, &client);
+        match scenario {
+            Scenario::Brief => world.live(&client, chance, seed.is_multiple_of(2))?,
+            Scenario::Lasting => lasting::live(&mut world, &client, lasting::level(seed))?,
+        }
+        client.complaint.get().cloned().map_or(Ok(()), Err)?;
+        watcher.finish(&mut world, &client)?;
+        checker::check(&history.ops())?;
+        let strikes = scenario == Scenario::Brief && !seed.is_multiple_of(2);
+        if strikes { disaster::strike(&mut world, &client) } else { Ok(()) }
     });
     let (trace, packets) = world.net.trace();
     let mut counts = world.counts.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -88,7 +107,7 @@ pub(super) fn run(seed: u64, planted: Option<Planted>, dir: &Path) -> Ended {
 }
 
 impl World {
-    fn applied(&self) -> std::sync::MutexGuard<'_, Applied> {
+    pub(super) fn applied(&self) -> std::sync::MutexGuard<'_, Applied> {
         self.applied.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -96,9 +115,9 @@ impl World {
         self.told.push(format!("{:>6} ms  {what}", self.now));
     }
 
-    fn live(&mut self, client: &Client, mut chance: Rng, changes: bool) -> Result<(), String> {
-        (0..3).for_each(|at| self.members[at].start(0));
-        let addresses = self.members.iter().take(3).map(Member::address).collect();
+    fn found(&mut self, client: &Client) -> Result<(), String> {
+        (0..client.voters()).for_each(|at| self.members[at].start(0));
+        let addresses = self.members.iter().take(client.voters()).map(Member::address).collect();
         let founding = client.clone();
         self.wait_for("a group", async move {
             while founding.bootstrap(Vec::clone(&addresses)).await.is_err() {
@@ -107,6 +126,10 @@ impl World {
             founding.wait_for_keys().await;
         })?;
         self.tell("the group takes writes");
+        Ok(())
+    }
+
+    fn live(&mut self, client: &Client, mut chance: Rng, changes: bool) -> Result<(), String> {
         let run = |_| self.clients.spawn(client.clone().run(Rng::new(chance.next())));
         let running: Vec<_> = (0..CLIENTS).map(run).collect();
         let turnover = changes.then(|| Turnover::begin(self, client));
@@ -164,8 +187,8 @@ impl World {
     }
 
     /// All members are back, answer reads of everything, and have the same.
-    fn rest(&mut self, client: &Client) -> Result<(), String> {
-        for member in 0..3 {
+    pub(super) fn rest(&mut self, client: &Client) -> Result<(), String> {
+        for member in 0..client.voters() {
             let client = client.clone();
             self.wait_for(&format!("reads from member {}", member + 1), async move {
                 while !client.read_all(member).await {}
@@ -173,7 +196,7 @@ impl World {
         }
         let wanted = self.applied().last().into_iter().max();
         let end = self.now + PATIENCE_MS;
-        while self.applied().last()[1..].iter().any(|last| Some(*last) < wanted) {
+        while self.applied().last()[1..=client.voters()].iter().any(|last| Some(*last) < wanted) {
             if self.now >= end {
                 return Err(format!("no rest: members applied {:?}", self.applied().last()));
             }
@@ -212,7 +235,8 @@ impl World {
         }
         wire::enter(member.number);
         if let Some(process) = &mut member.process {
-            process.run_until(now);
+            tracing::error_span!("member", number = member.number)
+                .in_scope(|| process.run_until(now));
         }
         if member.disk.condition().has_failed {
             self.met("torn writes");
@@ -221,7 +245,11 @@ impl World {
         }
         match member.life() {
             Life::Ended(why) => Err(format!("member {} ended by itself: {why}", member.number)),
-            Life::Starting | Life::Running => Ok(()),
+            Life::Stopped => {
+                member.kill(member.back_at);
+                Ok(())
+            }
+            Life::Starting | Life::Running | Life::Stopping => Ok(()),
         }
     }
 }

@@ -72,6 +72,7 @@ const TABLE: &[(&str, Load, &str)] = &[
 
     ("group/fences", Light, "milvus fences"),
     ("group/leases", Light, "milvus leases --number 2000"),
+    ("group/simulated", Heavy, "STACK_SEEDS=300 test stack::every_connected"),
     ("group/leader-killed", Light, "example failover kill 5"),
     ("group/leader-stopped", Light, "example failover stop 5"),
     ("group/leader-cut-off", Light, "example failover cut 5"),
