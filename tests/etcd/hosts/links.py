@@ -49,7 +49,7 @@ def batch(name: str, *lines: str, prefix: Iterable[str | Path] = ()) -> None:
     require(done.returncode == 0, f"`{name}` refused {lines}: {done.stderr}")
 
 
-def relay(device: int, delay_s: float, over: threading.Event) -> None:
+def relay(device: int, delay_s: float, mtu: int, over: threading.Event) -> None:
     """Hands each packet back to the kernel later. Many kernels lack netem, and a relay of TCP
     would acknowledge at once, and so hide the delay from the sender."""
     held = deque[tuple[float, bytes]]()
@@ -58,7 +58,8 @@ def relay(device: int, delay_s: float, over: threading.Event) -> None:
         if select.select([device], [], [], wait_s)[0]:
             held.append((time.monotonic() + delay_s, os.read(device, 1 << 16)))
         while held and held[0][0] <= time.monotonic():
-            os.write(device, held.popleft()[1])
+            if len(packet := held.popleft()[1]) <= mtu:
+                os.write(device, packet)
 
 
 class Network:
@@ -120,8 +121,11 @@ class Network:
             yield
 
     @contextmanager
-    def shaped(self, links: Iterable[Link], delay_s: float = 0, kbit: int = 0) -> Iterator[None]:
-        """The links share the rate. A cut takes precedence, and so does an earlier shape."""
+    def shaped(
+        self, links: Iterable[Link], delay_s: float = 0, kbit: int = 0, mtu: int = 1 << 16
+    ) -> Iterator[None]:
+        """The links share the rate, and drop packets above the MTU without telling the sender.
+        A cut takes precedence, and so does an earlier shape."""
         table, over = next(self.serial), threading.Event()
         name = f"relay{table}"
         with Path("/dev/net/tun").open("r+b", buffering=0) as device:
@@ -130,7 +134,7 @@ class Network:
             batch("ip", f"link set {name} up", f"route add default dev {name} table {table}")
             if kbit:
                 batch("tc", f"qdisc add dev {name} root tbf rate {kbit}kbit burst 16k latency 0.1s")
-            thread = threading.Thread(target=relay, args=(device.fileno(), delay_s, over))
+            thread = threading.Thread(target=relay, args=(device.fileno(), delay_s, mtu, over))
             thread.start()
             try:
                 with self.routed(links, f"priority {table + 10_000} table {table}"):

@@ -9,4 +9,6 @@ ROWS = (
     "thin-link",
     "thin-link-snapshot",
     "slow-disks",
+    "steady-slow-disks",
+    "small-packets",
 )

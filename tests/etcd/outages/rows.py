@@ -1,8 +1,8 @@
-"""The faults. Each gets a new group and its leader, and returns seconds; none is healed before."""
+"""The faults. Each gets a new group and its leader, and returns seconds."""
 
 import random
 import time
-from contextlib import closing
+from contextlib import closing, suppress
 
 from hosts.groups import HostedEtcd, HostedQuorate
 from hosts.links import between
@@ -114,3 +114,23 @@ def slow_disks(group: Store, leader: int) -> float:
     seconds = failover(group, leader, 40)
     require(seconds >= 2, "a vote and a put took less than two syncs")
     return seconds
+
+
+def steady_slow_disks(group: Store, leader: int) -> float:
+    """The slowest put. Whatever the leader does about waiting entries must not cost it syncs."""
+    for member in group.members:
+        group.disks[member].sync_s = 1.7
+    return max(put_at(group, leader) for _ in range(6))
+
+
+def small_packets(group: Store, leader: int) -> float:
+    """No member would do better than the leader. From the end of the fault until a put."""
+    before = term(group)
+    with group.network.shaped(between(group.numbers, group.numbers), mtu=1200):
+        with closing(Connection(group.endpoint(leader), 10)) as connection, suppress(Refused):
+            connection.call("Put", key=b"large", value=random.randbytes(3000))
+            require(False, "a large packet got through")
+        require((after := term(group)) == before, f"the term rose from {before} to {after}")
+    begin = time.monotonic()
+    with closing(Writer(group, [leader], "Put", key=b"probe")) as writer:
+        return wait_for("a write", 20, lambda: writer.first_after(begin)) - begin

@@ -37,6 +37,8 @@ TABLE = {
     "thin-link": Row(partial(rows.thin_link, False), times_etcd=1.25),
     "thin-link-snapshot": Row(partial(rows.thin_link, True), times_etcd=1.25, etcd_flags=SHORT_LOG),
     "slow-disks": Row(rows.slow_disks, times_etcd=1.25),
+    "steady-slow-disks": Row(rows.steady_slow_disks),
+    "small-packets": Row(rows.small_packets),
 }
 
 
