@@ -30,8 +30,9 @@ use crate::transport::piggyback::Askers;
 use crate::transport::wire::MESSAGE_MAX;
 use net::host;
 
-/// TCP and TLS take a round trip each.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(800);
+/// TCP and TLS take a round trip each. Below the deadline of a probe: if its caller has given up,
+/// a failure to connect is reported to the next call, which then does not try at all.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// On a thin link a ping waits behind all that the socket has yet to send.
 const BULK_PING_TIMEOUT: Duration = Duration::from_secs(8);
