@@ -123,6 +123,12 @@ impl Machine for Counter {
     }
 }
 
+/// Enough for several pieces on the wire. Made once: snapshots are written at a low priority.
+static NOISE: std::sync::LazyLock<Vec<u8>> = std::sync::LazyLock::new(|| {
+    let states = std::iter::successors(Some(1_u64), |state| Some(mix(*state, 3)));
+    states.skip(1).take(3_000_000).map(|state| state.to_le_bytes()[0]).collect()
+});
+
 impl SnapshotJob for Counter {
     fn write(self: Box<Self>, out: &mut dyn SectionWriter) -> Result<(), SnapshotError> {
         let numbers = [self.sum, self.count, self.witness];
@@ -133,15 +139,7 @@ impl SnapshotJob for Counter {
             return Err(SnapshotError::Io(std::io::ErrorKind::StorageFull.into()));
         }
         drop(self.view.gate.lock());
-        // Enough for several pieces on the wire.
-        let mut state = 1_u64;
-        let noise: Vec<u8> = (0..3_000_000)
-            .map(|_| {
-                state = mix(state, 3);
-                state.to_le_bytes()[0]
-            })
-            .collect();
-        out.section(2, &noise)
+        out.section(2, &NOISE)
     }
 
     fn digest(&self) -> [u8; 16] {

@@ -173,7 +173,7 @@ fn a_late_answer_to_an_append_confirms_no_read_that_began_after_it_was_sent() {
     group.block(leader, |it| async move {
         members.iter().for_each(|to| it.replica.peers.break_connection(to, Purpose::Control));
     });
-    let log = |member| &group.handle(member).replica.log;
+    let log = |member| group.handle(member).replica.log.clone();
     let index = log(leader).end().index + 1;
     for member in [first, late] {
         group.disk(member).set_sync_delay(Duration::from_secs(3_600));
