@@ -326,7 +326,9 @@ impl State {
         self.delivered += 1;
         (self.now, end).hash(&mut self.trace);
         if let Packet::Data(bytes) = &packet {
-            bytes.hash(&mut self.trace);
+            // The report of a stalled disk names its directory, which differs from run to run.
+            let named = bytes.windows(5).position(|it| it == b"/.tmp");
+            (bytes.len(), &bytes[..named.unwrap_or(bytes.len())]).hash(&mut self.trace);
         }
         let back = (end.0, !end.1);
         if way == Some(Way::Refused) {

@@ -170,7 +170,14 @@ impl Run<'_> {
         let running = (0..self.client.voters()).filter(|at| judge::runs(self.world, *at));
         let asked = join_all(running.map(|at| {
             let mut port = PlacementServiceClient::new(self.client.ports[at][1].clone());
-            async move { (at + 1, port.check_health(CheckHealthRequest::default()).await) }
+            async move {
+                let mut answer = port.check_health(CheckHealthRequest::default()).await;
+                // An idle connection may be from before that machine lost its power.
+                if answer.as_ref().is_err_and(|it| it.message() == "transport error") {
+                    answer = port.check_health(CheckHealthRequest::default()).await;
+                }
+                (at + 1, answer)
+            }
         }));
         let before = self.newest_entry();
         for (member, answer) in self.world.wait_for("health", asked)? {
