@@ -68,7 +68,7 @@ fn links(answers: &Answers, verdict: &mut Verdict) {
 }
 
 /// Whether any member's last probe of this one was answered.
-pub(super) fn is_reached(answers: &Answers, member: u64) -> bool {
+fn is_reached(answers: &Answers, member: u64) -> bool {
     answers.probed.links.values().flatten().any(|it| it.to == member && it.round_trip_us.is_some())
 }
 

@@ -115,13 +115,10 @@ fn absent(answers: &Answers, verdict: &mut Verdict) {
             None => format!("member {member} does not answer"),
         };
         let or_tls = if has_tls { ", or check its tls.ca and tls.cert" } else { "" };
-        let mut remedy = format!(
+        let remedy = format!(
             "start it{or_tls}; if it lost its data, run `quorate member replace {member}`; if it \
              moved, `quorate member update {member}=PEER,CLIENT`"
         );
-        if super::commits::is_reached(answers, member) {
-            remedy += "; but a member has just reached it, so run `quorate health --links` first";
-        }
         verdict.add(Reason::MemberAway, || (text, remedy));
     }
 }
