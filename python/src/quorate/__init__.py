@@ -1,0 +1,32 @@
+"""Build a database on the Quorate coordinator. The protocol's messages are in `quorate.v1`."""
+
+from ._client import Client
+from ._engine import Engine, Growing, Memory, Segment, ShardLeader, View
+from ._errors import ChannelLost, InvalidQuery, QuorateError, Unavailable
+from ._operator import NewSegment, Operator
+from ._query_node import QueryNode
+from ._router import Answer, Router
+from ._transport import Credentials
+from ._writer import OwnedChannel, Writer
+
+__all__ = [
+    "Answer",
+    "ChannelLost",
+    "Client",
+    "Credentials",
+    "Engine",
+    "Growing",
+    "InvalidQuery",
+    "Memory",
+    "NewSegment",
+    "Operator",
+    "OwnedChannel",
+    "QueryNode",
+    "QuorateError",
+    "Router",
+    "Segment",
+    "ShardLeader",
+    "Unavailable",
+    "View",
+    "Writer",
+]

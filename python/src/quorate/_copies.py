@@ -1,0 +1,95 @@
+"""What a query node has in memory: segments, and shards that it leads, with their views."""
+
+import asyncio
+import contextlib
+from collections import Counter
+from collections.abc import Callable, Iterator
+from typing import Generic
+
+from ._client import Client
+from ._engine import S, Segment, ShardLeader
+from ._errors import QuorateError
+from ._runtime import log, now
+from .v1.collection_pb2 import GetShardViewRequest, GetShardViewResponse
+
+# A replica, and the name of a channel or the id of a segment.
+Key = tuple[int, str | int]
+
+# The searches in one copy that must fail in a row, and for how long, before the node gives up.
+FAILURES_MAX, FAILING_SECONDS = 5, 2.0
+
+
+class Copy:
+    """It is released only when no thread searches in it."""
+
+    def __init__(self, release: Callable[[], None]) -> None:
+        self.release = release
+        self.searches: set[asyncio.Future[None]] = set()
+        self.cost = 0.0
+        self.failures = 0
+        self._failing_since = 0.0
+
+    def failed(self) -> bool:
+        """Counts a search that raised. True: the copy is broken."""
+        if not self.failures:
+            self._failing_since = now()
+        self.failures += 1
+        return self.failures >= FAILURES_MAX and now() - self._failing_since >= FAILING_SECONDS
+
+
+class Sealed(Copy, Generic[S]):
+    def __init__(self, segment: Segment, loaded: S, release: Callable[[S], None]) -> None:
+        super().__init__(lambda: release(loaded))
+        self.segment, self.loaded = segment, loaded
+        # Those of the group in which its id is known to stand for these rows.
+        self.generations: set[int] = set()
+
+
+class Shard(Copy, Generic[S]):
+    """`changed` is called when there is a newer view to acknowledge."""
+
+    def __init__(self, leader: ShardLeader[S], changed: Callable[[], None]) -> None:
+        super().__init__(leader.close)
+        self.leader = leader
+        self.view = GetShardViewResponse()
+        # No search uses a view before this revision.
+        self.known = 0
+        self._changed = changed
+        self._in_use: Counter[int] = Counter()
+        self._wanted = 0
+        self._is_behind = asyncio.Event()
+
+    def want(self, revision: int) -> None:
+        if revision > self.view.revision:
+            self._wanted = max(self._wanted, revision)
+            self._is_behind.set()
+
+    async def follow(self, client: Client, key: Key) -> None:
+        request = GetShardViewRequest(replica_id=key[0], channel=str(key[1]))
+        while await self._is_behind.wait():
+            request.read.min_revision = self._wanted
+            try:
+                self.view = await client.call(request, GetShardViewResponse)
+            except QuorateError as error:
+                log.warning("no view of %s: %s", request.channel, error)
+                await asyncio.sleep(0.5)
+                continue
+            if self.view.revision >= self._wanted:
+                self._is_behind.clear()
+            self._advance()
+
+    @contextlib.contextmanager
+    def searching(self) -> Iterator[GetShardViewResponse]:
+        view = self.view
+        self._in_use[view.revision] += 1
+        try:
+            yield view
+        finally:
+            self._in_use -= Counter([view.revision])
+            self._advance()
+
+    def _advance(self) -> None:
+        oldest = min(self._in_use, default=self.view.revision)
+        if oldest > self.known:
+            self.known = oldest
+            self._changed()

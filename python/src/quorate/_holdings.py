@@ -1,0 +1,297 @@
+"""A query node's duties: brings what it holds in line with its directives, and reports on it.
+
+Copies are compared by content, not by epoch. That one rule covers segments that were kept, reloads
+that were given up, and the lower epochs of a restored group.
+"""
+
+import asyncio
+import errno
+import functools
+import heapq
+import itertools
+import os
+from collections.abc import Callable
+from typing import Generic
+
+from ._acks import REPORT_ACKS_MAX, Acks
+from ._client import Client, generation_of
+from ._copies import Copy, Key, Sealed, Shard
+from ._engine import Engine, Memory, S, Segment
+from ._errors import shortened
+from ._runtime import Tasks, Threads, ends_within, log, now
+from ._session import Session
+from .v1 import node_pb2 as pb
+
+KEPT_MAX, FIGURES_MAX, FIGURE_MAX = 100_000, 10_000, 1 << 40
+FAILURES = (pb.ITEM_RESULT_FAILED, pb.ITEM_RESULT_EXHAUSTED, pb.ITEM_RESULT_MISSING)
+REFUSE_SECONDS = 30.0
+FIGURES_SECONDS = 2.0
+
+
+class Holdings(Generic[S]):
+    def __init__(
+        self,
+        client: Client,
+        session: Session,
+        engine: Engine[S],
+        *,
+        keep: bool,
+        report_loads: bool,
+        loads_max: int,
+        load_timeout: float,
+    ) -> None:
+        self.session, self.engine = session, engine
+        self.threads, self.tasks = Threads(), Tasks()
+        self.memory = Memory()
+        self.held: dict[Key, Sealed[S] | Shard[S]] = {}
+        # From an earlier session, by collection and segment; each with its replica of that time.
+        self.kept: dict[tuple[int, int], tuple[int, Sealed[S]]] = {}
+        self._client, self._keep, self._report_loads = client, keep, report_loads
+        self._turns, self._load_timeout = asyncio.Semaphore(loads_max), load_timeout
+        self._release_turns = asyncio.Semaphore(loads_max)
+        self._wanted: dict[Key, pb.ItemDirective] = {}
+        self._loading: dict[Key, tuple[Segment | None, asyncio.Task[None]]] = {}
+        self._releasing: dict[Key, asyncio.Task[None]] = {}
+        self._following: dict[Key, asyncio.Task[None]] = {}
+        self._acks: Acks[Key, pb.ItemAck] = Acks(session.hurry)
+        self._views_due: dict[Key, int] = {}
+        self._revision = 0
+        self._keep_until = self._refuse_until = self._figures_at = now()
+        self._refusal = ""
+
+    def give_up(self, why: str) -> None:
+        """The protocol has no word for a served segment that broke, so the session ends.
+
+        The next one refuses loads for a while, which gets the reason into `health`.
+        """
+        if now() >= self._refuse_until:
+            log.error("%s gives up all that it serves: %s", self.session.who.name, why)
+            self._refusal, self._refuse_until = why, now() + REFUSE_SECONDS
+            self.session.resign()
+
+    def introduce(self, register: pb.Register) -> None:
+        if not self._keep:
+            return
+        held = [(key[0], it) for key, it in self.held.items() if isinstance(it, Sealed)]
+        groups: dict[tuple[int, int], list[int]] = {}
+        for replica, it in [*held, *self.kept.values()][:KEPT_MAX]:
+            groups.setdefault((it.segment.collection_id, replica), []).append(it.segment.segment_id)
+        for (collection, replica), ids in groups.items():
+            register.kept.add(collection_id=collection, replica_id=replica, segment_ids=ids)
+
+    def connected(self, *, is_restored: bool) -> None:
+        # Time without a group does not count: nobody could ask for what is kept.
+        self._keep_until = now() + self.session.granted.keep_ms / 1000
+        if is_restored:
+            self._acks.clear()
+            self._views_due.clear()
+            return
+        shards = ((key, it) for key, it in self.held.items() if isinstance(it, Shard))
+        self._views_due = {key: it.known for key, it in shards if it.known}
+
+    def direct(self, directives: pb.Directives) -> None:
+        self._revision = directives.to_revision
+        put = {_key(it.key): it for it in directives.items}
+        gone = {_key(it) for it in directives.items_gone}
+        if directives.full:
+            gone = self._wanted.keys() - put.keys()
+        for key in gone:
+            self._wanted.pop(key, None)
+            self._acks.forget(key)
+        self._wanted |= put
+        for key in (*gone, *sorted(put, key=lambda key: put[key].low_priority)):
+            self._reconcile(key)
+        for notice in directives.views:
+            self._want_view((notice.replica_id, notice.channel), notice.revision)
+
+    def report(self, seq: int, report: pb.Report) -> None:
+        if now() >= self._keep_until:
+            self._release_kept()
+        report.item_acks.extend(self._acks.report(seq))
+        for ack in report.item_acks:
+            if isinstance(shard := self.held.get(_key(ack.key)), Shard):
+                ack.view_revision = shard.known
+        for key in list(itertools.islice(self._views_due, REPORT_ACKS_MAX)):
+            revision = self._views_due.pop(key)
+            report.view_acks.add(replica_id=key[0], channel=str(key[1]), revision=revision)
+        if self._views_due:
+            self.session.hurry()
+        report.memory_bytes, report.used_bytes = self.memory.total_bytes, self.memory.used_bytes
+        report.cpus = os.cpu_count() or 0
+        if self._report_loads and now() - self._figures_at >= FIGURES_SECONDS:
+            report.item_loads.CopyFrom(self._figures())
+
+    def renewed(self, message: pb.SessionResponse) -> None:
+        for it in message.renewed.items:
+            if it.verdict:
+                self._acks.settle(_key(it.key), message.seq)
+            else:  # it may not know enough to take over
+                self._want_view(_key(it.key), message.revision)
+
+    def is_idle(self) -> bool:
+        return not self._wanted
+
+    async def end(self, *, keep: bool) -> None:
+        for key, copy in list(self.held.items()):
+            if keep and isinstance(copy, Sealed):
+                name = (copy.segment.collection_id, copy.segment.segment_id)
+                if name not in self.kept:
+                    self.kept[name] = key[0], copy
+                    del self.held[key]
+        self.direct(pb.Directives(full=True))
+        if not keep:
+            self._release_kept()
+
+    def _reconcile(self, key: Key) -> None:
+        want = self._wanted.get(key)
+        if key in self._loading:
+            if want and not want.release and _content(want) == self._loading[key][0]:
+                return
+            self._loading.pop(key)[1].cancel()
+        if want and not want.release:
+            self._serve(key, want)
+        elif key in self.held:
+            self._drop(key)
+        elif want and key not in self._releasing:
+            self._answer(key, pb.ITEM_RESULT_RELEASED)
+
+    def _serve(self, key: Key, want: pb.ItemDirective) -> None:
+        content, name = _content(want), (want.collection_id, want.key.segment_id)
+        if key not in self.held and name in self.kept and self.kept[name][1].segment == content:
+            self.held[key] = self.kept.pop(name)[1]
+        copy, answered = self.held.get(key), self._acks.latest.get(key)
+        if isinstance(copy, Shard):
+            copy.want(self._revision)
+            if copy.known:
+                self._answer(key, pb.ITEM_RESULT_LOADED)
+        elif copy and copy.segment == content:
+            copy.generations.add(generation_of(self._revision))
+            self._answer(key, pb.ITEM_RESULT_LOADED)
+        elif answered and answered.epoch == want.epoch and answered.result in FAILURES:
+            pass  # the group says when to try again
+        elif now() < self._refuse_until:
+            self._answer(key, pb.ITEM_RESULT_FAILED, self._refusal)
+        else:
+            self._loading[key] = content, self.tasks.start(self._load(key, want))
+
+    async def _load(self, key: Key, want: pb.ItemDirective) -> None:
+        def load() -> Sealed[S] | Shard[S]:
+            if segment := _content(want):
+                return Sealed(segment, self.engine.load(segment), self.engine.release)
+            leader = self.engine.lead(want.collection_id, want.key.channel)
+            return Shard(leader, functools.partial(self._view_known, key))
+
+        try:
+            copy = await self._in_turn(load)
+        except Exception as error:
+            log.exception("cannot load %s", key[1])
+            del self._loading[key]
+            self._answer(key, _failure(error), f"{type(error).__name__}: {error}")
+            return
+        del self._loading[key]
+        if key in self.held:  # it was served during its reload
+            self._drop(key)
+        self.held[key] = copy
+        if isinstance(copy, Shard):
+            self._following[key] = self.tasks.start(copy.follow(self._client, key))
+        self._reconcile(key)
+
+    async def _in_turn(self, load: Callable[[], Sealed[S] | Shard[S]]) -> Sealed[S] | Shard[S]:
+        def discard(late: asyncio.Future[Sealed[S] | Shard[S]]) -> None:
+            if not late.exception():
+                self.tasks.start(self._release(late.result()))
+
+        async with self._turns:
+            loading = self.threads.start(load)
+            try:
+                if not await ends_within(loading, self._load_timeout):
+                    raise TimeoutError(f"the load hangs: no result in {self._load_timeout:g} s")
+            except BaseException:
+                loading.add_done_callback(discard)
+                raise
+            return loading.result()
+
+    def _drop(self, key: Key) -> None:
+        def released(task: asyncio.Task[None]) -> None:
+            if self._releasing.get(key) is task:
+                del self._releasing[key]
+                self._reconcile(key)
+
+        if key in self._following:
+            self._following.pop(key).cancel()
+            self._views_due.pop(key, None)
+        self._releasing[key] = self.tasks.start(self._release(self.held.pop(key)))
+        self._releasing[key].add_done_callback(released)
+
+    async def _release(self, copy: Copy) -> None:
+        """One that fails counts as done: what it leaves shows in the memory that is reported."""
+
+        async def release() -> None:
+            while copy.searches:
+                await asyncio.wait(copy.searches)
+            try:
+                async with self._release_turns:
+                    await asyncio.shield(self.threads.start(copy.release))
+            except Exception:
+                log.exception("a release failed")
+
+        if not await ends_within(self.tasks.start(release()), self._load_timeout):
+            log.error("a release hangs: no result in %g s", self._load_timeout)
+
+    def _release_kept(self) -> None:
+        while self.kept:
+            self.tasks.start(self._release(self.kept.popitem()[1][1]))
+
+    def _want_view(self, key: Key, revision: int) -> None:
+        if isinstance(shard := self.held.get(key), Shard):
+            shard.want(revision)
+
+    def _view_known(self, key: Key) -> None:
+        if isinstance(shard := self.held.get(key), Shard) and shard.known:
+            self._views_due[key] = shard.known
+            self._answer(key, pb.ITEM_RESULT_LOADED)
+            self.session.hurry()
+
+    def _answer(self, key: Key, result: pb.ItemResult, why: str = "") -> None:
+        want = self._wanted[key]
+        ack = pb.ItemAck(key=want.key, epoch=want.epoch, result=result, reason=shortened(why))
+        self._acks.give(key, ack)
+
+    def _figures(self) -> pb.ItemLoads:
+        seconds, self._figures_at = now() - self._figures_at, now()
+        figures = pb.ItemLoads()
+        for key, copy in heapq.nlargest(FIGURES_MAX, self.held.items(), lambda it: it[1].cost):
+            if load := round(min(copy.cost / seconds, FIGURE_MAX)):
+                figures.items.add(key=self._wanted[key].key, load=load)
+        for copy in self.held.values():
+            copy.cost = 0.0
+        return figures
+
+
+def _key(key: pb.ItemKey) -> Key:
+    return key.replica_id, key.channel or key.segment_id
+
+
+def _content(want: pb.ItemDirective) -> Segment | None:
+    if want.key.channel:
+        return None
+    return Segment(
+        collection_id=want.collection_id,
+        partition_id=want.partition_id,
+        segment_id=want.key.segment_id,
+        channel=want.channel,
+        rows=want.rows,
+        memory_bytes=want.bytes,
+        metadata=want.metadata,
+        level_zero=want.level_zero,
+        indexed=want.indexed,
+        field_ids=tuple(want.field_ids),
+    )
+
+
+def _failure(error: Exception) -> pb.ItemResult:
+    if isinstance(error, FileNotFoundError):
+        return pb.ITEM_RESULT_MISSING
+    if isinstance(error, MemoryError) or getattr(error, "errno", 0) in (errno.ENOSPC, errno.ENOMEM):
+        return pb.ITEM_RESULT_EXHAUSTED
+    return pb.ITEM_RESULT_FAILED
