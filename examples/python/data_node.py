@@ -27,6 +27,7 @@ class DataNode:
         self.options, self.coordinators = options, Coordinators(options.coordinators)
         self.seq, self.stopping, self.goodbye = 0, False, False
         self.assignments, self.old_claims = Assignments(), []
+        self.cluster_id, self.generation = "", 0  # only this group and its successors take it
         self.begin_anew()
 
     def begin_anew(self):
@@ -35,6 +36,8 @@ class DataNode:
         self.node: tuple[int, ...] = ()  # id and epoch, once it is registered
         self.fence_at, self.leader_term = 0.0, 0
         self.assignments.clear()
+        if not self.generation:
+            self.cluster_id = ""  # a group that was never restored may have been founded anew
 
     def may_commit(self):
         return time.monotonic() < self.fence_at
@@ -78,6 +81,8 @@ class DataNode:
                 address=self.options.name,
                 role=common_pb2.ROLE_DATA,
                 incarnation=self.incarnation,
+                cluster_id=self.cluster_id,
+                generation=self.generation,
                 running=self.assignments.runs(),
             ),
         )
@@ -140,6 +145,8 @@ class DataNode:
         self.leader_term = message.leader_term
         body, sent_at = message.WhichOneof("body"), self.sent.pop(message.seq, None)
         if body == "registered":
+            self.cluster_id = message.cluster_id
+            self.generation = max(self.generation, message.revision >> 48)
             self.take_registered(message.registered, sent_at)
         elif body == "heard" and message.heard.seq in self.sent:
             # Counted from the moment of sending: the coordinator may count from then on.
