@@ -48,6 +48,14 @@ pub(crate) enum Disk {
     Sound,
 }
 
+/// Whether these members include more than half of the voters.
+pub(crate) fn is_majority<'a>(
+    voters: impl ExactSizeIterator<Item = &'a u64>,
+    members: &[u64],
+) -> bool {
+    voters.len() / 2 < voters.filter(|voter| members.contains(voter)).count()
+}
+
 /// One set, or two while the members change.
 #[derive(Clone, Debug)]
 pub(crate) struct Voters(pub(crate) Vec<BTreeSet<u64>>);
@@ -58,9 +66,8 @@ impl Voters {
     }
 
     pub(crate) fn is_quorum(&self, members: impl IntoIterator<Item = u64>) -> bool {
-        let members: BTreeSet<u64> = members.into_iter().collect();
-        let is_majority = |set: &BTreeSet<u64>| set.intersection(&members).count() > set.len() / 2;
-        !self.0.is_empty() && self.0.iter().all(is_majority)
+        let members = Vec::from_iter(members);
+        !self.0.is_empty() && self.0.iter().all(|set| is_majority(set.iter(), &members))
     }
 
     /// The shortest time within which a quorum has answered.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use bytes::{Buf, BufMut, Bytes};
 use serde::{Deserialize, Serialize};
 
+use crate::election::facts::is_majority;
 use crate::member::Member;
 use crate::types::{Body, Entry, LogId, Membership, Payload, Vote, log_id, term_of, vote};
 
@@ -254,8 +255,7 @@ impl MembershipRecord {
 
     /// Whether these members are a majority of every set of voters.
     pub(crate) fn is_quorum(&self, members: &[u64]) -> bool {
-        let among = |set: &[u64]| set.iter().filter(|voter| members.contains(voter)).count();
-        self.voters.iter().all(|set| among(set) > set.len() / 2)
+        self.voters.iter().all(|set| is_majority(set.iter(), members))
     }
 
     pub(crate) fn membership(&self) -> Result<Membership, RecordError> {

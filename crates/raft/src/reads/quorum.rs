@@ -10,6 +10,7 @@ use proto::raft::v1::exchange_request::Question;
 use proto::raft::v1::exchange_response::Reply;
 use tokio::sync::oneshot;
 
+use crate::election::facts::is_majority;
 use crate::log::record::Ballot;
 use crate::replica::Replica;
 use crate::status::Leadership;
@@ -53,9 +54,8 @@ impl Claim {
 
     /// During a change of members, that takes a majority of the old voters and of the new.
     pub(super) fn is_quorum(&self, members: &[u64]) -> bool {
-        self.members.membership().get_joint_config().iter().all(|voters| {
-            voters.iter().filter(|voter| members.contains(voter)).count() > voters.len() / 2
-        })
+        let mut sets = self.members.membership().get_joint_config().iter();
+        sets.all(|set| is_majority(set.iter(), members))
     }
 
     /// Asks the other voters. None: too few can be asked this way, or follow.

@@ -141,8 +141,11 @@ pub(crate) async fn lift(replica: &Replica) -> Result<bool, UnfenceError> {
         return Ok(false);
     }
     let mut stored = replica.probes.round.lock().await;
-    if let Some(successor) = successor(replica, &probing::ask_all(replica).await) {
-        return Err(UnfenceError::SuccessorRuns(successor));
+    // Twice: a call can inherit the failure of an attempt to connect that began before it.
+    for _ in 0..2 {
+        if let Some(successor) = successor(replica, &probing::ask_all(replica).await) {
+            return Err(UnfenceError::SuccessorRuns(successor));
+        }
     }
     // If this is cut short, the next round writes the file again.
     *stored = None;
