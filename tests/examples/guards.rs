@@ -93,7 +93,11 @@ fn full(free_mib: u64) {
         keys.delete_range(DeleteRangeRequest { key, range_end, prev_kv: false }).await.unwrap();
     });
     let revision = metric(&group, 1, "key_revision").try_into().unwrap();
-    group.runtime.block_on(keys.compact(CompactionRequest { revision, physical: false })).unwrap();
+    let compaction = keys.compact(CompactionRequest { revision, physical: false });
+    // On low disks the leader compacts by itself, and may have been first.
+    if let Err(refusal) = group.runtime.block_on(compaction) {
+        assert!(refusal.message().contains("has been compacted"), "{refusal}");
+    }
     wait_for("puts to succeed again", || alarms(&group) == 0 && write(&group, 0).is_none());
     println!(
         "full after {} MiB of keys; puts go on {:.1?} after a delete",
