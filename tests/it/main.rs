@@ -49,6 +49,7 @@ mod query_api;
 mod query_bad_input;
 mod query_codes;
 mod query_codes_items;
+mod query_exits;
 mod query_node;
 mod query_scenarios;
 mod query_sessions;

@@ -140,3 +140,22 @@ async fn a_channel_that_its_leader_has_lost_is_assigned_again() {
     group.check().await;
     group.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_view_names_what_nobody_serves() {
+    let group = Group::start(1).await;
+    let mut query = Query::connect(&group).await;
+    query.collection(1, &[CHANNEL], &[11, 12, 13, 14]).await;
+    let (leader, other) =
+        (QueryNode::start(&group, "a").await, QueryNode::start(&group, "b").await);
+    query.load(1, 1).await.unwrap();
+    query.loaded(1).await;
+    leader.change(|behaviour| behaviour.idle = true);
+    let node = Some(v1::NodeRef { node_id: other.id, name: String::new() });
+    group.operator().revoke_node(v1::RevokeNodeRequest { node, write: None }).await.unwrap();
+    let view = view(&query).await;
+    assert_eq!(parts(&view).0, [11, 12, 13, 14]);
+    assert_eq!((view.routes.iter().filter(|it| it.node_id == 0).count(), view.missing), (2, 2));
+    assert_eq!((view.nodes[0].node_id, view.nodes[0].address.as_str()), (0, "0.0.0.0:0"));
+    group.end().await;
+}

@@ -293,6 +293,7 @@ pub fn node(state: &State, node: &Node) -> v1::Node {
         exhausted_until_ms: state.exhausted_until(node.node).map_or(0, |until| until.0),
         capacity_ignored: String::new(),
         overhead_bytes: state.overhead_bytes(node.node),
+        reported_used_bytes: state.usage(node.node).map_or(0, |usage| usage.used),
     }
 }
 

@@ -18,6 +18,7 @@ const TABLE: Table = &[
     ("quorate.v1.CollectionService", &[
         (READ, "ListCollections ListDatabases DescribeCollection ListSegments GetLoadProgress
             GetPartitionStates GetShardLeaders WatchShardLeaders GetShardView ListReplicas"),
+        (WORKER, "PublishSegments AllocateIds"),
         (OPERATE, "PutCatalog LoadCollection ReleaseCollection UpdateLoad SyncPartition
             RefreshTarget"),
     ]),
@@ -38,7 +39,7 @@ const TABLE: Table = &[
             GetMilvusSpace"),
     ]),
     ("quorate.v1.NodeService", &[
-        (READ, "ListNodes DescribeNode ForecastDrain"),
+        (READ, "ListNodes DescribeNode ForecastDrain CheckStop"),
         (WORKER, "Session"),
         (OPERATE, "DrainNode UndrainNode FreezeNode ThawNode RevokeNode"),
     ]),

@@ -205,6 +205,13 @@ pub fn rejection(rejection: &Rejection) -> Status {
 /// A rejection that also names the present owner, with the address that this state knows.
 pub fn rejection_in(state: &State, rejection: &Rejection) -> Status {
     let mut metadata = Vec::new();
+    if let Rejection::UnknownChannel { channel } = rejection
+        && state.shard_named(channel).is_some()
+    {
+        let more = "; it is in the catalogue, but gets a writer only once it is announced as a \
+                    data channel (`quorate channel watch`, WatchChannels)";
+        return with_more(&refused(rejection, metadata), more);
+    }
     if let Rejection::NotOwner { owner: Some(owner), .. } = rejection
         && let Some(node) = state.node(owner.node)
     {

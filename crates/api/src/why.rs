@@ -125,7 +125,14 @@ impl Asked<'_> {
             });
         };
         let because = self.because(&explained).await;
-        Ok(of_item(explained, because))
+        let mut answer = of_item(explained, because);
+        if let load @ 1.. = self.state.item_load(key) {
+            answer.lines.push(format!("its reported load is {load}"));
+        }
+        if let Some(node) = self.state.item(key).and_then(|item| item.place.serving()) {
+            answer.lines.extend(reports(&self.state, node));
+        }
+        Ok(answer)
     }
 
     /// The decision that placed the item, and what led to it.
@@ -256,6 +263,7 @@ impl Asked<'_> {
             unblocked_by: unblocked_by.to_owned(),
             lines: [format!("its items take {held} bytes, {beside} are used beside them")]
                 .into_iter()
+                .chain(reports(state, id))
                 .chain(self.door_lines(|_, on| on == id))
                 .chain(refusals(state, id))
                 .chain(self.left(|line| line.node == Some(id)))
@@ -277,6 +285,24 @@ impl Asked<'_> {
         let lines = report.iter().flat_map(|report| &report.waiting);
         lines.filter(|line| about(line)).map(ToString::to_string).collect()
     }
+}
+
+/// What a node has reported of itself, as far as it is recorded.
+fn reports(state: &State, node: NodeId) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some((usage, capacity)) = state.usage(node).zip(state.capacity(node)) {
+        let (used, at) = (usage.used, usage.at);
+        let percent = used.saturating_mul(100) / capacity.bytes.max(1);
+        lines.push(format!("{node} reported {used} bytes in use ({percent} %) at {at}"));
+    }
+    if let Some(bytes @ 1..) = state.trend(node).map(|trend| trend.retained) {
+        lines.push(format!("{bytes} bytes did not come free after releases; balancing omits them"));
+    }
+    if let all @ 1.. = state.total_load() {
+        let own = state.placed_loads().filter(|(on, _)| *on == node).map(|it| u128::from(it.1));
+        lines.push(format!("the reported load of {node} is {} of {all} in all", own.sum::<u128>()));
+    }
+    lines
 }
 
 /// The latest of the loads that have failed on a node, and are still to be done.
@@ -317,6 +343,9 @@ fn leads_to(event: &Event, placed: &PlacedItem, collection: CollectionId) -> boo
             *of == collection
         }
         (Cause::Balance, Event::Query(QueryEvent::NodeJoinedGroup { .. })) => true,
+        (Cause::GivenBack, Event::Query(QueryEvent::ItemsReserved { reservation, .. })) => {
+            reservation.items.contains(&placed.key)
+        }
         _ => false,
     }
 }

@@ -8,12 +8,13 @@ use coordinator::view::Views;
 use coordinator::{Core, NotLeading};
 use proto::v1;
 use state::Context;
-use state::command::{Command, Request, Retry};
+use state::command::{Command, OwnerClaim, Request, Retry};
 use state::epoch::Term;
 use state::event::Event;
 use state::ids::{RequestId, Text};
 use state::outcome::{Facts, Outcome};
 use state::overrides::event::BalanceEvent;
+use state::serving::command::QueryCommand;
 use tonic::Status;
 
 use super::issued::{self, Past};
@@ -98,9 +99,7 @@ impl Writes {
     ) -> Result<(Outcome, u64), Status> {
         let options = options.unwrap_or_default();
         let leader = self.leader_term().await?;
-        if let Command::CommitMeta { claim, .. } | Command::MarkDropped { claim: Some(claim), .. } =
-            &command
-        {
+        if let Some(claim) = claim_of(&command) {
             let allowed = self.core.gate.require_session(claim.node.node);
             allowed.map_err(|refusal| status::not_admitted(&refusal))?;
         }
@@ -146,6 +145,16 @@ impl Writes {
         let mut fork = (*view.state).clone();
         fork.apply(&Context { term, now: self.core.clock.stamp() }, request)
     }
+}
+
+fn claim_of(command: &Command) -> Option<&OwnerClaim> {
+    if let Command::CommitMeta { claim, .. } | Command::MarkDropped { claim: Some(claim), .. } =
+        command
+    {
+        return Some(claim);
+    }
+    let Command::Query(QueryCommand::Publish(publication)) = command else { return None };
+    Some(&publication.claim)
 }
 
 fn receipt(outcome: Outcome, index: u64, views: &Views) -> Result<v1::WriteReceipt, Status> {

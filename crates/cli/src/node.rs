@@ -1,5 +1,6 @@
 //! `node ...`: the worker nodes of the group.
 
+mod can_stop;
 mod ended;
 
 use clap::Subcommand;
@@ -31,6 +32,8 @@ pub(crate) enum Node {
         /// Node id, or name of the worker.
         node: String,
     },
+    /// Check that nodes can be stopped together without an outage; exit code 4 if not.
+    CanStop(can_stop::Arguments),
     /// Move everything off a node; it stays registered.
     Drain(drain::Arguments),
     /// Cancel a drain.
@@ -68,6 +71,7 @@ pub(crate) async fn run(command: Node, global: &Global, output: &Output) -> Resu
         Node::List { ended: true } => return ended::list(&operator, global, output).await,
         Node::List { ended: false } => return list(&operator, global, output).await,
         Node::Describe { node } => return describe(&operator, &node, global, output).await,
+        Node::CanStop(which) => return can_stop::run(&operator, which, global, output).await,
         Node::Drain(arguments) => return drain::run(&operator, arguments, global, output).await,
         Node::Undrain { node } => {
             let request = UndrainNodeRequest { node: Some(names.node(&node).await?), write: None };

@@ -78,6 +78,7 @@ pub(crate) struct Node {
     pub(crate) memory_bytes: u64,
     pub(crate) used_bytes: u64,
     pub(crate) overhead_bytes: u64,
+    pub(crate) reported_used_bytes: u64,
     pub(crate) capacity_ignored: String,
 }
 
@@ -162,6 +163,7 @@ impl From<proto::Node> for Node {
             memory_bytes: node.memory_bytes,
             used_bytes: node.used_bytes,
             overhead_bytes: node.overhead_bytes,
+            reported_used_bytes: node.reported_used_bytes,
             capacity_ignored: node.capacity_ignored,
         }
     }

@@ -8,6 +8,7 @@ pub mod clock;
 mod context;
 pub mod door;
 pub mod forward;
+pub mod greeting;
 pub mod history;
 pub mod leader;
 pub mod leases;

@@ -29,10 +29,13 @@ pub struct Channels(pub Arc<ApiContext>);
 pub fn find<'a>(state: &'a State, name: &ChannelName) -> Result<&'a Arc<Channel>, Status> {
     state.channel(name).ok_or_else(|| {
         let channel = name.clone();
-        status::rejection(&match state.dropped(name) {
-            Some(dropped) => Rejection::Dropped { channel, last_term: dropped.last_term },
-            None => Rejection::UnknownChannel { channel },
-        })
+        status::rejection_in(
+            state,
+            &match state.dropped(name) {
+                Some(dropped) => Rejection::Dropped { channel, last_term: dropped.last_term },
+                None => Rejection::UnknownChannel { channel },
+            },
+        )
     })
 }
 

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 
 use proto::v1;
 use state::State;
+use state::catalog::SegmentLevel;
 use state::ids::{ChannelName, CollectionId, NodeId, ReplicaId, Shard};
-use state::items::{Assignment, Item, ItemKey, ShardKey};
+use state::items::{ItemKey, ShardKey};
 use state::loads::replica::{Replica, ReplicaPhase};
 use state::loads::{Load, LoadStatus, Target};
 use tonic::Status;
@@ -15,6 +16,11 @@ use crate::status::query::{
     self, CHANNEL_NOT_AVAILABLE, CHANNEL_NOT_FOUND, COLLECTION_NOT_FULLY_LOADED,
     COLLECTION_NOT_LOADED, COLLECTION_ON_RECOVERING, REPLICA_NOT_FOUND,
 };
+
+/// Where a segment that nobody serves is routed. A worker that knows nothing of holes can look the
+/// node up and parse its address, but a search that goes there fails.
+const NOBODY: NodeId = NodeId(0);
+const NOWHERE: &str = "0.0.0.0:0";
 
 /// The load of a collection that readers may read.
 fn readable(state: &State, collection: CollectionId) -> Result<&Load, Status> {
@@ -107,6 +113,7 @@ pub fn view(
     let growing = state.growing_of(collection).filter(|(_, growing)| {
         growing.shard == shard && target.is_some_and(|target| target.has_growing(growing))
     });
+    let position = target.and_then(|target| state.position((collection, shard), target));
     Ok(v1::GetShardViewResponse {
         header: None,
         collection_id: collection.0,
@@ -114,6 +121,8 @@ pub fn view(
         target_version: target.map_or(0, |target| target.version.0),
         growing: growing.map(|(segment, _)| segment.0).collect(),
         nodes: nodes(state, &routes),
+        missing: routes.iter().map(|route| u64::from(route.node_id == NOBODY.0)).sum(),
+        position: position.unwrap_or_default().to_vec().into(),
         routes,
     })
 }
@@ -131,16 +140,21 @@ fn routes(
     (collection, shard): (CollectionId, Shard),
     target: Option<&Target>,
 ) -> Vec<v1::Route> {
-    let route = |(key, item): (&ItemKey, &Assignment)| {
-        let Item::Segment(segment) = key.item else { return None };
-        let found = state.segment(collection, segment).filter(|found| found.shard == shard)?;
+    let mut items = state.items_of(replica).peekable();
+    let segments = state.segments_of(collection).filter(|(_, found)| found.shard == shard);
+    let routes = segments.filter_map(|(segment, found)| {
+        let key = ItemKey::segment(replica, segment);
+        while items.next_if(|(other, _)| **other < key).is_some() {}
+        let on = items.next_if(|(other, _)| **other == key).and_then(|(_, it)| it.place.serving());
+        let is_searched = target.is_some_and(|target| target.has(found));
         Some(v1::Route {
             segment_id: segment.0,
-            node_id: item.place.serving()?.0,
-            next_only: !target.is_some_and(|target| target.has(found)),
+            node_id: on.or(is_searched.then_some(NOBODY))?.0,
+            next_only: !is_searched,
+            level_zero: found.level == SegmentLevel::L0,
         })
-    };
-    state.items_of(replica).filter_map(route).collect()
+    });
+    routes.collect()
 }
 
 /// The addresses of all nodes that are named there, by node.
@@ -148,7 +162,7 @@ fn nodes(state: &State, routes: &[v1::Route]) -> Vec<v1::RouteNode> {
     let ids: BTreeSet<u64> = routes.iter().map(|route| route.node_id).collect();
     let node = |node_id| {
         let node = state.live_id(NodeId(node_id));
-        let address = node.map(|node| node.registration.address.to_string()).unwrap_or_default();
+        let address = node.map_or(NOWHERE, |node| node.registration.address.as_str()).to_owned();
         v1::RouteNode { node_id, address }
     };
     ids.into_iter().map(node).collect()

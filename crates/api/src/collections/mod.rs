@@ -14,11 +14,16 @@ use prost::Message;
 use proto::v1;
 use proto::v1::collection_service_server::CollectionService;
 use state::State;
+use state::command::Command;
+use state::event::Event;
 use state::ids::{CollectionId, PartitionId, ReplicaId, Text};
 use state::limits;
 use state::loads::{Load, LoadRequest, LoadUpdate};
+use state::outcome::Outcome;
 use state::overrides::reason::Deed;
 use state::serving::command::QueryCommand;
+use state::serving::event::QueryEvent;
+use state::settings::Setting;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
@@ -195,6 +200,35 @@ impl CollectionService for Collections {
         Ok(Response::new(v1::PutCatalogResponse { receipt }))
     }
 
+    async fn publish_segments(
+        &self,
+        request: Request<v1::PublishSegmentsRequest>,
+    ) -> Result<Response<v1::PublishSegmentsResponse>, Status> {
+        let mut request = request.into_inner();
+        let write = request.write.take();
+        let command = QueryCommand::Publish(Box::new(catalog::publication(request)?));
+        let receipt = Some(self.0.writes.write(write, Command::Query(command)).await?);
+        Ok(Response::new(v1::PublishSegmentsResponse { receipt }))
+    }
+
+    async fn allocate_ids(
+        &self,
+        request: Request<v1::AllocateIdsRequest>,
+    ) -> Result<Response<v1::AllocateIdsResponse>, Status> {
+        let v1::AllocateIdsRequest { write, count } = request.into_inner();
+        let is_trial = write.as_ref().is_some_and(|write| write.validate_only);
+        let command = Command::Query(QueryCommand::AllocateIds { count });
+        let (receipt, outcome) = self.0.writes.write_judged(write, command).await?;
+        if let Outcome::Accepted(done) = outcome
+            && let Some(Event::Query(QueryEvent::IdsAllocated { first, .. })) =
+                done.record.events.first()
+        {
+            let first = if is_trial { 0 } else { *first };
+            return Ok(Response::new(v1::AllocateIdsResponse { receipt: Some(receipt), first }));
+        }
+        Err(status::internal("an allocation without ids"))
+    }
+
     async fn list_collections(
         &self,
         request: Request<v1::ListCollectionsRequest>,
@@ -353,7 +387,13 @@ impl CollectionService for Collections {
         let (target_version, shards) =
             leaders::of_collection(&view.state, id, request.with_unserviceable)?;
         let collection_id = id.0;
-        let answer = v1::GetShardLeadersResponse { header, collection_id, shards, target_version };
+        let answer = v1::GetShardLeadersResponse {
+            header,
+            collection_id,
+            shards,
+            target_version,
+            stale_read_ms: view.state.number(Setting::StaleReadMs),
+        };
         Ok(Response::new(answer))
     }
 

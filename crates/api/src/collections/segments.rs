@@ -140,6 +140,7 @@ impl Listing<'_> {
             copies: self.copies(id),
             since_revision: segment.since.0,
             until_revision: if segment.is_present() { 0 } else { segment.until.0 },
+            metadata: self.state.segment_metadata(self.id, id).to_vec().into(),
         }
     }
 
@@ -165,6 +166,7 @@ impl Listing<'_> {
             copies: replicas.filter(|_| served).filter_map(copy).collect(),
             since_revision: growing.since.0,
             until_revision: if growing.until == PRESENT { 0 } else { growing.until.0 },
+            ..v1::Segment::default()
         }
     }
 

@@ -3,11 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use prost::bytes::Bytes;
 use proto::v1;
 use proto::v1::catalog_change::Change as Wire;
+use state::catalog::publish::Publication;
 use state::catalog::{
-    CatalogChange, Collection, CollectionSpec, Database, Growing, GrowingSpec, IndexState, Segment,
-    SegmentLevel, SegmentSpec,
+    CatalogChange, Collection, CollectionSpec, Database, Growing, GrowingSpec, IndexState, Opaque,
+    Segment, SegmentLevel, SegmentSpec,
 };
 use state::ids::{CollectionId, GroupName, PartitionId, SegmentId, Text};
 use state::limits;
@@ -96,6 +98,42 @@ pub fn changes(given: Vec<v1::CatalogChange>) -> Result<Vec<CatalogChange>, Stat
         .collect()
 }
 
+/// What a writer publishes.
+pub fn publication(mut given: v1::PublishSegmentsRequest) -> Result<Publication, Status> {
+    let count = given.put.len() + given.grow.len() + given.remove.len();
+    at_most("segments", count, limits::CATALOG_SEGMENTS_MAX)?;
+    let channel = channel_name("channel", &given.channel)?;
+    let named = given.put.iter_mut().map(|it| &mut it.channel);
+    let named = named.chain(given.grow.iter_mut().map(|it| &mut it.channel));
+    named.filter(|name| name.is_empty()).for_each(|name| name.clone_from(&given.channel));
+    let (put, grow) = (given.put.iter().enumerate(), given.grow.iter().enumerate());
+    Ok(Publication {
+        channel,
+        claim: super::claim("claim", given.claim)?,
+        sequence: id("sequence", given.sequence)?,
+        position: Opaque(super::positions("position", &given.position)?),
+        put: put.map(|(at, it)| segment(&format!("put[{at}]"), it)).collect::<Result<_, _>>()?,
+        grow: grow.map(|(at, it)| growing(&format!("grow[{at}]"), it)).collect::<Result<_, _>>()?,
+        remove: given.remove.into_iter().map(SegmentId).collect(),
+        metadata: metadata("metadata", given.metadata)?,
+    })
+}
+
+/// Sorted, so that a retry is the same command whatever order its map had on the wire.
+fn metadata(
+    field: &str,
+    given: impl IntoIterator<Item = (u64, Bytes)>,
+) -> Result<Vec<(SegmentId, Opaque)>, Status> {
+    let mut all = Vec::new();
+    for (segment, bytes) in given {
+        at_most(&format!("{field}[{segment}].length"), bytes.len(), limits::METADATA_BYTES_MAX)?;
+        all.push((SegmentId(segment), Opaque(bytes.to_vec())));
+        at_most(field, all.len(), limits::CATALOG_SEGMENTS_MAX)?;
+    }
+    all.sort_unstable_by_key(|(segment, _)| *segment);
+    Ok(all)
+}
+
 fn segments_in(change: &v1::CatalogChange) -> usize {
     match &change.change {
         Some(Wire::Segments(change)) => change.put.len() + change.grow.len() + change.remove.len(),
@@ -129,8 +167,14 @@ fn change(field: &str, given: v1::CatalogChange) -> Result<CatalogChange, Status
             let collection = CollectionId(id(&format!("{field}.drop_collection"), given)?);
             Ok(CatalogChange::DropCollection { collection })
         }
+        Some(Wire::Metadata(given)) => {
+            let field = format!("{field}.metadata");
+            let collection =
+                CollectionId(id(&format!("{field}.collection_id"), given.collection_id)?);
+            Ok(CatalogChange::Metadata { collection, metadata: metadata(&field, given.metadata)? })
+        }
         None => {
-            let allowed = "database, collection, partition, drop_partition, segments and \
+            let allowed = "database, collection, partition, drop_partition, segments, metadata and \
                            drop_collection are allowed";
             Err(status::bad_field(&format!("{field}.change"), "none", allowed))
         }

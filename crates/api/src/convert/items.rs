@@ -1,14 +1,19 @@
 //! Items of query nodes on the wire: what they are told, and what they say of it. Names are found
 //! in the state; what names nothing there is of the past.
 
+use std::collections::BTreeMap;
+
 use proto::v1;
 use proto::v1::item_key::Item as Wire;
 use state::State;
 use state::catalog::{IndexState, SegmentLevel};
 use state::epoch::{AssignmentEpoch, Revision};
 use state::ids::{ChannelName, NodeId, ReplicaId, SegmentId, Shard, Text};
+use state::items::activity::ITEM_LOAD_MAX;
 use state::items::counts::Told;
+use state::items::reservation::KEPT_MAX;
 use state::items::{FailureKind, Item, ItemAck, ItemKey, ItemResult, ShardKey, ViewAck};
+use state::limits::ITEM_ACKS_MAX;
 use state::loads::replica::Priority;
 use tonic::Status;
 
@@ -90,7 +95,40 @@ pub fn directive(
         directive.level_zero = found.level == SegmentLevel::L0;
         directive.indexed = found.index == IndexState::Built;
     }
+    if let Some(collection) = collection.filter(|_| !told.release) {
+        directive.metadata = state.segment_metadata(collection, segment).to_vec().into();
+    }
     Some(directive)
+}
+
+/// The kept segments that are still needed. After a restore, the id of a replica can be that of
+/// another collection's. Those beyond the limit are loaded again: a refusal would cost them all.
+pub fn kept(state: &State, kept: &[v1::KeptSegments]) -> Vec<ItemKey> {
+    let is_known = |kept: &&v1::KeptSegments| {
+        state
+            .replica(ReplicaId(kept.replica_id))
+            .is_some_and(|it| it.collection.0 == kept.collection_id)
+    };
+    let keys = kept.iter().filter(is_known).flat_map(|kept| {
+        kept.segment_ids
+            .iter()
+            .map(|id| ItemKey::segment(ReplicaId(kept.replica_id), SegmentId(*id)))
+    });
+    keys.take(KEPT_MAX).filter(|key| state.needed(*key).any()).collect()
+}
+
+/// The loads of a report, or why they cannot be.
+pub fn loads(state: &State, given: &v1::ItemLoads) -> Result<BTreeMap<ItemKey, u64>, String> {
+    if given.items.len() > ITEM_ACKS_MAX {
+        return Err(format!("loads of {} items; {ITEM_ACKS_MAX} are allowed", given.items.len()));
+    }
+    if let Some(item) = given.items.iter().find(|item| item.load > ITEM_LOAD_MAX) {
+        return Err(format!("a load of {}; at most {ITEM_LOAD_MAX} is allowed", item.load));
+    }
+    let known = |item: &v1::ItemLoad| {
+        Some((item_key(state, "item_loads", item.key.as_ref()?, |_, _| None).ok()??, item.load))
+    };
+    Ok(given.items.iter().filter_map(known).collect())
 }
 
 /// An acknowledgement of an item; none: it names nothing here. `told` finds what this node was told

@@ -214,7 +214,7 @@ impl Pieces {
                 Line::Set(key, told) => {
                     let Some(told) = items::directive(state, node, key, told) else { continue };
                     bytes += key_bytes(told.key.as_ref()) + told.channel.len();
-                    bytes += 10 * told.field_ids.len();
+                    bytes += 10 * told.field_ids.len() + told.metadata.len();
                     piece.items.push(told);
                 }
                 Line::Gone(key) => {

@@ -2,8 +2,10 @@
 
 pub mod drains;
 pub mod item_outbox;
+pub mod load_window;
 pub mod outbox;
 pub mod session;
+mod stops;
 pub mod strays;
 
 use std::pin::Pin;
@@ -109,6 +111,13 @@ impl NodeService for Nodes {
         let serve = session::serve(Arc::clone(&self.0), request.into_inner(), out);
         net::host::spawn(coordinator::access::caller::carry(serve));
         Ok(Response::new(Box::pin(ReceiverStream::new(messages))))
+    }
+
+    async fn check_stop(
+        &self,
+        request: Request<v1::CheckStopRequest>,
+    ) -> Result<Response<v1::CheckStopResponse>, Status> {
+        stops::check(&self.0, request.into_inner()).await.map(Response::new)
     }
 
     async fn list_nodes(

@@ -3,7 +3,6 @@
 //! would miss.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use coordinator::leader::LeaderTerm;
@@ -15,26 +14,30 @@ use state::State;
 use state::channel::Phase;
 use state::command::{Command, NodeAck, Request};
 use state::epoch::Revision;
-use state::event::Event;
 use state::ids::Text;
-use state::node::{DownCause, NodeRef, NodeStatus, Role};
-use state::outcome::{AckOutcome, Facts, Outcome};
+use state::items::reservation::RETURN_MS;
+use state::node::{NodeRef, NodeStatus, Role};
+use state::outcome::{AckOutcome, Outcome};
+use state::settings::Setting;
 use state::{desired_digest, directives_for};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::timeout;
 use tonic::{Status, Streaming};
-use tracing::warn;
 
+use self::exits::Vigil;
 use self::hearing::{Heard, Hearing};
 use crate::limits;
 use crate::nodes::item_outbox::ItemOutbox;
+use crate::nodes::load_window::LoadWindow;
 use crate::nodes::outbox::Outbox;
 use crate::nodes::strays;
 use crate::{ApiContext, convert, status};
 
 mod belonging;
+mod exits;
 mod hearing;
 pub mod items;
+mod registration;
 mod rivals;
 
 /// The first message must come, and every message of ours must be taken, within this time.
@@ -50,6 +53,7 @@ pub async fn serve(api: Arc<ApiContext>, mut inbound: Streaming<v1::SessionReque
             let ended = session.run(&mut inbound, &notify).await;
             session.leader.dispatch.leave(session.node.node, &notify);
             session.accept_capacity();
+            session.vigil.await_exit(Arc::clone(&api), session.leader);
             ended
         }
         Err(status) => Err(status),
@@ -73,6 +77,8 @@ struct Session<'a> {
     /// The state from which directives were derived last.
     derived_at: Option<Revision>,
     items: ItemOutbox,
+    loads: LoadWindow,
+    vigil: Vigil,
     /// Told people that its figures cannot be.
     impossible_capacity_reports: bool,
     told: strays::Told,
@@ -94,13 +100,7 @@ impl<'a> Session<'a> {
         let role = registration.role;
         let actor = coordinator::access::caller::program(&format!("worker:{}", registration.name));
         rivals::check(api, &leader, &registration, &actor).await?;
-        let command = Command::RegisterSession(registration);
-        let request = Request { actor: actor.clone(), retry: None, command };
-        let done = api.core.proposer.record(vec![request]).await;
-        let done = done.map_err(|error| status::record(&error, "the registration"))?;
-        let outcome = done.outcomes.into_iter().next();
-        tell_replaced(api, outcome.as_ref());
-        let node = registered(outcome)?;
+        let node = registration::record(api, &actor, registration, &register.kept).await?;
         let view = api.core.views.now();
         let (outbox, told) = (Outbox::default(), strays::Told::default());
         let (items, impossible_capacity_reports) = (ItemOutbox::default(), false);
@@ -114,6 +114,8 @@ impl<'a> Session<'a> {
             was_routine: false,
             derived_at: None,
             items,
+            loads: LoadWindow::default(),
+            vigil: Vigil::new(node),
             impossible_capacity_reports,
             told,
             out,
@@ -138,6 +140,9 @@ impl<'a> Session<'a> {
             // A margin that was raised since must leave the node some time to work.
             margin_ms: state.policy().margin_ms.min(ttl_ms / 2),
             renew_every_ms: (ttl_ms / 4).max(1),
+            stale_read_ms: state.number(Setting::StaleReadMs),
+            keep_ms: RETURN_MS,
+            restart_wait_max_ms: state.restart_wait_max_ms(),
         };
         let answer = message(&session.leader, seq, &state, Down::Registered(registered));
         send(out, v1::SessionResponse { cluster_id, ..answer }).await?;
@@ -213,6 +218,7 @@ impl<'a> Session<'a> {
             return Ok(false);
         }
         if self.role == Role::Query {
+            self.vigil.greet(&state);
             self.push_items(&state).await?;
             return Ok(true);
         }
@@ -238,7 +244,8 @@ impl<'a> Session<'a> {
             }
             Some(Up::Goodbye(goodbye)) => {
                 self.must_be_mine(goodbye.node_id, goodbye.node_epoch)?;
-                self.submit(vec![Command::Revoke { node: self.node }]).await?;
+                let end = registration::end(&self.api.core.views.now().state, self.node, &goodbye);
+                self.submit(vec![end]).await?;
                 Ok(())
             }
             Some(Up::Register(_)) => {
@@ -287,7 +294,12 @@ impl<'a> Session<'a> {
         let renewed = renewed.await.is_ok();
         let state = self.api.core.views.now().state;
         if renewed && state.live(self.node).is_some() {
-            let renewed = v1::Renewed { acks: verdicts, items };
+            let renewed = v1::Renewed {
+                acks: verdicts,
+                items,
+                stale_read_ms: state.number(Setting::StaleReadMs),
+                restart_wait_max_ms: state.restart_wait_max_ms(),
+            };
             self.send(seq, &state, Down::Renewed(renewed)).await?;
         }
         self.stop_strays(&report.running).await
@@ -406,38 +418,6 @@ async fn send(out: &Sender, message: v1::SessionResponse) -> Result<(), Status> 
     match timeout(PATIENCE, out.send(Ok(message))).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(_)) | Err(_) => Err(Status::cancelled("the worker does not read its stream")),
-    }
-}
-
-/// Two processes under one name take the session from each other, and all its channels with it.
-/// One restart looks the same: what tells them apart is that it goes on.
-fn tell_replaced(api: &ApiContext, outcome: Option<&Outcome>) {
-    let Some(Outcome::Accepted(receipt)) = outcome else { return };
-    for event in &receipt.record.events {
-        if let Event::NodeWentDown { node, cause: DownCause::Replaced } = event {
-            api.replaced.fetch_add(1, Ordering::Relaxed);
-            let by = &receipt.record.caused_by;
-            warn!(%node, %by, "a session ended: its name or address was registered again");
-        }
-    }
-}
-
-fn registered(outcome: Option<Outcome>) -> Result<NodeRef, Status> {
-    match outcome {
-        Some(Outcome::Accepted(receipt)) => receipt
-            .record
-            .events
-            .iter()
-            .find_map(|event| match event {
-                Event::NodeCameUp { node, .. } => Some(*node),
-                _ => None,
-            })
-            .ok_or_else(|| status::internal("a registration without a session")),
-        Some(Outcome::NoChange(Facts::Session(node))) => Ok(node),
-        Some(Outcome::Rejected(rejection)) => Err(status::rejection(&rejection)),
-        Some(Outcome::NoChange(_)) | None => {
-            Err(status::internal("a registration without outcome"))
-        }
     }
 }
 

@@ -105,6 +105,7 @@ const fn code(rejection: &QueryRejection) -> Code {
         | QueryRejection::SegmentNotFound { .. }
         | QueryRejection::NodeNotFound { .. }
         | QueryRejection::PlanGone { .. } => Code::NotFound,
+        QueryRejection::OutOfSequence { .. } => Code::Aborted,
         QueryRejection::GroupExists { .. } => Code::AlreadyExists,
         QueryRejection::GroupLimit { .. }
         | QueryRejection::StreamingNodesNotEnough { .. }

@@ -17,7 +17,7 @@ use crate::samples::{basis, load, loading, node, query};
 use api::nodes::item_outbox::ItemOutbox;
 use api::nodes::session::items::settled;
 
-fn assign(state: &mut State, to: NodeRef, keys: &[ItemKey]) {
+pub(crate) fn assign(state: &mut State, to: NodeRef, keys: &[ItemKey]) {
     let chosen = |key: &ItemKey| ItemMove {
         key: *key,
         guard: state.item_epoch(*key),
@@ -29,18 +29,18 @@ fn assign(state: &mut State, to: NodeRef, keys: &[ItemKey]) {
     query(state, QueryCommand::Place(ItemDecision { basis, moves }));
 }
 
-fn ack(state: &State, key: ItemKey, result: ItemResult) -> ItemAck {
+pub(crate) fn ack(state: &State, key: ItemKey, result: ItemResult) -> ItemAck {
     ItemAck { key, epoch: state.item_epoch(key), result }
 }
 
-fn report(state: &mut State, node: NodeRef, acks: Vec<ItemAck>, views: Vec<ViewAck>) {
+pub(crate) fn report(state: &mut State, node: NodeRef, acks: Vec<ItemAck>, views: Vec<ViewAck>) {
     query(state, QueryCommand::Report { node, acks, views });
 }
 
 const CHANNEL: ItemKey = ItemKey::channel(ReplicaId(1), Shard(0));
 const SHARD: ShardKey = ShardKey { replica: ReplicaId(1), shard: Shard(0) };
 
-fn segment(id: u64) -> ItemKey {
+pub(crate) fn segment(id: u64) -> ItemKey {
     ItemKey::segment(ReplicaId(1), SegmentId(id))
 }
 
@@ -49,7 +49,7 @@ fn sent(outbox: &mut ItemOutbox, state: &State, node: NodeRef) -> Vec<v1::Direct
     std::iter::from_fn(|| pieces.next(state, node.node)).collect()
 }
 
-fn loaded() -> ItemResult {
+pub(crate) fn loaded() -> ItemResult {
     ItemResult::Loaded { view: Revision(0) }
 }
 

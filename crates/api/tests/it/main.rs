@@ -4,6 +4,7 @@
 mod admission;
 mod cleaners;
 mod item_outbox;
+mod load_window;
 mod outbox;
 mod pages;
 mod pauses;

@@ -22,6 +22,8 @@ use crate::limits;
 #[derive(Debug, Default)]
 pub struct Dispatch {
     waiting: Mutex<BTreeMap<NodeId, Arc<Notify>>>,
+    /// Live nodes whose last stream here has ended.
+    hung_up: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Dispatch {
@@ -31,6 +33,7 @@ impl Dispatch {
     pub fn join(&self, node: NodeId) -> Arc<Notify> {
         let notify = Arc::new(Notify::new());
         self.waiting.lock().insert(node, Arc::clone(&notify));
+        self.hung_up.lock().remove(&node);
         notify
     }
 
@@ -39,6 +42,7 @@ impl Dispatch {
         let mut waiting = self.waiting.lock();
         if waiting.get(&node).is_some_and(|held| Arc::ptr_eq(held, notify)) {
             waiting.remove(&node);
+            self.hung_up.lock().insert(node);
         }
     }
 
@@ -46,6 +50,12 @@ impl Dispatch {
     #[must_use]
     pub fn is_open(&self, node: NodeId) -> bool {
         self.waiting.lock().contains_key(&node)
+    }
+
+    /// Whether this node had a stream and has none. Those of Milvus never have one.
+    #[must_use]
+    pub fn has_hung_up(&self, node: NodeId) -> bool {
+        self.hung_up.lock().contains(&node)
     }
 
     /// Streams that are open.
@@ -194,6 +204,7 @@ pub async fn run(parts: Parts, leader: Arc<LeaderTerm>) {
             return;
         }
         let state = views.state();
+        leader.dispatch.hung_up.lock().retain(|node| state.live_id(*node).is_some());
         while seen < state.revision() {
             match parts.history.after(seen, limits::DUTIES_BATCH_MAX) {
                 After::Records(records) => {

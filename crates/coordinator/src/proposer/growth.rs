@@ -76,11 +76,15 @@ fn of_query(command: &QueryCommand) -> bool {
         QueryCommand::PutCatalog { changes } => changes.iter().any(|change| match change {
             CatalogChange::Database { .. }
             | CatalogChange::Collection(_)
+            | CatalogChange::Metadata { .. }
             | CatalogChange::Partition { .. } => true,
             CatalogChange::Segments { put, grow, .. } => !(put.is_empty() && grow.is_empty()),
             CatalogChange::DropPartition { .. } | CatalogChange::DropCollection { .. } => false,
         }),
-        QueryCommand::Load(_) | QueryCommand::CreateGroup { .. } => true,
+        QueryCommand::Publish(_)
+        | QueryCommand::AllocateIds { .. }
+        | QueryCommand::Load(_)
+        | QueryCommand::CreateGroup { .. } => true,
         QueryCommand::RequestRefresh { .. }
         | QueryCommand::ExcludePartitions { .. }
         | QueryCommand::UpdateGroups { .. }
@@ -95,6 +99,9 @@ fn of_query(command: &QueryCommand) -> bool {
         | QueryCommand::Place(_)
         | QueryCommand::Report { .. }
         | QueryCommand::Capacity { .. }
+        | QueryCommand::Restart { .. }
+        | QueryCommand::Reclaim { .. }
+        | QueryCommand::ItemLoads { .. }
         | QueryCommand::Timeout(_)
         | QueryCommand::SetSwitch { .. } => false,
     }

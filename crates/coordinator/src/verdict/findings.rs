@@ -92,7 +92,9 @@ reasons! {
     ClockSkew "clock_skew" Warning,
     Learner "learner" Warning,
     TwoVoters "two_voters" Warning,
+    WorkerRestarting "worker_restarting" Warning,
     ReplicaIncomplete "replica_incomplete" Warning,
+    ReplicasShareZone "replicas_share_zone" Warning,
     LoadFailing "load_failing" Warning,
     MilvusHandover "milvus_handover" Warning,
     CatalogueStale "catalogue_stale" Warning,
@@ -109,6 +111,7 @@ reasons! {
     CallerTurnedAway "caller_turned_away" Note,
     MilvusNeedsConsent "milvus_needs_consent" Note,
     MilvusBeganEmpty "milvus_began_empty" Note,
+    MilvusSettingIgnored "milvus_setting_ignored" Note,
     MilvusAbsent "milvus_absent" Note,
     MilvusUnencrypted "milvus_unencrypted" Note,
 }

@@ -1,12 +1,15 @@
 //! Findings about workers and what they serve. Every scrape comes here: it may visit loads,
 //! replicas and nodes, but never segments, items or data channels.
 
+use std::collections::BTreeMap;
+
 use state::State;
 use state::epoch::Timestamp;
 use state::ids::NodeId;
 use state::loads::Load;
 use state::loads::replica::{Replica, ReplicaPhase};
 use state::node::{NodeStatus, Registration, Role};
+use state::settings::Setting;
 
 use super::findings::{Reason, Verdict};
 use crate::history::ended::{CONTEST_OVER_MS, EndedSessions};
@@ -18,12 +21,18 @@ const DEAD_TOLD_MS: u64 = 3_600_000;
 pub(crate) fn loads(state: &State, now: Timestamp, verdict: &mut Verdict) {
     for load in state.loads() {
         collection(state, load, now, verdict);
+        zones(state, load, verdict);
     }
 }
 
 pub(crate) fn judge(state: &State, ended: &EndedSessions, now: Timestamp, verdict: &mut Verdict) {
     unwatched(state, verdict);
     silent(state, verdict);
+    for (name, reservation) in state.restarting() {
+        let text =
+            format!("worker {name} is restarting; its items wait until {}", reservation.until);
+        verdict.add(Reason::WorkerRestarting, || (text, "start it again under the same name"));
+    }
     for Registration { name, address, .. } in ended.contested(now) {
         let text =
             format!("worker {name} at {address} keeps losing its session to another process");
@@ -44,7 +53,7 @@ pub(crate) fn judge(state: &State, ended: &EndedSessions, now: Timestamp, verdic
 
 fn collection(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict) {
     let id = load.collection;
-    let named = || format!("{id} {:?}", state.collection(id).map_or("", |it| it.name.as_str()));
+    let named = || name_of(state, load);
     // The cause is not looked for here: that visits segments.
     let explain =
         || format!("`quorate explain collection {}` names the cause and its remedy", id.0);
@@ -86,6 +95,35 @@ fn collection(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict)
             });
         }
     }
+}
+
+fn name_of(state: &State, load: &Load) -> String {
+    let id = load.collection;
+    format!("{id} {:?}", state.collection(id).map_or("", |it| it.name.as_str()))
+}
+
+/// Goes by where the copies are, not by where they are meant to be.
+fn zones(state: &State, load: &Load, verdict: &mut Verdict) {
+    let label = state.setting(Setting::ZoneLabel);
+    if label.is_empty() || load.replica_number < 2 {
+        return;
+    }
+    let mut users = BTreeMap::new();
+    let ids = state.staying_replicas(load.collection).map(|replica| replica.replica);
+    let mut copies = ids.flat_map(|id| state.holders(id).map(move |node| (id, node)));
+    let problem = copies.find_map(|(id, node)| match state.zone_of(node) {
+        "" => Some(format!("{} has no label {label}", state.node(node)?.registration.name)),
+        zone => {
+            let other = users.insert(zone, id).filter(|other| *other != id)?;
+            Some(format!("{other} and {id} both use {label}={zone}"))
+        }
+    });
+    let Some(problem) = problem else { return };
+    verdict.add(Reason::ReplicasShareZone, || {
+        let remedy = "label all query nodes, and give each replica a zone in its resource group \
+            with a quarter more memory than it needs; the copies then move by themselves";
+        (format!("the replicas of {} are not kept apart: {problem}", name_of(state, load)), remedy)
+    });
 }
 
 /// Every new replica is without a node for a moment. It stays so only if its group has too few.

@@ -22,7 +22,7 @@ use super::even_out::may_go;
 use super::nodes::Nodes;
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
 use super::urgent::Urgent;
-use super::{balancers, even_out, pins};
+use super::{balancers, even_out, pins, reported};
 use crate::view::View;
 
 /// What balance may do now.
@@ -45,6 +45,12 @@ pub(super) fn balance(
     }
     let urgent = Urgent::of(view.state, report);
     urgent.tell(report);
+    for node in view.state.nodes().map(|node| node.node) {
+        if let Some(why) = reported::unsettled(view.state, node, view.time()) {
+            let waiting = QueryWaiting::new(QueryStage::Balance, why);
+            report.waits(QueryWaiting { node: Some(node), ..waiting });
+        }
+    }
     let room = Room { moves_max, urgent: &urgent };
     match balancers::named(view, view.state.balancer()) {
         Some(balancer) => follow(view, nodes, &*balancer, room, report),
@@ -126,6 +132,9 @@ fn follow(
         if left == 0 {
             break;
         }
+    }
+    if let Some(until) = balancer.rests_until() {
+        report.waits(QueryWaiting::new(QueryStage::Balance, QueryWhy::Rests { until }));
     }
     moves
 }

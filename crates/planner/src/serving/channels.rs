@@ -34,7 +34,7 @@ pub(super) fn channels(
         let Some(collection) = state.collection(replica.collection) else { continue };
         for (shard, _) in (0_u16..).map(Shard).zip(&collection.channels) {
             let key = ItemKey::channel(id, shard);
-            if state.item(key).is_some() || !state.needed(key).any() {
+            if state.item(key).is_some() || !state.needed(key).any() || nodes.is_given(key) {
                 continue;
             }
             if moves.len() >= moves_max {
@@ -48,12 +48,7 @@ pub(super) fn channels(
                     action: ItemAction::Assign { to },
                     cause: Cause::Unassigned,
                 }),
-                Err(why) => report.waits(QueryWaiting {
-                    collection: Some(replica.collection),
-                    replica: Some(id),
-                    item: Some(key.item),
-                    ..QueryWaiting::new(QueryStage::Channels, why)
-                }),
+                Err(why) => report.waits(QueryWaiting::of(QueryStage::Channels, replica, key, why)),
             }
         }
     }

@@ -1,6 +1,6 @@
 //! The balancer of our own: of all items on the fullest nodes the one whose move lowers the
 //! potential of its group most, again and again. The potential depends on what is where
-//! and on what nodes can hold (see `settled`), never on what they report to use.
+//! and on what nodes can hold (see `settled`); on their reports only by a setting.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -19,8 +19,9 @@ use state::settings::Setting;
 
 use super::balance::{Room, rests_until};
 use super::nodes::Nodes;
-use super::potential::{Load, Scale, Side, Spread, Weights};
+use super::potential::{Aspect, Load, Scale, Side, Spread, Weights};
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
+use super::reported;
 use super::settled::{self, Settled, load_of};
 use crate::view::View;
 
@@ -28,6 +29,8 @@ use crate::view::View;
 const ENDS: usize = 4;
 /// Best moves that are tried before the ends have nothing to offer.
 const TRIES: usize = 16;
+/// A node with more than this of its share of reported load gets nothing.
+const BUSY: u128 = Scale::FULL * 5 / 4;
 
 pub(super) fn even_out(
     view: &View<'_>,
@@ -37,7 +40,7 @@ pub(super) fn even_out(
 ) -> Vec<ItemMove> {
     let state = view.state;
     let Room { moves_max, urgent } = room;
-    let mut settled = Settled::new(state);
+    let mut settled = starting_point(state);
     let mut moves = Vec::new();
     for (group, _) in state.groups() {
         let members = settled_members(view, &group, report);
@@ -49,19 +52,29 @@ pub(super) fn even_out(
             .iter()
             .filter_map(|replica| state.replica(*replica))
             .collect();
-        let streamed = state.flag(Setting::Streaming);
-        for channels in [true, false] {
+        let unconfirmed = reported::unconfirmed_until(state, &group).filter(|it| view.time() < *it);
+        if let Some(until) = unconfirmed {
+            report.waits(QueryWaiting::new(QueryStage::Balance, QueryWhy::Rests { until }));
+        }
+        for aspect in [Aspect::Channels, Aspect::Activity, Aspect::Size] {
             let room = moves_max.saturating_sub(moves.len());
-            if (channels && (streamed || !state.flag(Setting::AutoBalanceChannel))) || room == 0 {
+            let is_on = match aspect {
+                Aspect::Channels => {
+                    !state.flag(Setting::Streaming) && state.flag(Setting::AutoBalanceChannel)
+                }
+                Aspect::Activity => state.flag(Setting::BalanceByReports) && state.total_load() > 0,
+                Aspect::Size => unconfirmed.is_none(),
+            };
+            if !is_on || room == 0 {
                 continue;
             }
-            let mut arena = Arena::new(view, &mut settled, &members, channels);
+            let mut arena = Arena::new(view, &mut settled, &members, aspect);
             let chosen = arena.run(nodes, &replicas, room);
             arena.tell(report);
-            let channels_move = channels && !chosen.is_empty();
+            let has_moved = !chosen.is_empty();
             moves.extend(chosen);
             // A channel and the segments of its shard do not move at the same time.
-            if channels_move {
+            if has_moved {
                 break;
             }
         }
@@ -69,11 +82,26 @@ pub(super) fn even_out(
     moves
 }
 
-/// The nodes of a group without those of which it is not clear what they can hold.
+fn starting_point(state: &State) -> Settled<'_> {
+    if state.flag(Setting::BalanceByReports) {
+        Settled::with_reports(state)
+    } else {
+        Settled::new(state)
+    }
+}
+
+/// An item with its reported load, if that counts.
+fn weighed(state: &State, key: ItemKey) -> Load {
+    let load = if state.flag(Setting::BalanceByReports) { state.item_load(key) } else { 0 };
+    load_of(state, key).plus(Load::activity(load))
+}
+
+/// The nodes of a group without those of which it is not clear what they can hold, or use.
 fn settled_members(view: &View<'_>, group: &GroupName, report: &mut QueryReport) -> Vec<NodeId> {
     let mut members = Vec::new();
     for node in view.state.accepted_in(group) {
         match settled::unsettled_until(view.state, node, view.time()) {
+            None if reported::unsettled(view.state, node, view.time()).is_some() => {}
             None => members.push(node),
             Some(until) => {
                 let why = QueryWhy::Resized { until };
@@ -94,6 +122,7 @@ pub(super) fn weights(state: &State) -> Weights {
             weight(Setting::BalanceWeightRows),
             weight(Setting::BalanceWeightSegments),
             weight(Setting::BalanceWeightChannels),
+            weight(Setting::BalanceWeightLoad),
         ],
         collection: weight(Setting::BalanceWeightCollection),
         tolerance_permille: weight(Setting::BalanceTolerancePermille),
@@ -125,7 +154,7 @@ struct Arena<'v, 's> {
     settled: &'s mut Settled<'v>,
     scale: Scale,
     sides: Vec<Side>,
-    channels: bool,
+    aspect: Aspect,
     given: BTreeMap<NodeId, u64>,
     given_max: u64,
     peak_percent: u64,
@@ -142,7 +171,7 @@ impl<'v, 's> Arena<'v, 's> {
         view: &'v View<'v>,
         settled: &'s mut Settled<'v>,
         members: &[NodeId],
-        channels: bool,
+        aspect: Aspect,
     ) -> Self {
         let state = view.state;
         let scale = Scale::new(weights(state), members.iter().map(|node| settled.load(*node)));
@@ -161,7 +190,7 @@ impl<'v, 's> Arena<'v, 's> {
             view,
             scale,
             settled,
-            channels,
+            aspect,
             given: BTreeMap::new(),
             given_max: state.number(Setting::BalanceNodeLoadsMax),
             peak_percent: state.number(Setting::BalanceLoadPeakPercent),
@@ -215,12 +244,14 @@ impl<'v, 's> Arena<'v, 's> {
     }
 
     fn full(&self, side: &Side) -> u128 {
-        self.scale.fullness(side, self.channels)
+        self.scale.fullness(side, self.aspect)
     }
 
     /// Whether balance may let this node load one more item.
     fn may_get(&self, at: usize) -> bool {
-        let Some(node) = self.sides.get(at).map(|side| side.node) else { return false };
+        // A node that overstates its load would otherwise get items, and give them up, for ever.
+        let is_calm = |side: &&Side| self.scale.fullness(side, Aspect::Activity) <= BUSY;
+        let Some(node) = self.sides.get(at).filter(is_calm).map(|it| it.node) else { return false };
         let loading = self.view.state.node_items(node).map_or(0, |items| u64::from(items.loading));
         let given = self.given.get(&node).copied().unwrap_or_default();
         loading.saturating_add(given) < self.given_max
@@ -277,7 +308,12 @@ impl<'v, 's> Arena<'v, 's> {
                     let Some(spread) = last.and_then(|(_, gain)| gain) else { continue };
                     let gain = self.scale.gain(item.load, &giving, &side).saturating_add(spread);
                     let net = gain.saturating_sub(self.scale.price(item.load));
-                    if net < 0 {
+                    let Load([.., load]) = item.load;
+                    let relieves = || {
+                        self.scale.gain(Load::activity(load), &giving, &side)
+                            >= self.scale.price(Load::activity(load))
+                    };
+                    if net < 0 || (self.aspect == Aspect::Activity && !relieves()) {
                         continue;
                     }
                     let after = Side { load: side.load.plus(item.load), ..side };
@@ -354,7 +390,9 @@ impl<'v, 's> Arena<'v, 's> {
         let state = self.view.state;
         let mut movable = Vec::new();
         for (key, told) in state.node_items(node).into_iter().flat_map(|items| &items.items) {
-            if told.release || matches!(key.item, Item::Channel(_)) != self.channels {
+            if told.release
+                || matches!(key.item, Item::Channel(_)) != (self.aspect == Aspect::Channels)
+            {
                 continue;
             }
             let Some(item) = state.item(*key) else { continue };
@@ -366,7 +404,7 @@ impl<'v, 's> Arena<'v, 's> {
                 self.rests = self.rests.into_iter().chain([until]).min();
                 continue;
             }
-            movable.push(Movable { key: *key, guard: item.epoch, load: load_of(state, *key) });
+            movable.push(Movable { key: *key, guard: item.epoch, load: weighed(state, *key) });
         }
         self.movable.insert(node, movable.clone());
         movable
@@ -398,13 +436,13 @@ pub(super) struct Standing {
 pub(super) fn stand(view: &View<'_>, replica: &Replica, key: ItemKey) -> Vec<Standing> {
     let state = view.state;
     let members: Vec<NodeId> = state.nodes_in(&replica.group).into_iter().collect();
-    let mut settled = Settled::new(state);
-    let channels = matches!(key.item, Item::Channel(_));
-    let mut arena = Arena::new(view, &mut settled, &members, channels);
+    let mut settled = starting_point(state);
+    let aspect = if matches!(key.item, Item::Channel(_)) { Aspect::Channels } else { Aspect::Size };
+    let mut arena = Arena::new(view, &mut settled, &members, aspect);
     let place = state.item(key).map(|item| item.place);
     let from = place.and_then(|place| place.loading().or(place.serving()));
     let from = arena.sides.iter().find(|side| Some(side.node) == from).copied();
-    let item = load_of(state, key);
+    let item = weighed(state, key);
     let sides = arena.sides.clone();
     let number =
         |value: i128| i64::try_from(value).unwrap_or(if value < 0 { i64::MIN } else { i64::MAX });

@@ -147,6 +147,13 @@ fn waits(
     let state = view.state;
     let Some(item) = state.item(key) else { return lacking(view, replica, key, candidates) };
     match item.place {
+        Place::Loading { on } | Place::Moving { to: on, .. } if state.is_staged(on, key) => {
+            (format!("{on} has loaded it, and serves it once it leads the shard"), String::new())
+        }
+        Place::Loading { on } | Place::Moving { to: on, .. } if state.awaits_deletions(on, key) => {
+            let waits = format!("{on} does not have all deletions of the shard yet");
+            (waits, format!("{on} loads them, or the hand-over times out"))
+        }
         Place::Loading { on } | Place::Moving { to: on, .. } => {
             let waits = format!(
                 "{on} has not confirmed that it loaded the item; it was told at {}",
@@ -193,6 +200,9 @@ fn lacking(
         let by = by.unwrap_or_default();
         let waits = format!("the {checker} checker is paused{by}");
         return (waits, format!("resume the {checker} checker"));
+    }
+    if let Some(wait) = super::explain_load::withheld(state, key) {
+        return (wait.what, wait.unblock);
     }
     if let Some(shard) = shard.filter(|shard| state.shard_leader(*shard).is_none()) {
         let why = QueryWhy::NoLeader { shard };

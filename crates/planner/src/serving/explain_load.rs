@@ -22,6 +22,7 @@ use state::overrides::switch::Checker;
 use super::refused::{Refused, candidates};
 use super::remedy::{after_failure, group_to_join, nodes_to_join};
 use super::report::QueryWhy;
+use super::{returns, segments};
 
 /// Items looked at for their candidates: one that nobody may get tells of all like it.
 const ITEMS_LOOKED_AT: usize = 16;
@@ -51,10 +52,22 @@ pub fn explain_load(state: &State, load: &Load, now: Timestamp) -> Option<LoadWa
         current || load.next.is_some() && !state.serves_next(replica)
     };
     let behind: Vec<_> = kept.filter(behind).collect();
-    let stages = [no_node, lacking, loading, not_known];
+    let stages = [restarting, no_node, lacking, loading, not_known];
     stages
         .iter()
         .find_map(|stage| behind.iter().find_map(|replica| stage(state, load, replica, now)))
+}
+
+fn restarting(state: &State, _: &Load, replica: &Replica, _: Timestamp) -> Option<LoadWait> {
+    let why = returns::restart(state, replica.replica, None)?;
+    Some(LoadWait::new(format!("{}: {why}", replica.replica), unblock(&why, "")))
+}
+
+/// Why an item gets no node although one could have it.
+pub(super) fn withheld(state: &State, key: ItemKey) -> Option<LoadWait> {
+    let index = || segments::awaits_index(state, key).then_some(QueryWhy::IndexBuilding);
+    let why = returns::restart(state, key.replica, Some(key.item)).or_else(index)?;
+    Some(LoadWait::new(format!("{key}: {why}"), unblock(&why, "")))
 }
 
 fn no_node(state: &State, _: &Load, replica: &Replica, _: Timestamp) -> Option<LoadWait> {
@@ -118,7 +131,9 @@ fn lacking(state: &State, load: &Load, replica: &Replica, now: Timestamp) -> Opt
         return None;
     }
     let keys: Vec<ItemKey> = without_place(state, load, replica).take(ITEMS_LOOKED_AT).collect();
-    let told = keys.iter().find_map(|key| nobody(state, replica, *key, now));
+    let told = keys
+        .iter()
+        .find_map(|key| withheld(state, *key).or_else(|| nobody(state, replica, *key, now)));
     let first = keys.first()?;
     let checker = match first.item {
         Item::Channel(_) => Checker::Channel,
@@ -167,6 +182,8 @@ fn nobody(state: &State, replica: &Replica, key: ItemKey, now: Timestamp) -> Opt
 fn unblock(why: &QueryWhy, nodes: &str) -> String {
     match why {
         QueryWhy::Busy => "a load ends, or item_loads_per_node_max is raised".to_string(),
+        QueryWhy::Restarting { worker, .. } => format!("{worker} registers again"),
+        QueryWhy::IndexBuilding => "the segment is put again with its index built".to_string(),
         QueryWhy::Leaving => "the nodes release their older copies".to_string(),
         QueryWhy::CoolingDown { .. } | QueryWhy::Failing { .. } => {
             format!("the next try succeeds, or another node joins {nodes}")

@@ -14,6 +14,7 @@ use state::settings::Setting;
 
 use super::group_recovery::{Group, Groups};
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
+use super::returns;
 use crate::view::View;
 
 /// Nodes that change their group in one plan.
@@ -31,11 +32,16 @@ pub(super) fn groups(view: &View<'_>, report: &mut QueryReport) -> Vec<Step> {
     if incoming.is_empty() && configs.len() < 2 {
         return Vec::new();
     }
+    let back =
+        |&node| Some(Step::JoinGroup { node, from: None, to: returns::former_group(state, node)? });
+    let mut steps = Vec::from_iter(incoming.iter().filter_map(back));
+    if !steps.is_empty() {
+        return steps;
+    }
     let mut groups = Groups::new(|node| state.live_id(node).map(AsRef::as_ref));
     for (name, config) in &configs {
         groups.insert(Group::new(name, config), state.nodes_in(name));
     }
-    let mut steps: Vec<Step> = Vec::new();
     for node in incoming {
         let to = groups.join(node);
         steps.push(Step::JoinGroup { node, from: None, to });
@@ -53,6 +59,9 @@ pub(super) fn groups(view: &View<'_>, report: &mut QueryReport) -> Vec<Step> {
     if steps.is_empty() {
         let found = groups.recover_all(STEPS_MAX);
         let found = found.into_iter().map(|found| (found.node, found.from, found.to));
+        // A group does not replace a node that is only restarting.
+        let awaiting = BTreeSet::from_iter(state.restarting().flat_map(|(_, it)| &it.group));
+        let found = found.filter(|(_, _, to)| !awaiting.contains(to));
         steps = granted(state, &configs, found, report);
     }
     for group in groups.iter().filter(|group| group.missing() > 0) {

@@ -21,6 +21,12 @@ pub struct Members<'a> {
     pub ro: &'a [NodeId],
 }
 
+/// Nodes, ascending, and the replicas that share them.
+pub(super) struct Pool {
+    pub(super) replicas: Vec<ReplicaId>,
+    pub(super) nodes: Vec<NodeId>,
+}
+
 /// What becomes of one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
@@ -77,22 +83,44 @@ pub fn plan(
     replicas: &[Members<'_>],
     nodes: &BTreeMap<&GroupName, &[NodeId]>,
 ) -> Result<Vec<Plan>, MembersError> {
+    Ok(plan_pools(replicas, &pools(replicas, nodes, |_, _| None)?))
+}
+
+/// One pool for each group, unless `divide` makes several of it.
+pub(super) fn pools(
+    replicas: &[Members<'_>],
+    nodes: &BTreeMap<&GroupName, &[NodeId]>,
+    divide: impl Fn(&[&Members<'_>], &[NodeId]) -> Option<Vec<Pool>>,
+) -> Result<Vec<Pool>, MembersError> {
     if replicas.is_empty() {
         return Err(MembersError::NoReplica);
     }
     disjoint(nodes)?;
-    let mut plans = BTreeMap::new();
+    let mut pools = Vec::new();
     for group in replicas.iter().map(|members| members.group).collect::<BTreeSet<_>>() {
-        let of_group = |members: &&Members<'_>| members.group == group;
-        let mine: Vec<&Members<'_>> = replicas.iter().filter(of_group).collect();
-        let Some(pool) = nodes.get(group) else {
+        let mine = Vec::from_iter(replicas.iter().filter(|it| it.group == group));
+        let Some(nodes) = nodes.get(group) else {
             let replica = mine.first().map_or(ReplicaId(0), |members| members.replica);
             return Err(MembersError::UnknownGroup { replica, group: group.clone() });
         };
-        let others = replicas.iter().filter(|members| members.group != group);
-        deal(&mine, others, pool, &mut plans);
+        let replicas = mine.iter().map(|it| it.replica).collect();
+        pools.extend(
+            divide(&mine, nodes)
+                .unwrap_or_else(|| [Pool { replicas, nodes: nodes.to_vec() }].into()),
+        );
     }
-    Ok(replicas.iter().filter_map(|members| plans.remove(&members.replica)).collect())
+    Ok(pools)
+}
+
+/// Deals each pool to its replicas; the plans are in the order of `replicas`.
+pub(super) fn plan_pools(replicas: &[Members<'_>], pools: &[Pool]) -> Vec<Plan> {
+    let mut plans = BTreeMap::new();
+    for pool in pools {
+        let (mine, others): (Vec<_>, Vec<_>) =
+            replicas.iter().partition(|members| pool.replicas.contains(&members.replica));
+        deal(&mine, others.into_iter(), &pool.nodes, &mut plans);
+    }
+    replicas.iter().filter_map(|members| plans.remove(&members.replica)).collect()
 }
 
 /// Plans the streaming nodes of all replicas of one collection from one pool, whatever their
@@ -149,7 +177,7 @@ fn deal<'m>(
     plans: &mut BTreeMap<ReplicaId, Plan>,
 ) {
     let pooled = |node: &NodeId| pool.binary_search(node).is_ok();
-    // Nodes that replicas of other groups still drain are no capacity yet.
+    // Nodes that replicas of other pools still drain are no capacity yet.
     let foreign: BTreeSet<NodeId> = others.flat_map(Members::all).filter(pooled).collect();
     let mut hands: Vec<Hand> = mine.iter().map(|members| hand(members, pooled)).collect();
     hands.sort_by_key(|hand| (Reverse(hand.keep.len() + hand.back.len()), Reverse(hand.replica)));

@@ -1,6 +1,6 @@
 //! What collections serve: which query node has which channels and segments. Stages in fixed order:
-//! who belongs where (`groups`, `replicas`), then where items go (`channels`, `segments`, `index`,
-//! `pins`, `drain`, `balance`). Each is bounded and says why it left what it left.
+//! who belongs where (`groups`, `replicas`), then where items go (`returns`, `channels`,
+//! `segments`, `index`, `pins`, `drain`, `balance`). Each is bounded and says why it left the rest.
 
 mod balance;
 pub mod balancers;
@@ -21,9 +21,13 @@ mod refused;
 mod remedy;
 mod replicas;
 mod report;
+mod reported;
+mod returns;
 mod segments;
 mod settled;
+mod stops;
 mod urgent;
+mod zones;
 
 use alloc::vec::Vec;
 
@@ -41,6 +45,7 @@ pub use explain_load::{LoadWait, explain_load};
 pub use outlook::{Asked, Filled, Outlook, Pace, Shifted, outlook};
 pub use remedy::group_to_join;
 pub use report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
+pub use stops::unreadable_without;
 
 use crate::view::{Budget, View};
 use nodes::Nodes;
@@ -97,7 +102,9 @@ pub fn has_query_work(state: &State) -> bool {
 
 fn items(view: &View<'_>, moves_max: usize, report: &mut QueryReport) -> Vec<ItemMove> {
     let mut nodes = Nodes::new(view);
-    let mut moves = channels::channels(view, &mut nodes, moves_max, report);
+    let mut moves = returns::returns(view, &mut nodes, moves_max, report);
+    let room = moves_max.saturating_sub(moves.len());
+    moves.extend(channels::channels(view, &mut nodes, room, report));
     let room = moves_max.saturating_sub(moves.len());
     moves.extend(segments::segments(view, &mut nodes, room, report));
     channels::leaders(view, report);

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use state::State;
 use state::catalog::SegmentLevel;
 use state::epoch::Timestamp;
-use state::ids::{CollectionId, GroupName, NodeId, Shard};
+use state::ids::{CollectionId, GroupName, NodeId, ReplicaId, Shard};
 use state::items::candidate::NotItemCandidate;
 use state::items::counts::Needed;
 use state::items::{Item, ItemKey, Place};
@@ -35,6 +35,8 @@ struct Load<'a> {
     slots: u64,
     /// Channels it will have.
     channels: u64,
+    /// The reported load of the items it will have, as a share of all bytes.
+    busy: u64,
 }
 
 /// Candidates of one kind, least first.
@@ -59,6 +61,10 @@ pub(super) struct Nodes<'a> {
     wide: BTreeMap<(GroupName, bool), Ranking>,
     /// What leaders have to take beside their channel, by collection and shard.
     deletions: BTreeMap<CollectionId, BTreeMap<Shard, u64>>,
+    /// Memory of all placed items.
+    total_bytes: u64,
+    /// Until when the segments of a replica wait for further workers that have kept them.
+    pub(super) gathering: BTreeMap<ReplicaId, Timestamp>,
 }
 
 /// A share of one: scores are parts of a billion.
@@ -72,7 +78,7 @@ impl<'a> Nodes<'a> {
         let query = state.nodes().filter(|node| node.registration.role == Role::Query);
         let loads = query.filter(|node| state.live_id(node.node).is_some()).map(|node| {
             let items = state.node_items(node.node);
-            let loading = items.map_or(0, |items| u64::from(items.loading));
+            let loading = u64::from(state.loads_under_way(node.node));
             let load = Load {
                 node,
                 used: items
@@ -80,6 +86,7 @@ impl<'a> Nodes<'a> {
                     .saturating_add(state.overhead_bytes(node.node)),
                 usable: state.usable_bytes(node.node),
                 share: None,
+                busy: 0,
                 slots: state.loads_max(node.node).saturating_sub(loading),
                 channels: items.map_or(0, |items| u64::from(items.channels)),
             };
@@ -90,13 +97,27 @@ impl<'a> Nodes<'a> {
         for load in loads.values_mut() {
             load.share = load.usable.map(|usable| usable.min(most));
         }
-        Self {
+        let mut nodes = Self {
+            total_bytes: loads.keys().map(|it| state.held_bytes(*it)).fold(0, u64::saturating_add),
+            gathering: BTreeMap::new(),
             state,
             now: view.time(),
             loads,
             given: BTreeSet::new(),
             wide: BTreeMap::new(),
             deletions: BTreeMap::new(),
+        };
+        state.placed_loads().for_each(|(node, load)| nodes.add_load(node, load));
+        nodes
+    }
+
+    /// A tenth of all load weighs as much as a tenth of all bytes.
+    fn add_load(&mut self, node: NodeId, load: u64) {
+        let bytes = u128::from(load) * u128::from(self.total_bytes);
+        if let Some(bytes) = bytes.checked_div(self.state.total_load())
+            && let Some(node) = self.loads.get_mut(&node)
+        {
+            node.busy = node.busy.saturating_add(bytes.try_into().unwrap_or(u64::MAX));
         }
     }
 
@@ -319,9 +340,15 @@ impl<'a> Nodes<'a> {
     pub(super) fn give(&mut self, node: NodeId, key: ItemKey, bytes: u64) {
         self.given.insert(key);
         self.take(node, key.item, bytes);
+        self.add_load(node, self.state.item_load(key));
     }
 
-    /// Whether an earlier stage of this plan gave the item a node.
+    /// Later stages of this plan leave the item alone.
+    pub(super) fn set_aside(&mut self, key: ItemKey) {
+        self.given.insert(key);
+    }
+
+    /// Whether an earlier stage of this plan gave the item a node, or set it aside.
     pub(super) fn is_given(&self, key: ItemKey) -> bool {
         self.given.contains(&key)
     }
@@ -378,7 +405,7 @@ impl<'a> Nodes<'a> {
 /// How full a node is: a share of what it may be filled to, or bytes where some never said. What
 /// the replica has there counts once more, so that its items are spread.
 fn fullness(load: &Load<'_>, own: u64, by_memory: bool) -> u128 {
-    let weighed = u128::from(own).saturating_add(u128::from(load.used));
+    let weighed = u128::from(own) + u128::from(load.used) + u128::from(load.busy);
     match load.share.filter(|_| by_memory) {
         Some(share) => {
             weighed.saturating_mul(WHOLE).checked_div(u128::from(share)).unwrap_or(u128::MAX)

@@ -222,6 +222,9 @@ impl<'a> Fork<'a> {
         for (_, key) in self.state.pending_items() {
             let Some(item) = self.state.item(key) else { continue };
             let Some(node) = item.place.loading() else { continue };
+            if self.state.is_staged(node, key) {
+                continue;
+            }
             let result = ItemResult::Loaded { view: revision };
             acks.entry(node).or_default().push(ItemAck { key, epoch: item.epoch, result });
             let bytes = self.state.item_bytes(key);

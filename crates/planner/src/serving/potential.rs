@@ -4,20 +4,35 @@
 
 use state::ids::NodeId;
 
-/// Kinds of load that are weighed: memory, rows, segments, channels.
-pub(super) const KINDS: usize = 4;
-/// The last kind.
-const CHANNELS: usize = KINDS - 1;
+/// Kinds of load that are weighed: memory, rows, segments, channels, and reported load.
+pub(super) const KINDS: usize = 5;
+/// Under which each kind counts.
+const ASPECTS: [Aspect; KINDS] =
+    [Aspect::Size, Aspect::Size, Aspect::Size, Aspect::Channels, Aspect::Activity];
 /// One, in the fixed-point numbers of this file.
 const ONE: u128 = 1 << 20;
 /// Further bits of the factors that make a load relative to the mean.
 const FINE: u32 = 40;
 
-/// Load of a node, or of one item: bytes, rows, segments, channels.
+/// By what nodes are told apart into those that give and those that get. Whether a move is made
+/// always depends on the whole potential.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Aspect {
+    Channels,
+    Activity,
+    Size,
+}
+
+/// Load of a node, or of one item, by kind.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Load(pub [u64; KINDS]);
 
 impl Load {
+    /// Nothing but a reported load.
+    pub(super) const fn activity(load: u64) -> Self {
+        Self([0, 0, 0, 0, load])
+    }
+
     /// Both together.
     #[must_use]
     pub(super) fn plus(self, other: Self) -> Self {
@@ -41,7 +56,7 @@ impl Load {
 /// What each kind of load counts, and what a move must gain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Weights {
-    /// Of memory, rows, segments and channels on a node.
+    /// Of each kind.
     pub kinds: [u64; KINDS],
     /// Of an even spread of each collection.
     pub collection: u64,
@@ -116,14 +131,13 @@ impl Scale {
         whole.checked_div(own).unwrap_or(ONE).clamp(1, ONE.saturating_mul(ONE))
     }
 
-    /// How full a node is of what moves with segments, or with channels: [`Self::FULL`] is exactly
-    /// its share.
+    /// How full a node is in one aspect: [`Self::FULL`] is exactly its share.
     #[must_use]
-    pub(super) fn fullness(&self, side: &Side, channels: bool) -> u128 {
+    pub(super) fn fullness(&self, side: &Side, aspect: Aspect) -> u128 {
         let kinds = self.factors.iter().zip(side.load.0).zip(self.weights.kinds);
         let (mut sum, mut weights) = (0_u128, 0_u128);
-        for (kind, ((factor, load), weight)) in kinds.enumerate() {
-            if *factor > 0 && (kind == CHANNELS) == channels {
+        for (((factor, load), weight), of) in kinds.zip(ASPECTS) {
+            if *factor > 0 && of == aspect {
                 let part = relative(load, *factor).saturating_mul(u128::from(weight));
                 sum = sum.saturating_add(part);
                 weights = weights.saturating_add(u128::from(weight));
@@ -194,7 +208,7 @@ impl Scale {
     fn spread(&self, replica: Spread, items: u64, inverse: u128) -> u128 {
         let own = relative(items, factor(replica.items, replica.nodes));
         let squared = own.saturating_mul(own) >> 20;
-        let [_, _, segments, channels] = self.totals.0;
+        let [_, _, segments, channels, _] = self.totals.0;
         let all = u128::from(segments.saturating_add(channels).max(1));
         let part = u128::from(replica.items).saturating_mul(ONE) / all;
         let nodes = u128::from(self.nodes.max(1));

@@ -14,13 +14,15 @@ use state::loads::replica::{Members as Stored, Replica, ReplicaPhase};
 use state::node::{NodeStatus, Role};
 use state::settings::Setting;
 
-use super::members::{self, Members, Plan};
+use super::members::{self, Members, Plan, Pool};
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
+use super::{returns, zones};
 use crate::view::View;
 
 pub(super) fn replicas(view: &View<'_>, moves_max: usize, report: &mut QueryReport) -> Vec<Step> {
     let state = view.state;
     let pool = streaming_pool(state);
+    let expecting = returns::expecting(view);
     let mut steps = Vec::new();
     for load in concerned(state, pool.is_some()) {
         if steps.len() >= moves_max {
@@ -28,7 +30,13 @@ pub(super) fn replicas(view: &View<'_>, moves_max: usize, report: &mut QueryRepo
         }
         let replicas: Vec<&Arc<Replica>> =
             load.replicas.iter().filter_map(|replica| state.replica(*replica)).collect();
-        if replicas.iter().any(|replica| matches!(replica.members, Stored::Listed(_))) {
+        let expected = || replicas.iter().filter_map(|it| Some((it, expecting.get(&it.replica)?)));
+        if let Some((_, first)) = expected().next() {
+            let waiting = QueryWaiting::new(QueryStage::Replicas, first.why.clone());
+            report.waits(QueryWaiting { collection: Some(load.collection), ..waiting });
+            // One at a time: a worker may name two replicas, and can join only one.
+            steps.extend(expected().find_map(|(replica, it)| it.rejoin(state, replica)));
+        } else if replicas.iter().any(|replica| matches!(replica.members, Stored::Listed(_))) {
             steps.extend(share(state, &replicas, report));
         }
         if let Some(pool) = &pool {
@@ -111,8 +119,12 @@ fn share(state: &State, replicas: &[&Arc<Replica>], report: &mut QueryReport) ->
     let nodes: BTreeMap<&GroupName, &[NodeId]> =
         nodes.iter().map(|(group, nodes)| (*group, nodes.as_slice())).collect();
     let members: Vec<Members<'_>> = held.iter().map(Held::members).collect();
-    let Ok(mut plans) = members::plan(&members, &nodes) else { return steps };
-    deal_by_room(state, &held, &mut plans);
+    let bytes = replicas.first().map_or(0, |replica| state.replica_bytes(replica.collection));
+    let pools =
+        members::pools(&members, &nodes, |of, nodes| zones::divide(state, of, nodes, bytes));
+    let Ok(pools) = pools else { return steps };
+    let mut plans = members::plan_pools(&members, &pools);
+    deal_by_room(state, &pools, &mut plans);
     let mut changed: Vec<(bool, Step)> = Vec::new();
     for (held, plan) in held.iter().zip(&plans) {
         tell_short(held.replica, plan, report);
@@ -130,12 +142,10 @@ fn share(state: &State, replicas: &[&Arc<Replica>], report: &mut QueryReport) ->
 
 /// Which of the new nodes goes to which replica: in turns, those with most room first. By their ids
 /// alone one replica got all that were full, and waited beside empty ones.
-fn deal_by_room(state: &State, held: &[Held<'_>], plans: &mut [Plan]) {
-    let mut groups: BTreeMap<&GroupName, Vec<&mut Plan>> = BTreeMap::new();
-    for (held, plan) in held.iter().zip(plans) {
-        groups.entry(&held.replica.group).or_default().push(plan);
-    }
-    for plans in groups.values_mut() {
+fn deal_by_room(state: &State, pools: &[Pool], plans: &mut [Plan]) {
+    for pool in pools {
+        let mut plans =
+            Vec::from_iter(plans.iter_mut().filter(|it| pool.replicas.contains(&it.replica)));
         let room = |node: &NodeId| state.free_bytes(*node).unwrap_or(u64::MAX);
         let mut fresh: Vec<NodeId> = plans.iter().flat_map(|plan| plan.fresh.clone()).collect();
         let least = fresh.iter().map(room).min();
@@ -219,7 +229,11 @@ fn stream(
         })
         .collect();
     let members: Vec<Members<'_>> = held.iter().map(Held::members).collect();
-    let Ok(plans) = members::plan_streaming(&members, pool) else { return Vec::new() };
+    let plans =
+        match zones::follow(state, &Vec::from_iter(members.iter().map(|it| it.replica)), pool) {
+            Some(pools) => members::plan_pools(&members, &pools),
+            None => members::plan_streaming(&members, pool).unwrap_or_default(),
+        };
     let mut changed: Vec<(bool, Step)> = Vec::new();
     for (held, plan) in held.iter().zip(&plans) {
         tell_short(held.replica, plan, report);

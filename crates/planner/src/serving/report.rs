@@ -5,9 +5,10 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use state::epoch::{Revision, Timestamp};
-use state::ids::{CollectionId, GroupName, NodeId, ReplicaId, Text};
+use state::ids::{CollectionId, GroupName, NodeId, NodeName, ReplicaId, Text};
 use state::items::candidate::NotItemCandidate;
-use state::items::{Item, ShardKey};
+use state::items::{Item, ItemKey, ShardKey};
+use state::loads::replica::Replica;
 
 /// Lines listed for each stage; further ones are only counted.
 const LISTED_MAX: usize = 200;
@@ -167,6 +168,25 @@ pub enum QueryWhy {
         /// Until when, if it stays as it is.
         until: Timestamp,
     },
+    /// The memory that the node uses has jumped: balance leaves it alone.
+    MemoryJumped {
+        /// Until when, if it stays as it is.
+        until: Timestamp,
+    },
+    /// Its worker has announced a restart.
+    Restarting {
+        /// Which.
+        worker: NodeName,
+        /// By when it has to be back.
+        until: Timestamp,
+    },
+    /// A worker has just returned, and others may be about to.
+    Returning {
+        /// The end of the wait.
+        until: Timestamp,
+    },
+    /// A new segment waits for its index.
+    IndexBuilding,
     /// Load is evened out only while every node is of a newer version.
     OldVersion {
         /// The first that is not.
@@ -184,6 +204,8 @@ impl QueryWhy {
                 | Self::CoolingDown { .. }
                 | Self::Exhausted { .. }
                 | Self::Deferred
+                | Self::Restarting { .. }
+                | Self::Returning { .. }
         )
     }
 }
@@ -212,6 +234,11 @@ impl QueryWaiting {
     #[must_use]
     pub const fn new(stage: QueryStage, why: QueryWhy) -> Self {
         Self { stage, collection: None, replica: None, item: None, node: None, count: 1, why }
+    }
+
+    pub(super) fn of(stage: QueryStage, replica: &Replica, key: ItemKey, why: QueryWhy) -> Self {
+        let (collection, item) = (Some(replica.collection), Some(key.item));
+        Self { collection, replica: Some(replica.replica), item, ..Self::new(stage, why) }
     }
 }
 
@@ -255,6 +282,8 @@ impl QueryReport {
         | QueryWhy::Exhausted { until }
         | QueryWhy::Silent { until }
         | QueryWhy::Resized { until }
+        | QueryWhy::MemoryJumped { until }
+        | QueryWhy::Returning { until }
         | QueryWhy::Rests { until } = waiting.why
         {
             self.wake_at = self.wake_at.into_iter().chain([until]).min();
@@ -337,6 +366,14 @@ impl fmt::Display for QueryWhy {
             Self::Resized { until } => {
                 write!(f, "its capacity changed recently; balancing skips it until {until}")
             }
+            Self::MemoryJumped { until } => {
+                write!(f, "its memory in use has jumped; balancing skips it until {until}")
+            }
+            Self::Restarting { worker, until } => {
+                write!(f, "{worker} is restarting, and keeps its place until {until}")
+            }
+            Self::Returning { until } => write!(f, "more workers may return until {until}"),
+            Self::IndexBuilding => f.write_str("its index is not built yet, see wait_for_index"),
             Self::OldVersion { node } => {
                 write!(f, "{node} runs a version below balance_version_min")
             }

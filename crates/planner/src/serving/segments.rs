@@ -6,15 +6,17 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use state::State;
-use state::catalog::{Segment, SegmentLevel};
+use state::catalog::{IndexState, Segment, SegmentLevel};
 use state::decision::Cause;
 use state::epoch::AssignmentEpoch;
 use state::ids::{NodeId, SegmentId};
 use state::items::counts::Needed;
 use state::items::decision::{ItemAction, ItemMove};
 use state::items::{Item, ItemKey, Place, ShardKey};
+use state::level;
 use state::loads::replica::{Priority, Replica};
 use state::overrides::switch::Checker;
+use state::settings::Setting;
 
 use super::nodes::{FEW, Nodes};
 use super::pins::Errand;
@@ -61,15 +63,24 @@ pub(super) fn segments(
         let (stage, cause, full) = (QueryStage::Segments, Cause::Follow, QueryWhy::Deferred);
         let errand = Errand { stage, cause, full };
         moves = errand.run(state, nodes, deletions(state), moves_max, report);
+        moves.extend(misdirected(state).take(moves_max.saturating_sub(moves.len())));
+        moves.iter().for_each(|chosen| nodes.set_aside(chosen.key));
     }
     moves
 }
 
 /// Segments of deletions with their shard leaders, which they follow whoever moved those.
 fn deletions(state: &State) -> impl Iterator<Item = (ItemKey, NodeId)> + '_ {
-    state.deletions().filter_map(|key| {
-        let (_, shard) = state.shard_of(key)?;
-        Some((key, state.shard_leader(ShardKey { replica: key.replica, shard })?))
+    state.deletions().filter_map(|key| Some((key, state.deletions_leader(key)?)))
+}
+
+/// Gives up deletions that are on their way to a node which will not lead their shard after all.
+fn misdirected(state: &State) -> impl Iterator<Item = ItemMove> + '_ {
+    let all = deletions(state).take_while(|_| state.level() >= level::HAND_OVERS);
+    all.filter_map(|(key, leader)| {
+        let item = state.item(key)?;
+        let action = ItemAction::Cancel { from: item.place.loading().filter(|on| *on != leader)? };
+        Some(ItemMove { key, guard: item.epoch, action, cause: Cause::Follow })
     })
 }
 
@@ -81,7 +92,15 @@ fn of_replica(
     moves: &mut Vec<ItemMove>,
     report: &mut QueryReport,
 ) {
-    let mut lacks = lacks(state, replica, room);
+    let waits = |key, why| QueryWaiting::of(QueryStage::Segments, replica, key, why);
+    let mut lacks = lacks(state, replica, room, |key, record| {
+        let is_building = record.index == IndexState::Building && awaits_index(state, key);
+        if is_building {
+            report.waits(waits(key, QueryWhy::IndexBuilding));
+        }
+        is_building || nodes.is_given(key)
+    });
+    let gathering = nodes.gathering.get(&replica.replica).copied();
     // The largest first: what is left then evens out what they left uneven.
     let rank = |lack: &Lack| (!lack.deletions, !lack.readers_miss_it, Reverse(lack.bytes));
     lacks.sort_by_key(rank);
@@ -91,10 +110,15 @@ fn of_replica(
     let mut ranking = (!few).then(|| nodes.ranking(replica, example, bytes));
     for lack in lacks {
         let leader = state.shard_leader(lack.shard);
+        if let Some(until) = gathering.filter(|_| !lack.deletions) {
+            report.waits(waits(lack.key, QueryWhy::Returning { until }));
+            continue;
+        }
         let found = match (leader, &mut ranking) {
             (None, _) => Err(QueryWhy::NoLeader { shard: lack.shard }),
             (Some(leader), _) if lack.deletions => {
-                let found = nodes.pick_node(lack.key, replica, lack.bytes, leader);
+                let next = state.deletions_leader(lack.key).unwrap_or(leader);
+                let found = nodes.pick_node(lack.key, replica, lack.bytes, next);
                 if matches!(found, Err(QueryWhy::NoRoom { .. })) {
                     moves.extend(hand_over(state, nodes, replica, lack.shard, leader));
                 }
@@ -110,7 +134,7 @@ fn of_replica(
                 action: ItemAction::Assign { to },
                 cause: Cause::Unassigned,
             }),
-            Err(why) => report.waits(waits(replica, lack.key, why)),
+            Err(why) => report.waits(waits(lack.key, why)),
         }
     }
 }
@@ -134,17 +158,23 @@ fn hand_over(
     Some(ItemMove { key, guard: item.epoch, action, cause: Cause::Follow })
 }
 
-fn waits(replica: &Replica, key: ItemKey, why: QueryWhy) -> QueryWaiting {
-    QueryWaiting {
-        collection: Some(replica.collection),
-        replica: Some(replica.replica),
-        item: Some(key.item),
-        ..QueryWaiting::new(QueryStage::Segments, why)
-    }
+/// Whether a new segment is not loaded yet for lack of its index. One that has been removed
+/// meanwhile will never get it, and would hold up its target.
+pub(super) fn awaits_index(state: &State, key: ItemKey) -> bool {
+    let Item::Segment(segment) = key.item else { return false };
+    let record = state.replica(key.replica).and_then(|it| state.segment(it.collection, segment));
+    record.is_some_and(|it| it.index == IndexState::Building && it.is_present())
+        && state.flag(Setting::WaitForIndex)
+        && !state.needed(key).current
 }
 
 /// The first segments without a place, at most as many as are still decided on.
-fn lacks(state: &State, replica: &Replica, room: usize) -> Vec<Lack> {
+fn lacks(
+    state: &State,
+    replica: &Replica,
+    room: usize,
+    mut skips: impl FnMut(ItemKey, &Segment) -> bool,
+) -> Vec<Lack> {
     let mut lacks = Vec::new();
     let Some(load) = state.load(replica.collection) else { return lacks };
     let mut items = state.items_of(replica.replica).peekable();
@@ -160,7 +190,7 @@ fn lacks(state: &State, replica: &Replica, room: usize) -> Vec<Lack> {
         while items.next_if(|(other, _)| **other < key).is_some() {}
         let deletions = record.level == SegmentLevel::L0;
         let shard = ShardKey { replica: replica.replica, shard: record.shard };
-        if items.next_if(|(other, _)| **other == key).is_some() {
+        if items.next_if(|(other, _)| **other == key).is_some() || skips(key, record) {
             continue;
         }
         lacks.push(lack(key, shard, record, deletions, needed));

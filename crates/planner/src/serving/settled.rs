@@ -12,6 +12,7 @@ use state::items::{Item, ItemKey, Place};
 use state::node::Role;
 
 use super::potential::Load;
+use super::reported::Reported;
 
 // How far balance believes what nodes say they can hold. Hard limits take every figure as it is;
 // this is about shares: a figure that changes, or is out of all proportion, must not make items go
@@ -42,14 +43,14 @@ impl<'a> Settled<'a> {
             let items = state.node_items(node.node);
             let load = items.map_or_else(Load::default, |items| {
                 let (segments, channels) = (u64::from(items.segments), u64::from(items.channels));
-                Load([items.bytes, items.rows, segments, channels])
+                Load([items.bytes, items.rows, segments, channels, 0])
             });
             (node.node, load)
         });
         let nodes = nodes.collect();
         let mut settled = Self { state, nodes, fewer: BTreeMap::new() };
         for (copy, leaving) in state.leaving_copies() {
-            settled.take(copy.node, Load([leaving.bytes, 0, 0, 0]));
+            settled.take(copy.node, Load([leaving.bytes, 0, 0, 0, 0]));
             settled.count(copy.key.replica, copy.node, 1);
         }
         for (_, key) in state.pending_items() {
@@ -68,6 +69,18 @@ impl<'a> Settled<'a> {
                 settled.take(node, load_of(state, key));
                 settled.count(key.replica, node, 1);
             }
+        }
+        settled
+    }
+
+    /// The same with the memory in use and the loads that nodes have reported.
+    pub(super) fn with_reports(state: &'a State) -> Self {
+        let (mut settled, reported) = (Self::new(state), Reported::new(state));
+        for (node, Load([bytes, ..])) in &mut settled.nodes {
+            *bytes = reported.used_with(*node, *bytes);
+        }
+        for (node, load) in state.placed_loads() {
+            settled.nodes.entry(node).and_modify(|it| *it = it.plus(Load::activity(load)));
         }
         settled
     }
@@ -108,10 +121,10 @@ impl<'a> Settled<'a> {
 
 /// What an item is to whoever has it.
 pub(super) fn load_of(state: &State, key: ItemKey) -> Load {
-    let Item::Segment(segment) = key.item else { return Load([0, 0, 0, 1]) };
+    let Item::Segment(segment) = key.item else { return Load([0, 0, 0, 1, 0]) };
     let replica = state.replica(key.replica);
     let record = replica.and_then(|replica| state.segment(replica.collection, segment));
-    record.map_or_else(Load::default, |record| Load([record.bytes, record.rows, 1, 0]))
+    record.map_or_else(Load::default, |record| Load([record.bytes, record.rows, 1, 0, 0]))
 }
 
 /// Until when a node is left alone because what it can hold changed lately.

@@ -1423,8 +1423,8 @@ pub struct Register {
     /// then epoch (u64) and release (one byte); integers little-endian.
     #[prost(bytes = "bytes", tag = "10")]
     pub items_digest: ::prost::bytes::Bytes,
-    /// Highest level of this protocol that the worker understands; 0 is taken for 1. A group that needs a higher one refuses
-    /// with LEVEL_TOO_LOW and names it.
+    /// Highest level of this protocol that the worker understands: 1, for which 0 is taken too. It is not the level of the
+    /// group. A group that needs a higher one refuses with LEVEL_TOO_LOW and names it.
     #[prost(uint32, tag = "9")]
     pub level: u32,
     /// The group that the worker belongs to, as its last registration named it; empty: any. Another group takes the worker only if
@@ -1434,6 +1434,19 @@ pub struct Register {
     /// The highest generation seen: the upper 16 bits of a revision. A group with a lower one refuses the worker.
     #[prost(uint32, tag = "12")]
     pub generation: u32,
+    /// Of query nodes: sealed segments that are still loaded although the session has lapsed or ended; at most 100,000. A new
+    /// session gets them back by ordinary directives, which it acknowledges without loading. What is no longer needed is ignored.
+    #[prost(message, repeated, tag = "13")]
+    pub kept: ::prost::alloc::vec::Vec<KeptSegments>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeptSegments {
+    #[prost(uint64, tag = "1")]
+    pub collection_id: u64,
+    #[prost(uint64, tag = "2")]
+    pub replica_id: u64,
+    #[prost(uint64, repeated, tag = "3")]
+    pub segment_ids: ::prost::alloc::vec::Vec<u64>,
 }
 /// Renews the session; carries what changed since the last report and every acknowledgement not yet recorded.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1468,6 +1481,24 @@ pub struct Report {
     /// Of query nodes: memory in use, in bytes, by whatever it serves and beside that; 0: not said.
     #[prost(uint64, tag = "12")]
     pub used_bytes: u64,
+    /// Of query nodes: how busy its items are. Unset: not said in this report.
+    #[prost(message, optional, tag = "13")]
+    pub item_loads: ::core::option::Option<ItemLoads>,
+}
+/// An item that is not named has the load 0.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ItemLoads {
+    /// At most 10,000: name the busiest.
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<ItemLoad>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ItemLoad {
+    #[prost(message, optional, tag = "1")]
+    pub key: ::core::option::Option<ItemKey>,
+    /// A rate over the last few seconds, in a unit that all nodes share, such as microseconds of CPU time per second; at most 2^40.
+    #[prost(uint64, tag = "2")]
+    pub load: u64,
 }
 /// A channel or a segment of a replica.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1502,7 +1533,7 @@ pub struct ItemAck {
     #[prost(uint64, tag = "5")]
     pub view_revision: u64,
 }
-/// This node leads the shard and knows its view up to this revision.
+/// This node leads the shard and knows its view up to this revision. It gets no verdict: send it once, and again on each new stream.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ViewAck {
     #[prost(uint64, tag = "1")]
@@ -1519,6 +1550,10 @@ pub struct Goodbye {
     pub node_id: u64,
     #[prost(uint64, tag = "2")]
     pub node_epoch: u64,
+    /// Of a query node that has not reported `stopping`: it will register again under its name within this time, and its items wait
+    /// for it, at most for the setting restart_wait_max_ms. 0: it leaves for good.
+    #[prost(uint64, tag = "3")]
+    pub restart_within_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Running {
@@ -1604,6 +1639,15 @@ pub struct Registered {
     pub margin_ms: u64,
     #[prost(uint64, tag = "5")]
     pub renew_every_ms: u64,
+    /// After its session has lapsed, a query node may answer callers that accept stale answers for this long.
+    #[prost(uint64, tag = "6")]
+    pub stale_read_ms: u64,
+    /// Kept segments that no directive has named after this time are to be released.
+    #[prost(uint64, tag = "7")]
+    pub keep_ms: u64,
+    /// The longest wait for a restart that the group grants. 0: none, so drain instead.
+    #[prost(uint64, tag = "8")]
+    pub restart_wait_max_ms: u64,
 }
 /// The report with this seq renewed the session, and what it says is recorded.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1612,6 +1656,11 @@ pub struct Renewed {
     pub acks: ::prost::alloc::vec::Vec<AckVerdict>,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<ItemVerdict>,
+    /// Both as in Registered: settings can change during a session.
+    #[prost(uint64, tag = "3")]
+    pub stale_read_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub restart_wait_max_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ItemVerdict {
@@ -1695,6 +1744,9 @@ pub struct ItemDirective {
     /// Fields to load; empty: all.
     #[prost(uint64, repeated, tag = "12")]
     pub field_ids: ::prost::alloc::vec::Vec<u64>,
+    /// Of a segment that is to be loaded: the opaque bytes that it was published with.
+    #[prost(bytes = "bytes", tag = "13")]
+    pub metadata: ::prost::bytes::Bytes,
 }
 /// The view of a shard that this node leads; fetched with GetShardView, then acknowledged.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1797,6 +1849,9 @@ pub struct Node {
     /// Memory that it uses beside its items, as far as it said so.
     #[prost(uint64, tag = "25")]
     pub overhead_bytes: u64,
+    /// Memory in use as last recorded from its reports; 0: never.
+    #[prost(uint64, tag = "26")]
+    pub reported_used_bytes: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListNodesRequest {
@@ -1944,6 +1999,47 @@ pub struct ForecastStay {
     pub waiting_until_ms: u64,
     #[prost(string, tag = "4")]
     pub unblocked_by: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckStopRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    /// At most 10,000.
+    #[prost(message, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<NodeRef>,
+    /// And all nodes that have this value for the label which the setting zone_label names.
+    #[prost(string, tag = "3")]
+    pub zone: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckStopResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    #[prost(bool, tag = "2")]
+    pub can_stop: bool,
+    /// Names of the nodes that were meant.
+    #[prost(string, repeated, tag = "3")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Shards that these nodes serve a part of, and that no replica could serve without them; the first 1,000.
+    #[prost(message, repeated, tag = "4")]
+    pub unreadable: ::prost::alloc::vec::Vec<UnreadableShard>,
+    #[prost(uint64, tag = "5")]
+    pub unreadable_count: u64,
+    /// Data channels of these nodes for which no other data node would be left.
+    #[prost(uint64, tag = "6")]
+    pub channels_without_node: u64,
+    /// Names of other nodes that were not counted on, because they are silent or disconnected.
+    #[prost(string, repeated, tag = "7")]
+    pub unresponsive: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnreadableShard {
+    #[prost(uint64, tag = "1")]
+    pub collection_id: u64,
+    #[prost(string, tag = "2")]
+    pub collection: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub channel: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrainNodeRequest {
@@ -2347,6 +2443,20 @@ pub mod node_service_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.NodeService", "ForecastDrain"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
+        /// Whether these nodes can be stopped together, now and without a drain. Leader only.
+        pub async fn check_stop(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckStopRequest>,
+        ) -> std::result::Result<tonic::Response<super::CheckStopResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.NodeService/CheckStop");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.NodeService", "CheckStop"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
         pub async fn undrain_node(
             &mut self,
             request: impl tonic::IntoRequest<super::UndrainNodeRequest>,
@@ -2447,6 +2557,11 @@ pub mod node_service_server {
             &self,
             request: tonic::Request<super::ForecastDrainRequest>,
         ) -> std::result::Result<tonic::Response<super::ForecastDrainResponse>, tonic::Status>;
+        /// Whether these nodes can be stopped together, now and without a drain. Leader only.
+        async fn check_stop(
+            &self,
+            request: tonic::Request<super::CheckStopRequest>,
+        ) -> std::result::Result<tonic::Response<super::CheckStopResponse>, tonic::Status>;
         async fn undrain_node(
             &self,
             request: tonic::Request<super::UndrainNodeRequest>,
@@ -2725,6 +2840,45 @@ pub mod node_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ForecastDrainSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.NodeService/CheckStop" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckStopSvc<T: NodeService>(pub Arc<T>);
+                    impl<T: NodeService> tonic::server::UnaryService<super::CheckStopRequest> for CheckStopSvc<T> {
+                        type Response = super::CheckStopResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckStopRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeService>::check_stop(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckStopSvc(inner);
                         let (method, codec) = crate::erased::serve(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -4624,6 +4778,15 @@ pub struct SegmentChange {
     #[prost(uint64, repeated, tag = "4")]
     pub remove: ::prost::alloc::vec::Vec<u64>,
 }
+/// Opaque bytes for sealed segments that an earlier change of the same request adds. They never change.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SegmentMetadata {
+    #[prost(uint64, tag = "1")]
+    pub collection_id: u64,
+    /// By segment id; at most 4,096 bytes each.
+    #[prost(map = "uint64, bytes", tag = "2")]
+    pub metadata: ::std::collections::HashMap<u64, ::prost::bytes::Bytes>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PartitionChange {
     #[prost(uint64, tag = "1")]
@@ -4640,7 +4803,7 @@ pub struct PartitionDrop {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CatalogChange {
-    #[prost(oneof = "catalog_change::Change", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "catalog_change::Change", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub change: ::core::option::Option<catalog_change::Change>,
 }
 /// Nested message and enum types in `CatalogChange`.
@@ -4660,6 +4823,8 @@ pub mod catalog_change {
         /// A collection id; it must be released.
         #[prost(uint64, tag = "6")]
         DropCollection(u64),
+        #[prost(message, tag = "7")]
+        Metadata(super::SegmentMetadata),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -4674,6 +4839,56 @@ pub struct PutCatalogRequest {
 pub struct PutCatalogResponse {
     #[prost(message, optional, tag = "1")]
     pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PublishSegmentsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    /// A data channel that is also a channel of a collection in the catalogue.
+    #[prost(string, tag = "2")]
+    pub channel: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub claim: ::core::option::Option<OwnerClaim>,
+    /// 1 for the first publication under the claim's term, then one more after each that was accepted. The last one may be repeated
+    /// unchanged, which changes nothing; any other number gets OUT_OF_SEQUENCE.
+    #[prost(uint64, tag = "4")]
+    pub sequence: u64,
+    /// Opaque; at most 65,536 bytes. With this change the sealed segments hold exactly what the channel has before this position.
+    /// The next owner gets it in its directive, shard leaders in their view.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub position: ::prost::bytes::Bytes,
+    /// As in SegmentChange, but only of this channel; their own `channel` may be empty.
+    #[prost(message, repeated, tag = "6")]
+    pub put: ::prost::alloc::vec::Vec<SegmentSpec>,
+    #[prost(message, repeated, tag = "7")]
+    pub grow: ::prost::alloc::vec::Vec<GrowingSpec>,
+    /// Each must be in the catalogue, and of this channel.
+    #[prost(uint64, repeated, tag = "8")]
+    pub remove: ::prost::alloc::vec::Vec<u64>,
+    /// By id of a segment in `put`: opaque bytes for whoever loads it, such as a path; at most 4,096 each.
+    #[prost(map = "uint64, bytes", tag = "9")]
+    pub metadata: ::std::collections::HashMap<u64, ::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PublishSegmentsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AllocateIdsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    /// 1 to 1,000,000.
+    #[prost(uint32, tag = "2")]
+    pub count: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AllocateIdsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+    /// The first of `count` consecutive ids; 0 with validate_only.
+    #[prost(uint64, tag = "2")]
+    pub first: u64,
 }
 /// By id, or by database and name (or alias) when the id is 0. Here and in changes, a name that is
 /// not stored exactly as given is trimmed and normalised (NFC).
@@ -4850,6 +5065,8 @@ pub struct Segment {
     /// 0: the catalogue has it.
     #[prost(uint64, tag = "7")]
     pub until_revision: u64,
+    #[prost(bytes = "bytes", tag = "8")]
+    pub metadata: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListSegmentsResponse {
@@ -5057,6 +5274,9 @@ pub struct GetShardLeadersResponse {
     /// Version of the current target.
     #[prost(uint64, tag = "4")]
     pub target_version: u64,
+    /// For how long a router that has lost the group may go on using this answer, for callers that accept stale answers.
+    #[prost(uint64, tag = "5")]
+    pub stale_read_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchShardLeadersRequest {
@@ -5092,6 +5312,7 @@ pub struct GetShardViewRequest {
 pub struct Route {
     #[prost(uint64, tag = "1")]
     pub segment_id: u64,
+    /// 0: nobody serves it, so a search by this view has to fail.
     #[prost(uint64, tag = "2")]
     pub node_id: u64,
     /// Only the next target has it. It is served ahead of time and must not be searched by this
@@ -5099,6 +5320,9 @@ pub struct Route {
     /// the one of target_version comes without the mark.
     #[prost(bool, tag = "3")]
     pub next_only: bool,
+    /// It holds deletions only. The leader has it itself, also where a hand-over still names the leader before it.
+    #[prost(bool, tag = "4")]
+    pub level_zero: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetShardViewResponse {
@@ -5121,9 +5345,16 @@ pub struct GetShardViewResponse {
     /// is here and, with next_only, in `routes` until the target changes.
     #[prost(uint64, repeated, tag = "6")]
     pub growing: ::prost::alloc::vec::Vec<u64>,
-    /// Addresses of the nodes above.
+    /// Addresses of the nodes above. Node 0 has one that refuses every connection.
     #[prost(message, repeated, tag = "7")]
     pub nodes: ::prost::alloc::vec::Vec<RouteNode>,
+    /// How many routes lead to node 0. Unless this is 0, and target_version is not, the leader refuses searches.
+    #[prost(uint64, tag = "8")]
+    pub missing: u64,
+    /// Where in the channel the sealed segments of that target end, as published with them; the leader reads the rest from the
+    /// channel. Empty: nothing was published up to that target.
+    #[prost(bytes = "bytes", tag = "9")]
+    pub position: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RouteNode {
@@ -5433,6 +5664,41 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("quorate.v1.CollectionService", "PutCatalog"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
+        /// For the owner of a data channel: changes the segments of that channel and its position, all or none.
+        pub async fn publish_segments(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PublishSegmentsRequest>,
+        ) -> std::result::Result<tonic::Response<super::PublishSegmentsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.CollectionService/PublishSegments",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.CollectionService", "PublishSegments"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Hands out ids from 2^32 on that nobody else gets, not even after a restore.
+        pub async fn allocate_ids(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AllocateIdsRequest>,
+        ) -> std::result::Result<tonic::Response<super::AllocateIdsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.CollectionService/AllocateIds");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.CollectionService", "AllocateIds"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
         pub async fn list_collections(
             &mut self,
             request: impl tonic::IntoRequest<super::ListCollectionsRequest>,
@@ -5642,7 +5908,8 @@ pub mod collection_service_client {
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
         /// For proxies: tells which collections have other shard leaders, or are loaded or released. A
-        /// registered proxy keeps this open and drops what it cached of each; when the stream breaks, all.
+        /// registered proxy keeps this open and drops what it cached of each; when the stream breaks, all,
+        /// except for stale reads.
         /// The first message says from which revision on it tells: what was read at an earlier one is not
         /// to be cached.
         pub async fn watch_shard_leaders(
@@ -5718,6 +5985,16 @@ pub mod collection_service_server {
             &self,
             request: tonic::Request<super::PutCatalogRequest>,
         ) -> std::result::Result<tonic::Response<super::PutCatalogResponse>, tonic::Status>;
+        /// For the owner of a data channel: changes the segments of that channel and its position, all or none.
+        async fn publish_segments(
+            &self,
+            request: tonic::Request<super::PublishSegmentsRequest>,
+        ) -> std::result::Result<tonic::Response<super::PublishSegmentsResponse>, tonic::Status>;
+        /// Hands out ids from 2^32 on that nobody else gets, not even after a restore.
+        async fn allocate_ids(
+            &self,
+            request: tonic::Request<super::AllocateIdsRequest>,
+        ) -> std::result::Result<tonic::Response<super::AllocateIdsResponse>, tonic::Status>;
         async fn list_collections(
             &self,
             request: tonic::Request<super::ListCollectionsRequest>,
@@ -5781,7 +6058,8 @@ pub mod collection_service_server {
             > + std::marker::Send
             + 'static;
         /// For proxies: tells which collections have other shard leaders, or are loaded or released. A
-        /// registered proxy keeps this open and drops what it cached of each; when the stream breaks, all.
+        /// registered proxy keeps this open and drops what it cached of each; when the stream breaks, all,
+        /// except for stale reads.
         /// The first message says from which revision on it tells: what was read at an earlier one is not
         /// to be cached.
         async fn watch_shard_leaders(
@@ -5899,6 +6177,90 @@ pub mod collection_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PutCatalogSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.CollectionService/PublishSegments" => {
+                    #[allow(non_camel_case_types)]
+                    struct PublishSegmentsSvc<T: CollectionService>(pub Arc<T>);
+                    impl<T: CollectionService>
+                        tonic::server::UnaryService<super::PublishSegmentsRequest>
+                        for PublishSegmentsSvc<T>
+                    {
+                        type Response = super::PublishSegmentsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PublishSegmentsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::publish_segments(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PublishSegmentsSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.CollectionService/AllocateIds" => {
+                    #[allow(non_camel_case_types)]
+                    struct AllocateIdsSvc<T: CollectionService>(pub Arc<T>);
+                    impl<T: CollectionService>
+                        tonic::server::UnaryService<super::AllocateIdsRequest>
+                        for AllocateIdsSvc<T>
+                    {
+                        type Response = super::AllocateIdsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AllocateIdsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::allocate_ids(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AllocateIdsSvc(inner);
                         let (method, codec) = crate::erased::serve(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use api::ApiContext;
 use state::State;
-use state::node::{NodeStatus, Role};
+use state::node::{Node, NodeStatus, Role};
 
 use super::Page;
 
@@ -14,6 +14,7 @@ pub(super) fn render(page: &mut Page, api: &ApiContext) {
     catalogue(page, &state);
     items(page, &state);
     nodes(page, &state);
+    workers(page, &state);
     let proxies = api.proxies.load(Ordering::Relaxed);
     page.gauge("quorate_proxies", "Proxies that watch shard leaders here", proxies);
     page.counter(
@@ -85,4 +86,27 @@ fn nodes(page: &mut Page, state: &State) {
     page.gauges(("quorate_query_nodes", "group"), help, groups);
     let kinds = [("used", used), ("overhead", overhead), ("capacity", capacity)];
     page.gauges(("quorate_query_memory_bytes", "kind"), "Memory of query nodes", kinds);
+}
+
+/// By name, which unlike the node id stays the same over restarts.
+fn workers(page: &mut Page, state: &State) {
+    let mut series = |name, help, value: &dyn Fn(&Node) -> Option<u64>| {
+        let live = state.nodes().filter(|node| node.status != NodeStatus::Down);
+        let rows = live.filter_map(|node| Some((&node.registration.name, value(node)?)));
+        page.gauges((name, "worker"), help, rows);
+    };
+    let help = "Silence of a worker, as far as it is in the log";
+    series("quorate_worker_silent_milliseconds", help, &|node| Some(node.silent_ms));
+    series("quorate_worker_items", "Data channels, or items, that a worker has", &|node| {
+        let items = state.node_items(node.node).map_or(0, |it| it.items.len());
+        Some(number(items + state.channels_of(node.node).count()))
+    });
+    series("quorate_worker_memory_bytes", "Memory that a query worker has", &|node| {
+        state.capacity(node.node).map(|capacity| capacity.bytes)
+    });
+    let help = "Memory that a query worker uses, for its items and beside them";
+    series("quorate_worker_memory_used_bytes", help, &|node| {
+        let used = state.held_bytes(node.node).saturating_add(state.overhead_bytes(node.node));
+        (node.registration.role == Role::Query).then_some(used)
+    });
 }

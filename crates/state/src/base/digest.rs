@@ -107,6 +107,12 @@ pub(crate) enum Table {
     KeyCounters,
     Users,
     Notes,
+    Metadata,
+    Published,
+    Staged,
+    Reservations,
+    ItemLoads,
+    Trends,
 }
 
 impl Table {
@@ -148,6 +154,12 @@ impl Table {
             Self::KeyCounters => 33,
             Self::Users => 34,
             Self::Notes => 35,
+            Self::Metadata => 36,
+            Self::Published => 37,
+            Self::Staged => 38,
+            Self::Reservations => 39,
+            Self::ItemLoads => 40,
+            Self::Trends => 41,
         }
     }
 }

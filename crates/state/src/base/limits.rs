@@ -69,6 +69,8 @@ pub const SCHEMA_BYTES_MAX: usize = 65_536;
 pub const SEGMENT_ROWS_MAX: u64 = 1 << 40;
 /// Memory of one segment, in bytes: 1 TiB.
 pub const SEGMENT_BYTES_MAX: u64 = 1 << 40;
+/// Opaque bytes that go with one segment.
+pub const METADATA_BYTES_MAX: usize = 4_096;
 /// Memory a node may say it has, in bytes: 1 PiB.
 pub const NODE_BYTES_MAX: u64 = 1 << 50;
 /// Processors a node may say it has.

@@ -9,7 +9,7 @@ use crate::catalog::{
     PRESENT, Schema, Segment, SegmentKey, SegmentSpec,
 };
 use crate::epoch::Revision;
-use crate::ids::{CollectionId, PartitionId, SegmentId, Text};
+use crate::ids::{CollectionId, PartitionId, SegmentId, Shard, Text};
 use crate::items::counts::range_of;
 use crate::items::{CopyKey, Item, Leaving};
 use crate::level;
@@ -36,10 +36,20 @@ impl Writer<'_> {
                 self.segments(*collection, put, grow, remove);
             }
             CatalogChange::DropCollection { collection } => self.drop_collection(*collection),
+            CatalogChange::Metadata { collection, metadata } => {
+                for (segment, bytes) in metadata.iter().filter(|(_, bytes)| !bytes.0.is_empty()) {
+                    let key = SegmentKey { collection: *collection, segment: *segment };
+                    self.query.put_metadata(self.sum, &key, Arc::new(bytes.clone()));
+                }
+            }
         }
     }
 
-    fn change_collection(&mut self, key: CollectionId, change: impl FnOnce(&mut Collection)) {
+    pub(super) fn change_collection(
+        &mut self,
+        key: CollectionId,
+        change: impl FnOnce(&mut Collection),
+    ) {
         let Some(old) = self.query.collections.get(&key) else { return };
         let mut new = Collection::clone(old);
         change(&mut new);
@@ -166,7 +176,7 @@ impl Writer<'_> {
             let new = Segment { until, ..old };
             self.query.put_segment(self.sum, &key, new);
         } else {
-            self.query.take_segment(self.sum, &key);
+            self.query.forget_segment(self.sum, &key);
         }
         true
     }
@@ -206,10 +216,14 @@ impl Writer<'_> {
     fn drop_collection(&mut self, collection: CollectionId) {
         let sealed = self.query.segments.range(range_of(collection)).map(|(key, _)| *key);
         let sealed: Vec<_> = sealed.collect();
-        sealed.iter().for_each(|key| self.query.take_segment(self.sum, key));
+        sealed.iter().for_each(|key| self.query.forget_segment(self.sum, key));
         let growing = self.query.growing.range(range_of(collection)).map(|(key, _)| *key);
         let growing: Vec<_> = growing.collect();
         growing.iter().for_each(|key| self.query.take_growing(self.sum, key));
+        let shards = (collection, Shard(0))..=(collection, Shard(u16::MAX));
+        for (shard, _) in self.query.published.clone().range(shards) {
+            self.query.take_published(self.sum, shard);
+        }
         self.forget_leaving_channels(collection);
         let database = self.query.collections.get(&collection).map(|found| found.database.clone());
         self.query.take_collection(self.sum, &collection);

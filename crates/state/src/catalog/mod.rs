@@ -2,6 +2,7 @@
 //! of every target. The handler that changes it is `put`.
 
 mod evolve;
+pub mod publish;
 pub(crate) mod put;
 
 use alloc::collections::BTreeMap;
@@ -44,6 +45,10 @@ pub struct Schema {
     #[serde(with = "crate::octets")]
     pub bytes: Vec<u8>,
 }
+
+/// Bytes that are kept for workers and never read here.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Opaque(#[serde(with = "crate::octets")] pub Vec<u8>);
 
 /// A channel of a collection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -231,6 +236,8 @@ pub enum CatalogChange {
     },
     /// A collection is dropped; it must be released before.
     DropCollection { collection: CollectionId },
+    /// Sealed segments that the same command adds get bytes for whoever loads them; level 8.
+    Metadata { collection: CollectionId, metadata: Vec<(SegmentId, Opaque)> },
 }
 
 impl Collection {
@@ -260,6 +267,9 @@ impl CatalogChange {
                 .saturating_add(grow.len())
                 .saturating_mul(segment)
                 .saturating_add(remove.len().saturating_mul(8)),
+            Self::Metadata { metadata, .. } => {
+                metadata.iter().map(|(_, bytes)| bytes.0.len()).fold(256, usize::saturating_add)
+            }
             _ => 256,
         }
     }

@@ -6,7 +6,9 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::catalog::{CatalogChange, Collection, CollectionSpec, GrowingSpec, SegmentSpec};
+use crate::catalog::{
+    CatalogChange, Collection, CollectionSpec, GrowingSpec, Opaque, SegmentKey, SegmentSpec,
+};
 use crate::digest::Sum;
 use crate::event::Event;
 use crate::ids::{ChannelName, CollectionId, PartitionId, SegmentId, Text};
@@ -22,27 +24,8 @@ use crate::tx::{ALREADY, Handled, Tx, Verdict};
 
 pub(crate) fn put_catalog(tx: &mut Tx<'_>, changes: &[CatalogChange]) -> Handled {
     level::need(tx.state(), "the catalogue", level::QUERY)?;
-    limit_len("changes", changes.len(), limits::CATALOG_CHANGES_MAX)?;
-    let segments = changes.iter().map(segments_in).fold(0_usize, usize::saturating_add);
-    limit_len("segments in one message", segments, limits::CATALOG_SEGMENTS_MAX)?;
-    let mut trial = tx.state().query().clone();
-    let unchanged = Sum::at_level(tx.state().level());
-    let mut sum = unchanged;
-    for change in changes {
-        judge(&trial, change)?;
-        let (now, revision, level) = (tx.now(), tx.revision(), tx.state().level());
-        Writer { query: &mut trial, sum: &mut sum, now, revision, level }.catalog(change);
-    }
-    if sum == unchanged {
+    if !would_change(tx, changes)? {
         return ALREADY;
-    }
-    let present = trial.segments.len().saturating_add(trial.growing.len());
-    limit_len("segments in the catalogue", present, limits::SEGMENTS_MAX)?;
-    limit_len("collections", trial.collections.len(), limits::COLLECTIONS_MAX)?;
-    // Those that were there before there was a bound may stay.
-    let more = trial.databases.len() > tx.state().query().databases.len();
-    if more && tx.state().level() >= level::STRICT {
-        limit_len("databases", trial.databases.len(), limits::DATABASES_MAX)?;
     }
     let changes = Arc::new(changes.to_vec());
     let mut touched: Vec<CollectionId> = changes.iter().filter_map(collection_of).collect();
@@ -55,6 +38,32 @@ pub(crate) fn put_catalog(tx: &mut Tx<'_>, changes: &[CatalogChange]) -> Handled
         settle::settle(tx, collection);
     }
     Ok(Verdict::Done)
+}
+
+pub(super) fn would_change(tx: &Tx<'_>, changes: &[CatalogChange]) -> Result<bool, Rejection> {
+    limit_len("changes", changes.len(), limits::CATALOG_CHANGES_MAX)?;
+    let segments = changes.iter().map(segments_in).fold(0_usize, usize::saturating_add);
+    limit_len("segments in one message", segments, limits::CATALOG_SEGMENTS_MAX)?;
+    let mut trial = tx.state().query().clone();
+    let unchanged = Sum::at_level(tx.state().level());
+    let mut sum = unchanged;
+    for change in changes {
+        judge(tx, &trial, change)?;
+        let (now, revision, level) = (tx.now(), tx.revision(), tx.state().level());
+        Writer { query: &mut trial, sum: &mut sum, now, revision, level }.catalog(change);
+    }
+    if sum == unchanged {
+        return Ok(false);
+    }
+    let present = trial.segments.len().saturating_add(trial.growing.len());
+    limit_len("segments in the catalogue", present, limits::SEGMENTS_MAX)?;
+    limit_len("collections", trial.collections.len(), limits::COLLECTIONS_MAX)?;
+    // Those that were there before there was a bound may stay.
+    let more = trial.databases.len() > tx.state().query().databases.len();
+    if more && tx.state().level() >= level::STRICT {
+        limit_len("databases", trial.databases.len(), limits::DATABASES_MAX)?;
+    }
+    Ok(true)
 }
 
 fn segments_in(change: &CatalogChange) -> usize {
@@ -73,11 +82,12 @@ fn collection_of(change: &CatalogChange) -> Option<CollectionId> {
         CatalogChange::Partition { collection, .. }
         | CatalogChange::DropPartition { collection, .. }
         | CatalogChange::Segments { collection, .. }
+        | CatalogChange::Metadata { collection, .. }
         | CatalogChange::DropCollection { collection } => Some(*collection),
     }
 }
 
-fn refuse(collection: CollectionId, problem: String) -> Rejection {
+pub(super) fn refuse(collection: CollectionId, problem: String) -> Rejection {
     QueryRejection::Catalog { collection, problem }.into()
 }
 
@@ -86,7 +96,7 @@ fn known(query: &Serving, collection: CollectionId) -> Result<&Arc<Collection>, 
     found.ok_or_else(|| QueryRejection::CollectionNotFound { collection }.into())
 }
 
-fn judge(query: &Serving, change: &CatalogChange) -> Result<(), Rejection> {
+fn judge(tx: &Tx<'_>, query: &Serving, change: &CatalogChange) -> Result<(), Rejection> {
     match change {
         CatalogChange::Database { properties, .. } => {
             replica_number(CollectionId(0), properties.replica_number)?;
@@ -108,6 +118,9 @@ fn judge(query: &Serving, change: &CatalogChange) -> Result<(), Rejection> {
             let ids = ids.chain(grow.iter().map(|spec| spec.segment));
             once(*collection, ids.chain(remove.iter().copied()))
         }
+        CatalogChange::Metadata { collection, metadata } => {
+            judge_metadata(tx, query, *collection, metadata)
+        }
         CatalogChange::DropCollection { collection } => {
             known(query, *collection)?;
             if query.loads.contains_key(collection) {
@@ -116,6 +129,28 @@ fn judge(query: &Serving, change: &CatalogChange) -> Result<(), Rejection> {
             Ok(())
         }
     }
+}
+
+/// Workers that have loaded a segment would never hear of a change.
+fn judge_metadata(
+    tx: &Tx<'_>,
+    query: &Serving,
+    collection: CollectionId,
+    metadata: &[(SegmentId, Opaque)],
+) -> Result<(), Rejection> {
+    level::need(tx.state(), "metadata of segments", level::PUBLISHING)?;
+    for &(segment, ref bytes) in metadata {
+        limit_len("bytes of a segment's metadata", bytes.0.len(), limits::METADATA_BYTES_MAX)?;
+        let Some(found) = query.segments.get(&SegmentKey { collection, segment }) else {
+            return Err(QueryRejection::SegmentNotFound { collection, segment }.into());
+        };
+        let known = tx.state().segment_metadata(collection, segment);
+        if found.since != tx.revision() && known != bytes.0 {
+            let problem = format!("{segment} is known with other metadata; only its index changes");
+            return Err(refuse(collection, problem));
+        }
+    }
+    Ok(())
 }
 
 fn replica_number(collection: CollectionId, number: u32) -> Result<(), Rejection> {
@@ -262,7 +297,7 @@ fn judge_segments(
             let (bytes, max) = (spec.bytes, limits::SEGMENT_BYTES_MAX);
             return Err(refuse(id, format!("{segment} has {bytes} bytes; at most {max}")));
         }
-        let key = crate::catalog::SegmentKey { collection: id, segment };
+        let key = SegmentKey { collection: id, segment };
         let Some(old) = query.segments.get(&key) else { continue };
         if !old.is_present() {
             return Err(refuse(id, format!("{segment} was removed; its id is not used again")));
@@ -291,7 +326,7 @@ fn judge_growing(
             let (rows, max) = (spec.rows, limits::SEGMENT_ROWS_MAX);
             return Err(refuse(id, format!("{segment} has {rows} rows; at most {max}")));
         }
-        let key = crate::catalog::SegmentKey { collection: id, segment };
+        let key = SegmentKey { collection: id, segment };
         if query.segments.contains_key(&key) {
             return Err(refuse(id, format!("{segment} is sealed and cannot grow")));
         }

@@ -27,7 +27,7 @@ pub enum Cause {
     Unassigned,
     /// It goes where an earlier release wanted it.
     Planned,
-    /// Only the node it was released from can take it.
+    /// Only the node it was released from can take it; of an item: its worker has returned.
     GivenBack,
     /// Its node is stopping or frozen.
     Drain,

@@ -33,6 +33,7 @@ pub(crate) fn report(
     }
     let judge = |ack: &ItemAck| tx.state().judge_item_ack(node.node, ack);
     let mut outcomes: Vec<AckOutcome> = acks.iter().map(judge).collect();
+    stage(tx, node.node, acks, &mut outcomes);
     let served = loaded(tx, node.node, acks, &outcomes);
     released(tx, node.node, acks);
     let (failed, gone) = failures(tx, node.node, acks);
@@ -61,15 +62,16 @@ impl State {
     /// What apply would make of an acknowledgement of a live node: only an open one is logged.
     #[must_use]
     pub fn judge_item_ack(&self, node: NodeId, ack: &ItemAck) -> AckOutcome {
+        let loaded = matches!(ack.result, ItemResult::Loaded { .. });
         if is_in_force(self, node, ack) {
-            return AckOutcome::Open;
+            let is_known = loaded && self.is_staged(node, ack.key);
+            return if is_known { AckOutcome::Recorded } else { AckOutcome::Open };
         }
         let held = self.item(ack.key).and_then(|item| match item.place {
             Place::Serving { on } => Some((on, item.epoch)),
             Place::Moving { from, held, .. } => Some((from, held)),
             Place::Loading { .. } => None,
         });
-        let loaded = matches!(ack.result, ItemResult::Loaded { .. });
         if loaded && held == Some((node, ack.epoch)) {
             return AckOutcome::Recorded;
         }
@@ -107,6 +109,23 @@ impl State {
     }
 }
 
+/// Deletions that the node has loaded for a shard which it does not lead yet.
+fn stage(tx: &mut Tx<'_>, node: NodeId, acks: &[ItemAck], judged: &mut [AckOutcome]) {
+    let mut keys = Vec::new();
+    for (ack, outcome) in acks.iter().zip(judged).filter(|(_, it)| **it == AckOutcome::Open) {
+        let loaded = matches!(ack.result, ItemResult::Loaded { .. });
+        if loaded && tx.state().is_to_be_staged(node, ack.key) {
+            keys.push(ack.key);
+            *outcome = AckOutcome::Recorded;
+        }
+    }
+    keys.sort_unstable();
+    keys.dedup();
+    if !keys.is_empty() {
+        emit(tx, QueryEvent::ItemsStaged { node, keys });
+    }
+}
+
 /// Items that the node was told to load under this epoch and has loaded.
 fn loaded(tx: &mut Tx<'_>, node: NodeId, acks: &[ItemAck], judged: &[AckOutcome]) -> Vec<ItemKey> {
     let mut keys = Vec::with_capacity(acks.len());
@@ -123,6 +142,10 @@ fn loaded(tx: &mut Tx<'_>, node: NodeId, acks: &[ItemAck], judged: &[AckOutcome]
             if matches!(item.place, Place::Moving { .. }) && view < must {
                 continue;
             }
+            if tx.state().awaits_deletions(node, ack.key) {
+                continue;
+            }
+            keys.extend(tx.state().staged_for(node, ack.key));
             leads.push((shard, view.min(tx.state().revision())));
         }
         keys.push(ack.key);

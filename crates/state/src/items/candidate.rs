@@ -103,7 +103,7 @@ impl State {
         if self.leaving(node.node, key).is_some() {
             return Err(NotItemCandidate::Leaving);
         }
-        let loading = self.node_items(node.node).map_or(0, |items| items.loading);
+        let loading = self.loads_under_way(node.node);
         if u64::from(loading) >= self.loads_max(node.node) {
             return Err(NotItemCandidate::Busy { loading });
         }
@@ -180,8 +180,8 @@ impl State {
 
     /// Whether the item is where its shard leader is: the channel, and segments of deletions.
     fn is_led(&self, key: ItemKey) -> bool {
-        let deletions = || self.query().about(key).is_some_and(|about| about.deletions);
-        matches!(key.item, Item::Channel(_)) || (self.level() >= level::STRICT && deletions())
+        matches!(key.item, Item::Channel(_))
+            || (self.level() >= level::STRICT && self.holds_deletions(key))
     }
 
     /// Items a node may load at a time: more with more processors.

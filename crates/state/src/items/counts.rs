@@ -167,6 +167,8 @@ pub(crate) struct Counts {
     pub(crate) deletions: OrdSet<ItemKey>,
     /// Pinned items, by the end of their pins.
     pub(crate) pin_ends: OrdSet<(Timestamp, ItemKey)>,
+    /// Of all items that have a reported load.
+    pub(crate) total_load: u128,
 }
 
 /// What is known of an item beside its place.

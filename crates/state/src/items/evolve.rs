@@ -99,6 +99,10 @@ impl Writer<'_> {
         self.query.put_leaving(self.sum, &CopyKey { node, key }, leaving);
     }
 
+    pub(crate) fn copies_released(&mut self, node: NodeId, keys: &[ItemKey]) {
+        keys.iter().for_each(|&key| self.query.take_leaving(self.sum, &CopyKey { node, key }));
+    }
+
     pub(crate) fn progressed(&mut self, keys: &[ItemKey]) {
         let mut last = None;
         for key in keys {
@@ -163,6 +167,7 @@ impl Writer<'_> {
         self.query.take_capacity(self.sum, &node);
         self.query.take_exhausted(self.sum, &node);
         self.query.take_usage(self.sum, &node);
+        self.query.take_trend(self.sum, &node);
     }
 
     /// A leader that was not told yet sends searches to a copy that is gone.

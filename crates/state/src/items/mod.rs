@@ -2,14 +2,17 @@
 //! goes. Handlers are in `place` and `ack`.
 
 pub(crate) mod ack;
+pub mod activity;
 pub mod candidate;
 pub mod capacity;
 pub mod counts;
 pub mod decision;
 mod evolve;
+mod hand_over;
 pub(crate) mod place;
 mod read;
 mod recount;
+pub mod reservation;
 mod tally;
 mod views;
 

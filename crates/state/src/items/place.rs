@@ -177,7 +177,7 @@ fn together(
 /// A node loads only so much at a time, what this decision gave it already included.
 fn busy(state: &State, trial: &Trial, node: NodeId) -> Result<(), Refusal> {
     let (_, loads) = trial.nodes.get(&node).copied().unwrap_or_default();
-    let loading = state.node_items(node).map_or(0, |items| u64::from(items.loading));
+    let loading = u64::from(state.loads_under_way(node));
     let full = loading.saturating_add(loads) >= state.loads_max(node);
     if full { Err(Refusal::Capacity) } else { Ok(()) }
 }

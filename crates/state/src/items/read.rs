@@ -123,14 +123,6 @@ impl State {
         self.query().leader_of(shard)
     }
 
-    /// The node that a segment of deletions belongs on: the leader of its shard. None: nobody leads
-    /// it, or the item is no such segment.
-    #[must_use]
-    pub fn deletions_leader(&self, key: ItemKey) -> Option<NodeId> {
-        let about = self.query().about(key).filter(|about| about.deletions)?;
-        self.shard_leader(ShardKey { replica: key.replica, shard: about.shard })
-    }
-
     /// What the leader of a shard has to know and knows.
     #[must_use]
     pub fn shard_view(&self, shard: ShardKey) -> ShardView {

@@ -86,6 +86,7 @@ impl Serving {
             .for_each(|(key, trouble)| query.count_trouble(key, trouble, Change::Add));
         self.leaving.iter().for_each(|(key, copy)| query.count_leaving(key, copy, Change::Add));
         self.pins.iter().for_each(|(key, pin)| query.count_pin(key, pin, Change::Add));
+        self.item_loads.iter().for_each(|(key, it)| query.count_item_load(key, it, Change::Add));
         query.counts
     }
 
@@ -298,6 +299,14 @@ impl Serving {
 
     pub(crate) fn count_pin(&mut self, key: &ItemKey, pin: &Pin, change: Change) {
         change.in_set(&mut self.counts.pin_ends, (pin.until, *key));
+    }
+
+    pub(crate) fn count_item_load(&mut self, _: &ItemKey, load: &u64, change: Change) {
+        let (total, load) = (self.counts.total_load, u128::from(*load));
+        self.counts.total_load = match change {
+            Change::Add => total.saturating_add(load),
+            Change::Remove => total.saturating_sub(load),
+        };
     }
 
     /// A load was put, changed or taken: if its targets or replicas are others, all its numbers are

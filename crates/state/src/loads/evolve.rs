@@ -38,7 +38,7 @@ impl Writer<'_> {
             }
             if !record.is_present() {
                 let key = SegmentKey { collection, segment };
-                self.query.take_segment(self.sum, &key);
+                self.query.forget_segment(self.sum, &key);
             }
         }
         self.forget_growing(collection, Some(&new));
@@ -64,6 +64,7 @@ impl Writer<'_> {
     pub(crate) fn shed(&mut self, key: ItemKey) {
         self.query.take_trouble(self.sum, &key);
         self.query.take_pin(self.sum, &key);
+        self.query.take_item_load(self.sum, &key);
         let Some(old) = self.query.items.get(&key).copied() else { return };
         let mut copies = Vec::with_capacity(2);
         match old.place {
@@ -106,6 +107,10 @@ impl Writer<'_> {
         let range = ItemKey::first(replica)..=ItemKey::last(replica);
         let pins: Vec<ItemKey> = self.query.pins.range(range).map(|(key, _)| *key).collect();
         pins.iter().for_each(|key| self.query.take_pin(self.sum, key));
+        let range = ItemKey::first(replica)..=ItemKey::last(replica);
+        for (key, _) in self.query.item_loads.clone().range(range) {
+            self.query.take_item_load(self.sum, key);
+        }
         self.change_load(record.collection, |load| load.replicas.retain(|kept| *kept != replica));
         self.query.take_replica(self.sum, &replica);
     }
@@ -116,7 +121,7 @@ impl Writer<'_> {
         self.query.take_load(self.sum, collection);
         let retired = self.query.counts.retired.range(range_of(collection));
         let retired: Vec<_> = retired.copied().collect();
-        retired.iter().for_each(|key| self.query.take_segment(self.sum, key));
+        retired.iter().for_each(|key| self.query.forget_segment(self.sum, key));
         self.forget_growing(collection, None);
     }
 }

@@ -13,6 +13,7 @@ use crate::loads::Load;
 use crate::loads::replica::{Replica, ReplicaPhase};
 use crate::loads::wanted::{Wanted, present};
 use crate::outcome::Rejection;
+use crate::overrides::usage::lasting_overhead;
 use crate::serving::reject::QueryRejection;
 use crate::state::State;
 
@@ -145,7 +146,7 @@ fn room(
     let most = nodes.iter().filter_map(|node| state.usable_bytes(*node)).max()?;
     for node in nodes {
         let bytes = state.usable_bytes(*node).unwrap_or(most);
-        let beside = bytes.saturating_sub(state.overhead_bytes(*node));
+        let beside = bytes.saturating_sub(lasting_overhead(state, *node));
         usable.push(bytes);
         free.push(beside.saturating_sub(held(*node)));
         all = all.saturating_add(beside);

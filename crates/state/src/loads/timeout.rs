@@ -200,6 +200,10 @@ fn item(tx: &mut Tx<'_>, key: ItemKey, epoch: AssignmentEpoch) -> Handled {
         return ALREADY;
     };
     check_due(tx, due)?;
+    if tx.state().is_being_handed_over(node, key) {
+        emit(tx, QueryEvent::ItemDeadlineExtended { key });
+        return Ok(Verdict::Done);
+    }
     let waited_ms = tx.now().since(found.map(|item| item.since).unwrap_or_default());
     // A copy may be there all the same: it is told to go before it is tried there again.
     let mut reason = format!("not acknowledged within {waited_ms} ms");

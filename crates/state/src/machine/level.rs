@@ -40,6 +40,16 @@ pub const LONG_GROUP_NAMES: u32 = 7;
 /// From here on the key space has settings and alarms, its history has a minimum age and each value
 /// once, the quota counts net growth, and transactions are taken in every form that etcd takes.
 pub const WHOLE_ETCD: u32 = 7;
+/// From here on writers publish segments under their claim, with metadata and allocated ids.
+pub const PUBLISHING: u32 = 8;
+/// From here on the lead of a shard passes only together with its deletions.
+pub const HAND_OVERS: u32 = 8;
+/// From here on query workers get back what they kept, or what waited for their restart.
+pub const RETURNS: u32 = 8;
+/// From here on items have reported loads, and every change of memory in use is recorded.
+pub const REPORTS: u32 = 8;
+/// From here on replicas can be kept in different zones.
+pub const ZONES: u32 = 8;
 /// From here on witness and digest are computed with XXH3.
 pub(crate) const XXH3: u32 = 7;
 /// From here on an item that failed remembers every node that it failed on.

@@ -118,6 +118,16 @@ fn of_query(command: &QueryCommand) -> Need {
         QueryCommand::ExcludePartitions { .. } => {
             return ("excluded partitions", level::MILVUS_LOADS);
         }
+        QueryCommand::Publish(_) => return ("publishing segments", level::PUBLISHING),
+        QueryCommand::AllocateIds { .. } => return ("allocating ids", level::PUBLISHING),
+        QueryCommand::Restart { .. } => return ("an announced restart", level::RETURNS),
+        QueryCommand::Reclaim { .. } => return ("kept segments", level::RETURNS),
+        QueryCommand::ItemLoads { .. } => return ("loads of items", level::REPORTS),
+        QueryCommand::PutCatalog { changes }
+            if changes.iter().any(|it| matches!(it, CatalogChange::Metadata { .. })) =>
+        {
+            return ("metadata of segments", level::PUBLISHING);
+        }
         QueryCommand::PutCatalog { changes } => changes.iter().any(change_has_long),
         QueryCommand::CreateGroup { name, config } => group_has_long(name, config),
         QueryCommand::UpdateGroups { configs } => {
@@ -163,6 +173,7 @@ fn change_has_long(change: &CatalogChange) -> bool {
         CatalogChange::Partition { .. }
         | CatalogChange::DropPartition { .. }
         | CatalogChange::Segments { .. }
+        | CatalogChange::Metadata { .. }
         | CatalogChange::DropCollection { .. } => false,
     }
 }

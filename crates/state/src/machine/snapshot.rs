@@ -21,6 +21,7 @@ use crate::level;
 use crate::limits;
 use crate::node::Node;
 use crate::serving::Records;
+use crate::serving::tables::{METADATA, TRENDS, USAGES};
 use crate::state::{Mark, Remembered, Scalars, State, Tables};
 
 /// Scalars and witness; the first section.
@@ -47,7 +48,7 @@ pub const MARKS: u16 = 10;
 pub const USERS: u16 = 36;
 /// The history of the key space by key, with each value once.
 pub const LEAN_CHANGES: u16 = 37;
-/// The diary of Milvus; the highest kind.
+/// The diary of Milvus.
 pub const NOTES: u16 = 38;
 /// Sections with this bit may be skipped by a program that does not know them.
 pub const OPTIONAL: u16 = 0x8000;
@@ -183,7 +184,7 @@ impl Restore {
         if kind & OPTIONAL != 0 {
             return Ok(());
         }
-        if !(HEAD..=NOTES).contains(&kind) {
+        if !(HEAD..=TRENDS).contains(&kind) {
             return Err(not_a_state(format!("section kind {kind} is not known")));
         }
         if let Some(last) = self.last_kind
@@ -281,9 +282,13 @@ impl Restore {
     }
 }
 
-/// Where a section stands: the foot is last, whatever its number.
-const fn place(kind: u16) -> u16 {
-    if kind == FOOT { u16::MAX } else { kind }
+/// Where a section stands: the query side stays together, and the foot is last.
+const fn place(kind: u16) -> (u16, u16) {
+    match kind {
+        FOOT => (u16::MAX, kind),
+        METADATA..=TRENDS => (USAGES, kind),
+        _ => (kind, kind),
+    }
 }
 
 fn not_a_state(problem: alloc::string::String) -> CodecError {

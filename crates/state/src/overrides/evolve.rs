@@ -2,6 +2,8 @@
 
 use alloc::sync::Arc;
 
+use crate::ids::NodeId;
+use crate::level;
 use crate::limits;
 use crate::overrides::event::BalanceEvent;
 use crate::overrides::usage::Usage;
@@ -24,11 +26,7 @@ impl Writer<'_> {
                 self.query.take_pause(self.sum, checker);
             }
             BalanceEvent::LoadsChanged { loads } => {
-                for (node, used) in loads {
-                    let held = self.query.counts.nodes.get(node).map_or(0, |items| items.bytes);
-                    let usage = Usage { used: *used, held, at: self.now };
-                    self.query.put_usage(self.sum, node, usage);
-                }
+                loads.iter().for_each(|(node, used)| self.used(node, *used));
             }
             BalanceEvent::PlanKept { plan, kept } => {
                 self.query.put_plan(self.sum, plan, Arc::clone(kept));
@@ -39,6 +37,18 @@ impl Writer<'_> {
             }
             BalanceEvent::ReasonGiven { .. } => {}
         }
+    }
+
+    fn used(&mut self, node: &NodeId, used: u64) {
+        let held = self.query.counts.nodes.get(node).map_or(0, |items| items.bytes);
+        let usage = Usage { used, held, at: self.now };
+        let known = self.query.usages.get(node).zip(self.query.capacities.get(node));
+        if let Some((old, capacity)) = known.filter(|_| self.level >= level::REPORTS) {
+            let trend = self.query.trends.get(node).copied().unwrap_or_default();
+            let trend = trend.after(old, &usage, capacity.bytes);
+            self.query.put_trend(self.sum, node, trend);
+        }
+        self.query.put_usage(self.sum, node, usage);
     }
 
     fn forget_old_plans(&mut self) {

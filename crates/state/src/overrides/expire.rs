@@ -1,5 +1,5 @@
-//! What ends by itself: pins, pauses and kept plans. From log time, without the grace of a new
-//! leader: nobody has to be heard first.
+//! What ends by itself: pins, pauses, kept plans and reservations. From log time, without the grace
+//! of a new leader: nobody has to be heard first.
 
 use alloc::vec::Vec;
 
@@ -7,20 +7,23 @@ use crate::command::Command;
 use crate::epoch::Timestamp;
 use crate::items::ItemKey;
 use crate::limits;
+use crate::loads::settle;
 use crate::overrides::command::BalanceCommand;
 use crate::overrides::event::{BalanceEvent, Ended};
 use crate::overrides::pin::emit;
+use crate::serving::event::QueryEvent;
 use crate::state::State;
 use crate::tx::{ALREADY, Handled, Tx, Verdict};
 
 impl State {
-    /// When the next pin, pause or plan ends.
+    /// When the next of them ends.
     pub(crate) fn next_expiry(&self) -> Option<Timestamp> {
         let query = self.query();
         let pin = query.counts.pin_ends.get_min().map(|(until, _)| *until);
         let pauses = query.pauses.values().filter_map(|pause| pause.until);
         let plans = query.plans.values().map(|kept| kept.at.plus_ms(limits::PLAN_MS_MAX));
-        pin.into_iter().chain(pauses).chain(plans).min()
+        let reservations = self.reservation_ends().map(|(_, until)| until);
+        pin.into_iter().chain(pauses).chain(plans).chain(reservations).min()
     }
 
     /// The command that ends what is due.
@@ -49,6 +52,10 @@ pub(crate) fn expire(tx: &mut Tx<'_>) -> Handled {
     }
     for plan in plans {
         emit(tx, BalanceEvent::PlanForgotten { plan });
+    }
+    let lapsed = tx.state().reservation_ends().filter(|(_, until)| *until <= now);
+    for name in Vec::from_iter(lapsed.map(|(name, _)| name.clone())) {
+        settle::emit(tx, QueryEvent::ReservationEnded { name });
     }
     if tx.is_empty() { ALREADY } else { Ok(Verdict::Done) }
 }

@@ -8,7 +8,7 @@ use crate::overrides::pause::Pause;
 use crate::overrides::pin::Pin;
 use crate::overrides::plan::{KeptPlan, PlanId};
 use crate::overrides::switch::Checker;
-use crate::overrides::usage::Usage;
+use crate::overrides::usage::{Trend, Usage};
 use crate::state::State;
 
 /// Balance.
@@ -51,6 +51,12 @@ impl State {
     #[must_use]
     pub fn usage(&self, node: NodeId) -> Option<&Usage> {
         self.query().usages.get(&node)
+    }
+
+    /// How that has changed; none before the second figure.
+    #[must_use]
+    pub fn trend(&self, node: NodeId) -> Option<&Trend> {
+        self.query().trends.get(&node)
     }
 
     /// Memory of all items on a node, in bytes: served, being loaded, not yet released.

@@ -1,6 +1,5 @@
-//! Memory that nodes say they use. What is more than the items there explain, growing
-//! segments above all, is not given away again. It holds new items back and never makes anything
-//! move: a figure that jumps can not chase items to and fro.
+//! Memory that nodes say they use. What is more than the items there explain, growing segments
+//! above all, is not given away again. Balancing reads it through the node's `Trend`.
 
 use alloc::collections::BTreeMap;
 
@@ -9,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::epoch::Timestamp;
 use crate::ids::NodeId;
 use crate::items::capacity::{NOISE_PERCENT, REST_MS};
+use crate::level;
 use crate::limits;
 use crate::node::NodeRef;
 use crate::outcome::limit_len;
@@ -34,6 +34,91 @@ impl Usage {
     pub const fn overhead(&self) -> u64 {
         self.used.saturating_sub(self.held)
     }
+
+    /// What the node would use with items of this size, if nothing else had changed.
+    const fn expected(&self, held: u64) -> u64 {
+        self.used.saturating_add(held).saturating_sub(self.held)
+    }
+}
+
+/// How the memory in use has followed the items of a node. It keeps balancing from chasing the
+/// effects of its own moves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trend {
+    /// Bytes that did not come free when items were released. Releasing more would not help.
+    pub retained: u64,
+    /// What items really took at their last change, in percent of their size in the catalogue.
+    pub size_percent: u64,
+    /// When the figure last left the noise band for another reason than items.
+    pub jumped_at: Option<Timestamp>,
+}
+
+const SIZE_PERCENT_MAX: u64 = 1_600;
+
+impl Default for Trend {
+    fn default() -> Self {
+        Self { retained: 0, size_percent: 100, jumped_at: None }
+    }
+}
+
+impl Trend {
+    pub(super) fn after(mut self, old: &Usage, new: &Usage, capacity: u64) -> Self {
+        let (expected, released) = (old.expected(new.held), old.held.saturating_sub(new.held));
+        let retained = if new.used > expected {
+            self.retained.saturating_add(new.used.abs_diff(expected).min(released))
+        } else {
+            self.retained.saturating_sub(new.used.abs_diff(expected))
+        };
+        let jump = new.used.abs_diff(expected).saturating_sub(retained.abs_diff(self.retained));
+        if jump > noise(capacity) {
+            self.jumped_at = Some(new.at);
+        }
+        let moved = new.held.abs_diff(old.held);
+        if moved > capacity / 200 && (new.held > old.held) == (new.used > old.used) {
+            let percent = new.used.abs_diff(old.used).saturating_mul(100).checked_div(moved);
+            self.size_percent = percent.unwrap_or(100).clamp(100, SIZE_PERCENT_MAX);
+        }
+        Self { retained, ..self }
+    }
+}
+
+const fn noise(capacity: u64) -> u64 {
+    (capacity / 100).saturating_mul(NOISE_PERCENT)
+}
+
+/// Whether the leader proposes this figure. Beyond [`is_news`], it leaves out what would mislead:
+/// kept segments that are not assigned yet, and items that count but are not in memory.
+#[must_use]
+pub fn is_worth_logging(state: &State, node: NodeId, used: u64, now: Timestamp) -> bool {
+    let (known, held) = (state.usage(node), state.held_bytes(node));
+    let is_in_flux = state.node_items(node).is_some_and(|it| it.loading > 0 || it.leaving > 0);
+    is_news(state, node, used, now)
+        && has_changed(state, node, used)
+        && !(is_in_flux && used < known.map_or(held, |known| known.expected(held)))
+        && state.reservation_of(node).is_none_or(|it| !it.is_kept)
+}
+
+/// What a node uses beside its items and will go on using. After a release its figure is out of
+/// date, or memory is yet to come free: a new load then waits for room instead of being refused.
+pub(crate) fn lasting_overhead(state: &State, node: NodeId) -> u64 {
+    let Some((usage, capacity)) = state.usage(node).zip(state.capacity(node)) else { return 0 };
+    let wanted = state.node_items(node).map_or(0, |it| it.bytes.saturating_sub(it.leaving));
+    let retained = state.trend(node).map_or(0, |trend| trend.retained);
+    let released = usage.held.saturating_sub(wanted).saturating_add(retained);
+    let is_doubtful = state.level() >= level::REPORTS && released > noise(capacity.bytes);
+    if is_doubtful { 0 } else { usage.overhead() }
+}
+
+fn has_changed(state: &State, node: NodeId, used: u64) -> bool {
+    state.usage(node).zip(state.capacity(node)).is_none_or(|(known, capacity)| {
+        // A wrong size in the trend has to be news too, or it would never be measured again.
+        let measured = state.trend(node).map_or(100, |trend| trend.size_percent);
+        [0, 100, measured].into_iter().any(|percent| {
+            let real = |bytes: u64| bytes.saturating_mul(percent) / 100;
+            let known = Usage { held: real(known.held), ..*known };
+            used.abs_diff(known.expected(real(state.held_bytes(node)))) > noise(capacity.bytes)
+        })
+    })
 }
 
 /// Whether this figure is worth recording: it can be, it is outside the noise band around what is
@@ -42,10 +127,14 @@ impl Usage {
 pub fn is_news(state: &State, node: NodeId, used: u64, now: Timestamp) -> bool {
     let Some(capacity) = state.capacity(node) else { return false };
     let expected = state.held_bytes(node).saturating_add(state.overhead_bytes(node));
-    let noise = (capacity.bytes / 100).saturating_mul(NOISE_PERCENT);
+    let differs = if state.level() >= level::REPORTS {
+        has_changed(state, node, used)
+    } else {
+        used.abs_diff(expected) > noise(capacity.bytes)
+    };
     let rested = state.usage(node).is_none_or(|known| now.since(known.at) >= REST_MS);
     let possible = used > 0 && used <= capacity.bytes;
-    possible && rested && used.abs_diff(expected) > noise
+    possible && rested && differs
 }
 
 pub(crate) fn observed(tx: &mut Tx<'_>, loads: &[(NodeRef, u64)]) -> Handled {

@@ -1,16 +1,18 @@
 //! Commands about the query side: what may stand in the log. Variants are only ever appended; all
 //! of them need level 3 at least.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::CatalogChange;
+use crate::catalog::publish::Publication;
 use crate::groups::GroupConfig;
-use crate::ids::{CollectionId, GroupName, PartitionId, Text};
+use crate::ids::{CollectionId, GroupName, NodeName, PartitionId, Text};
 use crate::items::decision::{Arrangement, ItemDecision};
-use crate::items::{ItemAck, ViewAck};
+use crate::items::{ItemAck, ItemKey, ViewAck};
 use crate::loads::timeout::QueryTimeout;
 use crate::loads::{LoadRequest, LoadUpdate};
 use crate::node::NodeRef;
@@ -94,6 +96,16 @@ pub enum QueryCommand {
     /// Partitions are no longer to be served. Unlike after `Release`, a load of the whole
     /// collection still gets those that are created later; level 7.
     ExcludePartitions { collection: CollectionId, partitions: Vec<PartitionId> },
+    /// The owner of a channel changes its segments and its position together; level 8.
+    Publish(Box<Publication>),
+    /// Consecutive ids are handed out; level 8.
+    AllocateIds { count: u32 },
+    /// A session ends, and its items wait for the next one of the same worker; level 8.
+    Restart { node: NodeRef, within_ms: u64 },
+    /// A worker that has just registered still has these segments loaded; level 8.
+    Reclaim { name: NodeName, kept: Vec<ItemKey> },
+    /// How busy items of a node are; level 8.
+    ItemLoads { node: NodeRef, loads: Vec<(ItemKey, u64)> },
 }
 
 impl QueryCommand {

@@ -5,12 +5,14 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::CatalogChange;
+use crate::catalog::publish::PublicationId;
+use crate::catalog::{CatalogChange, Opaque};
 use crate::decision::Cause;
 use crate::epoch::{Revision, Timestamp};
 use crate::groups::GroupConfig;
-use crate::ids::{CollectionId, GroupName, NodeId, ReplicaId, Text};
+use crate::ids::{CollectionId, GroupName, NodeId, NodeName, ReplicaId, Shard, Text};
 use crate::items::decision::ItemAction;
+use crate::items::reservation::Reservation;
 use crate::items::{FailureKind, ItemKey, ShardKey};
 use crate::loads::replica::{Members, Replica};
 use crate::loads::{Load, Target};
@@ -149,6 +151,25 @@ pub enum QueryEvent {
         /// Ascending.
         nodes: Vec<NodeId>,
     },
+    /// From this version of the catalogue on, the sealed segments of a shard end at this position.
+    PositionPublished {
+        collection: CollectionId,
+        shard: Shard,
+        id: PublicationId,
+        position: Opaque,
+    },
+    /// Consecutive ids were handed out.
+    IdsAllocated { first: u64, count: u32 },
+    /// A node has loaded deletions of a shard that it is taking over.
+    ItemsStaged { node: NodeId, keys: Vec<ItemKey> },
+    /// An item waits for the rest of a hand-over, and its timeout begins anew.
+    ItemDeadlineExtended { key: ItemKey },
+    /// A worker is to get these items back.
+    ItemsReserved { name: NodeName, reservation: Arc<Reservation> },
+    /// Nothing is reserved for this worker any more.
+    ReservationEnded { name: NodeName },
+    /// Items of a node are more or less busy than was recorded.
+    ItemLoadsChanged { node: NodeId, loads: Vec<(ItemKey, u64)> },
 }
 
 impl QueryEvent {
@@ -181,6 +202,13 @@ impl QueryEvent {
             Self::SwitchSet { .. } => "SwitchSet",
             Self::MembersSet { .. } => "MembersSet",
             Self::StreamingSet { .. } => "StreamingSet",
+            Self::PositionPublished { .. } => "PositionPublished",
+            Self::IdsAllocated { .. } => "IdsAllocated",
+            Self::ItemsStaged { .. } => "ItemsStaged",
+            Self::ItemDeadlineExtended { .. } => "ItemDeadlineExtended",
+            Self::ItemsReserved { .. } => "ItemsReserved",
+            Self::ReservationEnded { .. } => "ReservationEnded",
+            Self::ItemLoadsChanged { .. } => "ItemLoadsChanged",
         }
     }
 
@@ -194,12 +222,15 @@ impl QueryEvent {
             Self::ItemsPlaced { items, .. } => {
                 many(items.len(), core::mem::size_of::<PlacedItem>())
             }
-            Self::ItemsServed { keys, .. } | Self::ItemsReleased { keys, .. } => {
-                many(keys.len(), core::mem::size_of::<ItemKey>())
-            }
+            Self::ItemsServed { keys, .. }
+            | Self::ItemsReleased { keys, .. }
+            | Self::ItemsStaged { keys, .. } => many(keys.len(), core::mem::size_of::<ItemKey>()),
             Self::LoadChanged { load } => many(load.partitions.len(), 64).saturating_add(512),
             Self::StreamingSet { nodes, .. } => many(nodes.len(), 8),
             Self::MembersSet { members: Members::Listed(nodes), .. } => many(nodes.len(), 8),
+            Self::PositionPublished { position, .. } => position.0.len(),
+            Self::ItemsReserved { reservation, .. } => many(reservation.items.len(), 48),
+            Self::ItemLoadsChanged { loads, .. } => many(loads.len(), 32),
             _ => 256,
         }
     }
@@ -214,6 +245,8 @@ impl QueryEvent {
             | Self::ItemsReleased { node, .. }
             | Self::ItemFailed { node, .. }
             | Self::ItemsLost { node, .. }
+            | Self::ItemsStaged { node, .. }
+            | Self::ItemLoadsChanged { node, .. }
             | Self::NodeExhausted { node, .. } => Some(*node),
             Self::CapacityChanged { node, .. } => Some(node.node),
             _ => None,

@@ -6,12 +6,11 @@ use alloc::sync::Arc;
 use crate::digest::Sum;
 use crate::epoch::{Revision, Timestamp};
 use crate::ids::{CollectionId, NodeId, ReplicaId, Text};
-use crate::items::CopyKey;
 use crate::items::capacity::Capacity;
 use crate::limits;
 use crate::loads::replica::{Replica, ReplicaPhase};
 use crate::loads::{FailedLoad, Load, LoadStatus, Target};
-use crate::overrides::switch::Off;
+use crate::overrides::switch::{Checker, Off};
 use crate::serving::event::QueryEvent;
 use crate::serving::tables::{self, Serving};
 
@@ -65,11 +64,7 @@ impl Writer<'_> {
                 keys.iter().for_each(|key| self.served(*node, *key));
                 self.progressed(keys);
             }
-            QueryEvent::ItemsReleased { node, keys } => {
-                for key in keys {
-                    self.query.take_leaving(self.sum, &CopyKey { node: *node, key: *key });
-                }
-            }
+            QueryEvent::ItemsReleased { node, keys } => self.copies_released(*node, keys),
             QueryEvent::ItemFailed { .. } => self.failed(event),
             QueryEvent::ItemsLost { node, .. } => self.lost(*node),
             QueryEvent::ViewAcked { shard, revision } => self.view_acked(*shard, *revision),
@@ -80,14 +75,33 @@ impl Writer<'_> {
                 let capacity = Capacity { bytes: *bytes, cpus: *cpus, at: self.now };
                 self.query.put_capacity(self.sum, &node.node, capacity);
             }
-            QueryEvent::SwitchSet { checker, active: true, .. } => {
-                self.query.take_switch(self.sum, checker);
+            QueryEvent::SwitchSet { checker, active, reason } => {
+                self.switch_set(checker, *active, reason);
             }
-            QueryEvent::SwitchSet { checker, active: false, reason } => {
-                let off = Arc::new(Off { reason: reason.clone(), since: self.now });
-                self.query.put_switch(self.sum, checker, off);
+            QueryEvent::PositionPublished { collection, shard, id, position } => {
+                self.published((*collection, *shard), *id, position);
             }
+            QueryEvent::IdsAllocated { first, count } => self.allocated(*first, *count),
+            QueryEvent::ItemsStaged { node, keys } => self.staged(*node, keys),
+            QueryEvent::ItemDeadlineExtended { key } => self.extend_deadline(*key),
+            QueryEvent::ItemsReserved { name, reservation } => {
+                self.query.put_reservation(self.sum, name, Arc::clone(reservation));
+            }
+            QueryEvent::ReservationEnded { name } => self.query.take_reservation(self.sum, name),
+            QueryEvent::ItemLoadsChanged { loads, .. } => self.item_loads(loads),
         }
+    }
+
+    fn switch_set(&mut self, checker: &Checker, active: bool, reason: &Text) {
+        if active {
+            return self.query.take_switch(self.sum, checker);
+        }
+        let off = Arc::new(Off { reason: reason.clone(), since: self.now });
+        self.query.put_switch(self.sum, checker, off);
+    }
+
+    fn allocated(&mut self, first: u64, count: u32) {
+        self.query.put_counter(self.sum, &tables::IDS, first.saturating_add(count.into()));
     }
 
     fn next_set(&mut self, collection: CollectionId, target: &Option<Target>) {

@@ -17,7 +17,7 @@ use crate::state::State;
 
 type Check = fn(&State, &mut Vec<String>);
 
-pub(crate) const OF_SERVING: [(&str, Check); 10] = [
+pub(crate) const OF_SERVING: [(&str, Check); 11] = [
     ("members_are_live_query_nodes", members_are_live_query_nodes),
     ("groups_name_groups", groups_name_groups),
     ("replicas_belong_to_loads", replicas_belong_to_loads),
@@ -28,6 +28,7 @@ pub(crate) const OF_SERVING: [(&str, Check); 10] = [
     ("loaded_has_a_target", loaded_has_a_target),
     ("query_numbers_are_not_ahead", query_numbers_are_not_ahead),
     ("query_bounds_hold", query_bounds_hold),
+    ("nothing_outlives_its_subject", nothing_outlives_its_subject),
 ];
 
 /// What has to follow did: not asked of a snapshot that was written by another version.
@@ -226,6 +227,24 @@ fn query_bounds_hold(state: &State, out: &mut Vec<String>) {
     bound("segments", segments, limits::SEGMENTS_MAX);
     bound("resource groups", state.group_count(), limits::GROUPS_MAX);
     bound("failed loads", query.failed.len(), limits::FAILED_LOADS_MAX);
+}
+
+fn nothing_outlives_its_subject(state: &State, out: &mut Vec<String>) {
+    let query = state.query();
+    for key in query.metadata.keys().filter(|key| !query.segments.contains_key(key)) {
+        out.push(format!("{} is gone and has metadata", key.segment));
+    }
+    for (gone, _) in query.published.keys().filter(|it| state.collection(it.0).is_none()) {
+        out.push(format!("{gone} is gone and has a position"));
+    }
+    for copy in query.staged.keys() {
+        if state.item(copy.key).and_then(|item| item.place.loading()) != Some(copy.node) {
+            out.push(format!("{} is staged on {}, which is not to get it", copy.key, copy.node));
+        }
+    }
+    for key in query.item_loads.keys().filter(|key| !state.needed(**key).any()) {
+        out.push(format!("{key} has a load and no target needs it"));
+    }
 }
 
 /// Whatever follows from the records has happened.

@@ -14,9 +14,9 @@ pub(crate) use evolve::Writer;
 pub(crate) use invariants::{OF_CONSEQUENCES, OF_SERVING};
 pub(crate) use tables::{Records, Serving};
 
-use crate::catalog::put;
+use crate::catalog::{publish, put};
 use crate::groups::{arrange, configure};
-use crate::items::{ack, capacity, place};
+use crate::items::{ack, activity, capacity, place, reservation};
 use crate::loads::{request, timeout, update};
 use crate::overrides::switch;
 use crate::tx::{Handled, Tx};
@@ -58,5 +58,10 @@ pub(crate) fn handle(tx: &mut Tx<'_>, command: &QueryCommand) -> Handled {
         QueryCommand::ExcludePartitions { collection, partitions } => {
             request::exclude(tx, *collection, partitions)
         }
+        QueryCommand::Publish(publication) => publish::publish(tx, publication),
+        QueryCommand::AllocateIds { count } => publish::allocate_ids(tx, *count),
+        QueryCommand::Restart { node, within_ms } => reservation::restart(tx, *node, *within_ms),
+        QueryCommand::Reclaim { name, kept } => reservation::reclaim(tx, name, kept),
+        QueryCommand::ItemLoads { node, loads } => activity::observed(tx, *node, loads),
     }
 }

@@ -17,6 +17,7 @@ use crate::loads::replica::{Members, Replica};
 use crate::loads::{FailedLoad, Load};
 use crate::node::{Node, NodeStatus, Role};
 use crate::serving::tables::{self, Serving};
+use crate::settings::Setting;
 use crate::state::State;
 
 impl Serving {
@@ -194,6 +195,16 @@ impl State {
         labels.get(&Text::cut(STREAMING_LABEL)).is_some_and(|value| value.as_str() == "true")
     }
 
+    /// The zone of a node; empty if it lacks the label, or the setting names none.
+    #[must_use]
+    pub fn zone_of(&self, node: NodeId) -> &str {
+        let name = self.setting(Setting::ZoneLabel);
+        let mut labels = self.node(node).into_iter().flat_map(|node| &node.registration.labels);
+        labels
+            .find(|(key, _)| !name.is_empty() && key.as_str() == name)
+            .map_or("", |it| it.1.as_str())
+    }
+
     /// Whether this node belongs in a group: a query node that is up, not frozen, and no streaming
     /// node.
     #[must_use]
@@ -302,6 +313,12 @@ impl State {
         self.query().counts.wanted.get(&collection).map_or(&[], Vec::as_slice)
     }
 
+    /// Memory that one replica needs for the targets of a collection, in bytes.
+    #[must_use]
+    pub fn replica_bytes(&self, collection: CollectionId) -> u64 {
+        self.query().counts.needs.get(&collection).map_or(0, |need| need.bytes)
+    }
+
     /// What a replica serves and has placed, by shard.
     #[must_use]
     pub fn replica_counts(&self, replica: ReplicaId) -> Option<&ReplicaCounts> {
@@ -331,6 +348,9 @@ impl State {
             && a.pins.ptr_eq(&b.pins)
             && a.pauses.ptr_eq(&b.pauses)
             && a.usages.ptr_eq(&b.usages)
+            && a.staged.ptr_eq(&b.staged)
+            && a.reservations.ptr_eq(&b.reservations)
+            && a.item_loads.ptr_eq(&b.item_loads)
             && self.same_nodes(other)
     }
 }

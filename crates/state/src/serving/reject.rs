@@ -145,6 +145,9 @@ pub enum QueryRejection {
         /// The first of them.
         first: Text,
     },
+    /// 1100: a publication is late, or the one before it was not accepted.
+    #[error("publication {sequence} of channel {channel} is out of sequence; {expected} is next")]
+    OutOfSequence { channel: ChannelName, sequence: u64, expected: u64 },
 }
 
 impl QueryRejection {
@@ -173,6 +176,7 @@ impl QueryRejection {
             | Self::Catalog { .. }
             | Self::ChannelTaken { .. }
             | Self::StillLoaded { .. }
+            | Self::OutOfSequence { .. }
             | Self::PlanGone { .. }
             | Self::PlanStale { .. } => 1100,
         }
@@ -213,6 +217,7 @@ impl QueryRejection {
             Self::PinRefused { .. } => "PIN_REFUSED",
             Self::PlanGone { .. } => "PLAN_GONE",
             Self::PlanStale { .. } => "PLAN_STALE",
+            Self::OutOfSequence { .. } => "OUT_OF_SEQUENCE",
         }
     }
 }

@@ -9,13 +9,15 @@ use alloc::vec::Vec;
 use imbl::OrdMap;
 
 use crate::DenseMap;
-use crate::catalog::{Collection, Database, Growing, Segment, SegmentKey};
+use crate::catalog::publish::Published;
+use crate::catalog::{Collection, Database, Growing, Opaque, Segment, SegmentKey};
 use crate::digest::{Sum, Table};
 use crate::epoch::Timestamp;
 use crate::groups::GroupConfig;
-use crate::ids::{CollectionId, GroupName, NodeId, ReplicaId, Text};
+use crate::ids::{CollectionId, GroupName, NodeId, NodeName, ReplicaId, Shard, Text};
 use crate::items::capacity::Capacity;
 use crate::items::counts::Counts;
+use crate::items::reservation::Reservation;
 use crate::items::{Assignment, CopyKey, ItemKey, Leaving, ShardKey, ShardView, SharedTrouble};
 use crate::loads::replica::Replica;
 use crate::loads::{FailedLoad, Load};
@@ -24,7 +26,7 @@ use crate::overrides::pause::Pause;
 use crate::overrides::pin::Pin;
 use crate::overrides::plan::{KeptPlan, PlanId};
 use crate::overrides::switch::{Checker, Off};
-use crate::overrides::usage::Usage;
+use crate::overrides::usage::{Trend, Usage};
 
 /// All records of the query side and what is derived from them.
 #[derive(Debug, Clone, Default)]
@@ -49,13 +51,21 @@ pub(crate) struct Serving {
     pub(crate) pauses: OrdMap<Checker, Arc<Pause>>,
     pub(crate) plans: OrdMap<PlanId, Arc<KeptPlan>>,
     pub(crate) usages: OrdMap<NodeId, Usage>,
-    /// The id of the next replica; 0 in the map: none was made yet.
+    pub(crate) metadata: OrdMap<SegmentKey, Arc<Opaque>>,
+    pub(crate) published: OrdMap<(CollectionId, Shard), Arc<Published>>,
+    pub(crate) staged: OrdMap<CopyKey, Timestamp>,
+    pub(crate) reservations: OrdMap<NodeName, Arc<Reservation>>,
+    pub(crate) item_loads: OrdMap<ItemKey, u64>,
+    pub(crate) trends: OrdMap<NodeId, Trend>,
+    /// The next id of each kind; none before the first was handed out.
     pub(crate) counters: OrdMap<u8, u64>,
     pub(crate) counts: Counts,
 }
 
 /// The counter of replica ids.
 pub(crate) const REPLICAS: u8 = 1;
+/// The counter of ids for writers.
+pub(crate) const IDS: u8 = 2;
 
 macro_rules! tables {
     ($($(#[$doc:meta])* $table:ident, $field:ident, $key:ty, $stored:ty, $record:ty, $number:ident =
@@ -183,6 +193,18 @@ tables! {
     Plans, plans, PlanId, Arc<KeptPlan>, KeptPlan, PLANS = 30;
     /// Memory that nodes said they use.
     Usages, usages, NodeId, Usage, Usage, USAGES = 31;
+    /// Opaque bytes of sealed segments.
+    Metadata, metadata, SegmentKey, Arc<Opaque>, Opaque, METADATA = 39;
+    /// What writers have published of each shard.
+    Published, published, (CollectionId, Shard), Arc<Published>, Published, PUBLISHED = 40;
+    /// Since when the next leader of a shard has a segment of deletions.
+    Staged, staged, CopyKey, Timestamp, Timestamp, STAGED = 41;
+    /// What workers are to get back, by their names.
+    Reservations, reservations, NodeName, Arc<Reservation>, Reservation, RESERVATIONS = 42;
+    /// How busy items are.
+    ItemLoads, item_loads, ItemKey, u64, u64, ITEM_LOADS = 43;
+    /// How the memory in use of nodes has changed.
+    Trends, trends, NodeId, Trend, Trend, TRENDS = 44;
 }
 
 macro_rules! plain {
@@ -218,6 +240,11 @@ plain! {
     Pauses, pauses, Checker, Arc<Pause>, put_pause, take_pause;
     Plans, plans, PlanId, Arc<KeptPlan>, put_plan, take_plan;
     Usages, usages, NodeId, Usage, put_usage, take_usage;
+    Metadata, metadata, SegmentKey, Arc<Opaque>, put_metadata, take_metadata;
+    Published, published, (CollectionId, Shard), Arc<Published>, put_published, take_published;
+    Staged, staged, CopyKey, Timestamp, put_staged, take_staged;
+    Reservations, reservations, NodeName, Arc<Reservation>, put_reservation, take_reservation;
+    Trends, trends, NodeId, Trend, put_trend, take_trend;
 }
 
 macro_rules! counted {
@@ -251,6 +278,7 @@ counted! {
     Troubles, troubles, ItemKey, SharedTrouble, put_trouble, take_trouble, count_trouble;
     Leaving, leaving, CopyKey, Leaving, put_leaving, take_leaving, count_leaving;
     Pins, pins, ItemKey, Arc<Pin>, put_pin, take_pin, count_pin;
+    ItemLoads, item_loads, ItemKey, u64, put_item_load, take_item_load, count_item_load;
 }
 
 impl Serving {
@@ -259,6 +287,9 @@ impl Serving {
         let old = self.items.insert(*key, item);
         if let Some(old) = &old {
             sum.take(Table::Items, &(key, old));
+            if old.place.loading() != item.place.loading() {
+                self.unstage(sum, key, old);
+            }
         }
         self.count_placed(key, old.as_ref(), &item);
     }
@@ -267,7 +298,19 @@ impl Serving {
         if let Some(old) = self.items.remove(key) {
             sum.take(Table::Items, &(key, &old));
             self.count_item(key, &old, Change::Remove);
+            self.unstage(sum, key, &old);
         }
+    }
+
+    fn unstage(&mut self, sum: &mut Sum, key: &ItemKey, old: &Assignment) {
+        if let Some(node) = old.place.loading().filter(|_| !self.staged.is_empty()) {
+            self.take_staged(sum, &CopyKey { node, key: *key });
+        }
+    }
+
+    pub(crate) fn forget_segment(&mut self, sum: &mut Sum, key: &SegmentKey) {
+        self.take_segment(sum, key);
+        self.take_metadata(sum, key);
     }
 
     pub(crate) fn put_load(&mut self, sum: &mut Sum, load: Load) {

@@ -25,6 +25,8 @@ pub(super) enum Kind {
     Groups,
     /// The version of a worker, or nothing.
     Version,
+    /// The name of a label of workers, or nothing.
+    Label,
 }
 
 /// A factor in millionths: 100,000 is 0.1.
@@ -55,6 +57,7 @@ impl Kind {
             Self::Balancer => format!("one of {}", BALANCERS.map(|(name, _)| name).join(", ")),
             Self::Groups => "names of resource groups, by comma; at most 256 bytes".to_owned(),
             Self::Version => "three numbers as in 2.3.0, or nothing".to_owned(),
+            Self::Label => "the name of a label without its value, or nothing".to_owned(),
         }
     }
 
@@ -81,6 +84,7 @@ impl Kind {
             Self::Balancer => balancer(value).is_some(),
             Self::Groups => value.is_empty() || groups(value).is_some(),
             Self::Version => value.is_empty() || version(value).is_some(),
+            Self::Label => !value.contains(['=', ',']) && value == value.trim(),
         }
     }
 }

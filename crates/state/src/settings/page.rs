@@ -64,5 +64,6 @@ fn short(kind: Kind) -> String {
         Kind::Balancer => "see placement".to_string(),
         Kind::Groups => "names, by comma".to_string(),
         Kind::Version => "as 2.3.0".to_string(),
+        Kind::Label => "name of a label".to_string(),
     }
 }

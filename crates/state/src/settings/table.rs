@@ -6,7 +6,7 @@ use alloc::string::{String, ToString};
 
 use serde::{Deserialize, Serialize};
 
-use super::kind::Kind::{self, Balancer, Factor, Flag, Groups, OneOf, Version};
+use super::kind::Kind::{self, Balancer, Factor, Flag, Groups, Label, OneOf, Version};
 use crate::level;
 
 /// What the table says of a setting.
@@ -198,6 +198,16 @@ settings! {
             "Whether resource groups that are short of workers get spare ones from others.";
         Streaming "streaming" = "false", Flag, QUERY, LOADING,
             "Whether only workers with the label `streaming=true` serve channels.";
+        WaitForIndex "wait_for_index" = "false", Flag, HAND_OVERS, LOADING,
+            "Whether a new segment waits while its index is being built.";
+        ZoneLabel "zone_label" = "", Label, ZONES, LOADING,
+            "Replicas are kept on workers that differ in this label.";
+        StaleReadMs "stale_read_ms" = "0", number(0, DAY), RETURNS, LOADING,
+            "How long stale reads are allowed without the group.";
+        RestartWaitMaxMs "restart_wait_max_ms" = "300000", number(0, HOUR), RETURNS, LOADING,
+            "Longest time that items wait for a query worker which has announced a restart.";
+        ReplaceDeadQueryNodes "replace_dead_query_nodes" = "false", Flag, RETURNS, LOADING,
+            "Whether a query worker's session ends once its stream closes and its address refuses.";
 
         ItemMovesMax "item_moves_max" = "64", number(1, 10_000), QUERY, EVENING,
             "Items that draining and balancing may move at a time.";
@@ -225,6 +235,13 @@ settings! {
         BalanceLoadPeakPercent "balance_load_peak_percent" = "200", number(100, 1_000),
             BALANCE, EVENING,
             "Memory that an item needs while it is being loaded, against afterwards.";
+        BalanceByReports "balance_by_reports" = "false", Flag, REPORTS, EVENING,
+            "`weighted`: whether it goes by the memory in use and the loads that workers report.";
+        BalanceWeightLoad "balance_weight_load" = "400", WEIGHT, REPORTS, EVENING,
+            "How much even reported loads count then.";
+        BalanceReportSettleMs "balance_report_settle_ms" = "30000", number(0, DAY),
+            REPORTS, EVENING,
+            "Balancing by reports skips a worker for this long after its memory in use has jumped.";
 
         BalanceOrder "balance_order" = "by_row_count", OneOf(&["by_row_count", "by_collection_id"]),
             QUERY, NAMED,

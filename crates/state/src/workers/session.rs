@@ -8,6 +8,7 @@ use crate::channel::{Channel, Phase, UnassignCause};
 use crate::epoch::{ChannelTerm, NodeEpoch, Term};
 use crate::event::Event;
 use crate::ids::{ChannelName, MemberId, NodeId};
+use crate::items::reservation;
 use crate::level;
 use crate::limits;
 use crate::loads::settle;
@@ -171,6 +172,7 @@ fn leave(tx: &mut Tx<'_>, node: NodeRef, cause: DownCause) {
         tx.emit(Event::CooldownCleared { channel, node: node.node });
     }
     settle::lost(tx, node.node);
+    reservation::forfeit(tx, node.node);
     forget(tx, node.node);
 }
 

@@ -59,7 +59,8 @@ fn all(before: &State, after: &State) -> Vec<String> {
         nodes frozen channels drops requests choices cleaners marks users; query keys);
     compare!(out, Records, &before.query, &after.query;
         databases collections segments growing groups memberships loads failed replicas items
-        troubles leaving views capacities exhausted switches pins pauses plans usages counters;);
+        troubles leaving views capacities exhausted switches pins pauses plans usages counters
+        metadata published staged reservations item_loads trends;);
     compare!(out, KeysRecords, &before.keys, &after.keys;
         entries changes leases counters notes; lean_changes);
     out

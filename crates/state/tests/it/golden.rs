@@ -136,9 +136,9 @@ fn snapshot_keeps_its_bytes(file: &str, wanted: impl Fn(&State) -> bool) -> Stat
 
 /// The state that is kept in this file; if there is none, it is made.
 pub(super) fn keeps_the_snapshot(file: &str, make: impl Fn() -> State) -> State {
-    let fresh = make();
+    let fresh = env::var_os("UPDATE_EXPECT").map(|_| make());
     let line = |(kind, bytes): (u16, Vec<u8>)| [kind.to_le_bytes().as_slice(), &bytes].concat();
-    let fresh: Vec<Vec<u8>> = sections(&fresh).into_iter().map(line).collect();
+    let fresh: Vec<Vec<u8>> = fresh.iter().flat_map(sections).map(line).collect();
     let kept = golden(file, &fresh);
     let kept: Vec<(u16, Vec<u8>)> = kept
         .iter()

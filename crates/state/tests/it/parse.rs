@@ -65,7 +65,7 @@ impl<'a> Words<'a> {
         Op(self.number("op"))
     }
 
-    fn claim(&mut self) -> OwnerClaim {
+    pub(super) fn claim(&mut self) -> OwnerClaim {
         OwnerClaim { node: self.node(), term: self.term() }
     }
 

@@ -149,6 +149,9 @@ pub(super) fn count(event: &QueryEvent, seen: &mut Coverage) {
             let case = if *active { "SwitchSet: on" } else { "SwitchSet: off" };
             seen.hit(Kind::Transition, case);
         }
+        QueryEvent::ItemsStaged { .. } | QueryEvent::ItemDeadlineExtended { .. } => {
+            seen.hit(Kind::Note, event.kind());
+        }
         other => seen.hit(Kind::Transition, other.kind()),
     }
 }

@@ -78,7 +78,10 @@ impl World {
         let state = self.oracle.reference.clone();
         if state.level() < level::QUERY {
             let values = self.own.operator.settings.clone();
-            let level = *self.rng.pick(&[level::QUERY, level::STRICT]).expect("there are some");
+            let level = *self
+                .rng
+                .pick(&[level::QUERY, level::STRICT, level::KNOWN])
+                .expect("there are some");
             let level = Command::SetLevel { level };
             self.ask("operator", vec![level, Command::SetPolicy { values }]);
             return;

@@ -97,6 +97,13 @@ fn query(event: &QueryEvent, person: bool) -> bool {
         | QueryEvent::ViewAcked { .. }
         | QueryEvent::NodeExhausted { .. }
         | QueryEvent::CapacityChanged { .. }
+        | QueryEvent::PositionPublished { .. }
+        | QueryEvent::IdsAllocated { .. }
+        | QueryEvent::ItemsStaged { .. }
+        | QueryEvent::ItemDeadlineExtended { .. }
+        | QueryEvent::ItemsReserved { .. }
+        | QueryEvent::ReservationEnded { .. }
+        | QueryEvent::ItemLoadsChanged { .. }
         | QueryEvent::MembersSet { .. }
         | QueryEvent::StreamingSet { .. } => false,
     }

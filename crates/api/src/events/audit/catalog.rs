@@ -24,7 +24,9 @@ impl Catalog {
     /// Takes a record in. `complete`: all records before it were taken in, too.
     pub(super) fn take(&mut self, record: &EventRecord, complete: bool) -> Vec<v1::Change> {
         let mut told = Vec::new();
-        let mirrored = record.actor.as_str() == MIRROR;
+        // A writer's compactions are as routine as those of Milvus.
+        let is_publication = |event: &Event| matches!(event, Event::MetaCommitted { .. });
+        let mirrored = record.actor.as_str() == MIRROR || record.events.iter().any(is_publication);
         for event in &record.events {
             let Event::Query(QueryEvent::CatalogChanged { changes }) = event else { continue };
             told.extend(changes.iter().filter_map(|one| self.change(one, complete, mirrored)));
@@ -57,7 +59,7 @@ impl Catalog {
             }
             CatalogChange::Segments { collection, remove, .. } => (!remove.is_empty() && !mirrored)
                 .then(|| removed(format!("segments {} of {collection}", listed(remove)))),
-            CatalogChange::Partition { .. } => None,
+            CatalogChange::Partition { .. } | CatalogChange::Metadata { .. } => None,
         }
     }
 

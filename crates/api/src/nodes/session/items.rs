@@ -8,8 +8,8 @@ use proto::v1::session_response::Body as Down;
 use state::State;
 use state::command::Command;
 use state::ids::NodeId;
-use state::items::ItemAck;
 use state::items::capacity;
+use state::items::{ItemAck, ItemResult};
 use state::level;
 use state::limits::{NODE_BYTES_MAX, NODE_CPUS_MAX};
 use state::outcome::{AckOutcome, Facts, Outcome};
@@ -82,6 +82,14 @@ impl Session<'_> {
         }
         let mut commands = Vec::new();
         let views = self.items.due(state, self.node.node);
+        // A channel that waits for its deletions is repeated in every report, to no effect.
+        let is_early = |ack: &ItemAck| {
+            matches!(ack.result, ItemResult::Loaded { .. })
+                && state.awaits_deletions(self.node.node, ack.key)
+        };
+        if open.iter().all(|(_, ack)| is_early(ack)) {
+            open.clear();
+        }
         if !open.is_empty() || !views.is_empty() {
             let acks = open.iter().map(|(_, ack)| ack.clone()).collect();
             commands.push(QueryCommand::Report { node: self.node, acks, views });
@@ -113,11 +121,24 @@ impl Session<'_> {
             news.push(Command::Query(QueryCommand::Capacity { node, bytes, cpus }));
         }
         let known = state.level() >= level::BALANCE && cannot_use.is_none();
-        if known && usage::is_news(state, node.node, used, now) {
+        // The first figure goes with the capacity, or the first placement would not have it.
+        let is_first = !news.is_empty()
+            && state.capacity(node.node).is_none()
+            && used > 0
+            && state.reservation_of(node.node).is_none_or(|it| !it.is_kept);
+        if known && (is_first || usage::is_worth_logging(state, node.node, used, now)) {
             let loads = vec![(node, used)];
             news.push(Command::Balance(BalanceCommand::LoadsObserved { loads }));
         }
-        match cannot_hold.or(cannot_use) {
+        let said = report.item_loads.as_ref().filter(|_| state.level() >= level::REPORTS);
+        let said = said.map(|said| items::loads(state, said));
+        if let Some(Ok(said)) = &said {
+            let loads = self.loads.take(state, node.node, said, now);
+            if !loads.is_empty() {
+                news.push(Command::Query(QueryCommand::ItemLoads { node, loads }));
+            }
+        }
+        match cannot_hold.or(cannot_use).or(said.and_then(Result::err)) {
             Some(why) => self.leave_out(why),
             None if std::mem::take(&mut self.impossible_capacity_reports) => self.accept_capacity(),
             None => {}

@@ -3,8 +3,10 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::cell::{Cell, RefCell};
 
 use state::State;
+use state::epoch::Timestamp;
 use state::ids::{NodeId, SegmentId, Shard};
 use state::items::{Item, ItemKey, Place};
 use state::loads::replica::Replica;
@@ -18,6 +20,7 @@ use super::world::World;
 use super::{Balancer, exclusive, memory, replica, scales};
 use crate::serving::balance::rests_until;
 use crate::serving::even_out::may_go;
+use crate::serving::reported::{self, Reported};
 use crate::serving::settled::{Settled, load_of};
 use crate::view::View;
 
@@ -51,36 +54,61 @@ impl Balancer for ByRows<'_> {
 pub(super) struct ByMemory<'a> {
     view: View<'a>,
     params: Params,
-    settled: Settled<'a>,
+    reported: Reported<'a>,
+    rests: Cell<Option<Timestamp>>,
+    /// With the moves of earlier replicas: each would otherwise close the same gap again.
+    settled: RefCell<Settled<'a>>,
 }
 
 impl<'a> ByMemory<'a> {
     pub(super) fn new(view: &View<'a>) -> Self {
-        Self { view: *view, params: params(view.state), settled: Settled::new(view.state) }
+        let settled = RefCell::new(Settled::with_reports(view.state));
+        Self {
+            view: *view,
+            params: params(view.state),
+            reported: Reported::new(view.state),
+            rests: Cell::default(),
+            settled,
+        }
     }
 }
 
 impl Balancer for ByMemory<'_> {
+    fn rests_until(&self) -> Option<Timestamp> {
+        self.rests.get()
+    }
+
     fn moves(&self, replica: &Replica) -> Vec<(Item, NodeId)> {
         let state = self.view.state;
         let mut loads: BTreeMap<NodeId, memory::Load> = BTreeMap::new();
         for node in state.usable_nodes(replica) {
             let Some(capacity) = state.capacity(node) else { continue };
-            let [used, ..] = self.settled.load(node).0;
-            let memory = memory::Memory { node, total: capacity.bytes, used };
+            if reported::unsettled(state, node, self.view.time()).is_some() {
+                continue;
+            }
+            let [used, ..] = self.settled.borrow().load(node).0;
+            let memory =
+                memory::Memory { node, total: self.reported.converted(capacity.bytes), used };
             loads.insert(node, memory::Load { memory, segments: BTreeMap::new() });
         }
         for (key, item) in state.items_of(replica.replica) {
             let (Item::Segment(segment), Place::Serving { on }) = (key.item, item.place) else {
                 continue;
             };
-            if may_go(state, *key) && rests_until(&self.view, *key) <= self.view.time() {
+            let until = rests_until(&self.view, *key);
+            if until > self.view.time() {
+                self.rests.set(self.rests.get().into_iter().chain([until]).min());
+            } else if may_go(state, *key) {
                 let load = loads.get_mut(&on);
                 load.and_then(|load| load.segments.insert(segment, state.item_bytes(*key)));
             }
         }
         let (params, moves_max) = (&self.params, self.params.segment_batch);
         let shifts = memory::even_out(params, loads.into_values().collect(), moves_max);
+        for shift in &shifts {
+            let key = ItemKey::segment(replica.replica, shift.segment);
+            self.settled.borrow_mut().moved(key, load_of(state, key), shift.from, shift.to);
+        }
         shifts.into_iter().map(|shift| (Item::Segment(shift.segment), shift.to)).collect()
     }
 }

@@ -23,6 +23,7 @@ mod world;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use state::epoch::Timestamp;
 use state::ids::NodeId;
 use state::items::Item;
 
@@ -42,6 +43,11 @@ use from_state::{ByMemory, ByRows};
 pub(super) trait Balancer {
     /// Items of this replica that should change their node, each with the new one, in order.
     fn moves(&self, replica: &state::loads::replica::Replica) -> Vec<(Item, NodeId)>;
+
+    /// When the first item that it has passed over may move again.
+    fn rests_until(&self) -> Option<Timestamp> {
+        None
+    }
 }
 
 /// The balancer of this name; none: it is our own.

@@ -37,6 +37,8 @@ pub(super) struct Cluster {
     pub(super) hanging: BTreeSet<(NodeId, SegmentId)>,
     /// Records of accepted commands, while somebody keeps them.
     pub(super) record: Option<Vec<EventRecord>>,
+    /// Moves of all decisions so far.
+    pub(super) loads: usize,
     term: Term,
 }
 
@@ -55,10 +57,19 @@ impl Cluster {
             blind: BTreeSet::new(),
             hanging: BTreeSet::new(),
             record: None,
+            loads: 0,
             term: Term(1),
         };
         cluster.accept(Command::LeaderStart { term: Term(1), member: MemberId(1) });
         cluster.accept(Command::SetLevel { level: level::STRICT });
+        cluster
+    }
+
+    pub(super) fn at_level(level: u32, settings: &[(&str, &str)]) -> Self {
+        let mut cluster = Self::new();
+        cluster.accept(Command::SetLevel { level });
+        let values = settings.iter().map(|(name, value)| (text(name), text(value))).collect();
+        assert!(!matches!(cluster.apply(Command::SetPolicy { values }), Outcome::Rejected(_)));
         cluster
     }
 
@@ -254,6 +265,9 @@ impl Cluster {
     /// Plans once and carries it out; false: there was nothing to do. Nothing chosen is refused.
     pub(super) fn step(&mut self) -> bool {
         let Some(command) = self.next() else { return false };
+        if let Command::Query(QueryCommand::Place(decision)) = &command {
+            self.loads += decision.moves.len();
+        }
         let outcome = self.apply(command);
         let Outcome::Accepted(receipt) = &outcome else { panic!("{outcome}") };
         let refused = receipt.refused_items.len() + receipt.refused_steps.len();

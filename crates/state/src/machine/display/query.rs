@@ -220,6 +220,9 @@ impl fmt::Display for CatalogChange {
                 Ok(())
             }
             Self::DropCollection { collection } => write!(f, "{collection} dropped"),
+            Self::Metadata { collection, metadata } => {
+                write!(f, "{collection}: metadata of {} segments", metadata.len())
+            }
         }
     }
 }
@@ -302,6 +305,25 @@ fn fmt_items(event: &QueryEvent, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         QueryEvent::SwitchSet { checker, reason, .. } => {
             write!(f, "SwitchSet {checker} off {:?}", reason.as_str())
         }
+        QueryEvent::PositionPublished { collection, shard, id, .. } => {
+            write!(f, "PositionPublished {collection} {shard} {} number {}", id.term, id.sequence)
+        }
+        QueryEvent::IdsAllocated { first, count } => write!(f, "IdsAllocated {count} from {first}"),
+        QueryEvent::ItemsStaged { node, keys } => {
+            write!(f, "ItemsStaged {node} {}: {}", keys.len(), Some3(keys))
+        }
+        QueryEvent::ItemDeadlineExtended { key } => write!(f, "ItemDeadlineExtended {key}"),
+        QueryEvent::ItemsReserved { name, reservation } => {
+            write!(f, "ItemsReserved {} for {name}, which ", reservation.items.len())?;
+            if reservation.is_kept {
+                return f.write_str("kept them");
+            }
+            write!(f, "restarts by {}", reservation.until)
+        }
+        QueryEvent::ReservationEnded { name } => write!(f, "ReservationEnded {name}"),
+        QueryEvent::ItemLoadsChanged { node, loads } => {
+            write!(f, "ItemLoadsChanged {node} {} items", loads.len())
+        }
         _ => Ok(()),
     }
 }
@@ -358,6 +380,18 @@ impl fmt::Display for QueryCommand {
             Self::Capacity { node, bytes, cpus } => {
                 write!(f, "Capacity {node} {bytes} bytes {cpus} cpus")
             }
+            Self::Publish(it) => {
+                let (put, removed) = (it.put.len(), it.remove.len());
+                write!(
+                    f,
+                    "Publish {} number {}: {put} put, {removed} removed",
+                    it.channel, it.sequence
+                )
+            }
+            Self::AllocateIds { count } => write!(f, "AllocateIds {count}"),
+            Self::Restart { node, within_ms } => write!(f, "Restart {node} within {within_ms} ms"),
+            Self::Reclaim { name, kept } => write!(f, "Reclaim {name}: {}", Some3(kept)),
+            Self::ItemLoads { node, loads } => write!(f, "ItemLoads {node} {} items", loads.len()),
             Self::Timeout(what) => write!(f, "Timeout {what}"),
             Self::SetSwitch { checker, active, reason } => {
                 let to = if *active { "on" } else { "off" };

@@ -164,11 +164,13 @@ fn the_hash_of_a_plan_is_fixed() {
     assert_ne!(other.id(), plan().id());
 }
 
-/// Something in every table.
+/// Something in every table of level 4.
 #[test]
 fn a_snapshot_of_level_4_keeps_its_bytes() {
-    let full = |state: &State| state::internals::query_records(state).empty().is_empty();
-    // Few histories have something in every table at some moment; seed 2563 is the first.
+    let full = |state: &State| {
+        state::internals::query_records(state).empty() == crate::query::publishing::TABLES
+    };
+    // Few histories have something in every table at some moment.
     let somewhere = |seed| {
         let mut dice = Dice::new(seed);
         let seeds: Vec<u64> = (0..400).map(|_| dice.roll()).collect();

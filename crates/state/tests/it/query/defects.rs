@@ -91,6 +91,9 @@ fn times_are_in_the_unit_that_their_name_says() {
         Setting::ExhaustionPenaltyMs,
         Setting::SegmentCooldownMaxMs,
         Setting::EtcdHistoryMinAgeMs,
+        Setting::StaleReadMs,
+        Setting::RestartWaitMaxMs,
+        Setting::BalanceReportSettleMs,
     ];
     for tunable in BY_NAME {
         let is_time = times.contains(tunable);

@@ -71,6 +71,8 @@ impl World {
                 Command::SetLevel { level: level::MILVUS_LOADS }
             }
             11 | 12 if state.level() >= level::MILVUS_LOADS => of_level_7(state, dice),
+            13 if state.level() == level::MILVUS_LOADS => Command::SetLevel { level: level::KNOWN },
+            13 | 14 if state.level() >= level::RETURNS => of_level_8(state, dice),
             _ => Command::Query(self.query(state, dice)),
         }
     }
@@ -156,6 +158,19 @@ fn of_level_7(state: &State, dice: &mut Dice) -> Command {
             Command::Query(QueryCommand::ExcludePartitions { collection, partitions })
         }
     }
+}
+
+fn of_level_8(state: &State, dice: &mut Dice) -> Command {
+    let Some(node) = dice.pick(&Vec::from_iter(state.nodes())) else { return Command::Tick };
+    let (name, node) = (node.registration.name.clone(), node.node_ref());
+    let keys = state.replicas().flat_map(|it| state.items_of(it.replica)).map(|(key, _)| *key);
+    Command::Query(match dice.below(4) {
+        0 => QueryCommand::Restart { node, within_ms: dice.below(20_000) },
+        1 => QueryCommand::Reclaim { name, kept: keys.collect() },
+        _ => {
+            QueryCommand::ItemLoads { node, loads: keys.map(|key| (key, dice.below(3))).collect() }
+        }
+    })
 }
 
 fn early(state: &State, dice: &mut Dice) -> QueryTimeout {

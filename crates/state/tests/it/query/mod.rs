@@ -15,6 +15,7 @@ mod life;
 pub(super) mod parse;
 mod plan;
 pub(super) mod properties;
+pub(super) mod publishing;
 mod readable;
 mod room;
 mod said;

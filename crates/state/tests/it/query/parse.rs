@@ -4,9 +4,12 @@
 use std::collections::BTreeMap;
 
 use super::fixture::{collection_spec, sealed};
-use crate::build::text;
+use crate::build::{channel, text};
 use crate::parse::{Defaults, Words};
-use state::catalog::{CatalogChange, Database, GrowingSpec, IndexState, SegmentLevel, SegmentSpec};
+use state::catalog::publish::Publication;
+use state::catalog::{
+    CatalogChange, Database, GrowingSpec, IndexState, Opaque, SegmentLevel, SegmentSpec,
+};
 use state::decision::{Basis, Cause};
 use state::epoch::{AssignmentEpoch, Revision};
 use state::groups::GroupConfig;
@@ -107,6 +110,30 @@ pub(crate) fn command(
             let active = words.skip("on") || !words.skip("off");
             QueryCommand::SetSwitch { checker, active, reason: text(&words.remaining()) }
         }
+        _ => return of_worker(kind, words),
+    })
+}
+
+/// `Publish CHANNEL n1 e2 t3 SEQUENCE POSITION SEGMENT; ...`, `AllocateIds 10`, `Restart n1 e2 MS`,
+/// `ItemLoads n1 e2 ITEM LOAD; ...`
+fn of_worker(kind: &str, words: &mut Words<'_>) -> Option<QueryCommand> {
+    Some(match kind {
+        "Publish" => QueryCommand::Publish(Box::new(Publication {
+            channel: channel(words.next()),
+            claim: words.claim(),
+            sequence: words.number(""),
+            position: Opaque(words.next().into()),
+            put: each(words, |words| segment(words.next())),
+            grow: Vec::new(),
+            remove: Vec::new(),
+            metadata: Vec::new(),
+        })),
+        "AllocateIds" => QueryCommand::AllocateIds { count: small(words) },
+        "Restart" => QueryCommand::Restart { node: words.node(), within_ms: words.number("") },
+        "ItemLoads" => QueryCommand::ItemLoads {
+            node: words.node(),
+            loads: each(words, |words| (key(words), words.number(""))),
+        },
         _ => return None,
     })
 }

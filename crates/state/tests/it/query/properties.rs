@@ -93,7 +93,10 @@ fn changed_snapshots_of_the_query_side_are_refused_or_are_states() {
 }
 
 /// What sensible histories must reach, so that they prove something.
-const OF_SERVING: [&str; 67] = [
+const OF_SERVING: [&str; 70] = [
+    "ItemsReserved",
+    "ReservationEnded",
+    "ItemLoadsChanged",
     "CatalogChanged",
     "GroupPut",
     "GroupDropped",

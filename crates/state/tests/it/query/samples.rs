@@ -174,6 +174,11 @@ pub(crate) const fn command_place(command: &QueryCommand) -> u8 {
         QueryCommand::SetSwitch { .. } => 16,
         QueryCommand::RequestRefresh { .. } => 17,
         QueryCommand::ExcludePartitions { .. } => 18,
+        QueryCommand::Publish(_) => 19,
+        QueryCommand::AllocateIds { .. } => 20,
+        QueryCommand::Restart { .. } => 21,
+        QueryCommand::Reclaim { .. } => 22,
+        QueryCommand::ItemLoads { .. } => 23,
     }
 }
 
@@ -294,5 +299,12 @@ pub(crate) const fn event_place(event: &QueryEvent) -> u8 {
         QueryEvent::SwitchSet { .. } => 22,
         QueryEvent::MembersSet { .. } => 23,
         QueryEvent::StreamingSet { .. } => 24,
+        QueryEvent::PositionPublished { .. } => 25,
+        QueryEvent::IdsAllocated { .. } => 26,
+        QueryEvent::ItemsStaged { .. } => 27,
+        QueryEvent::ItemDeadlineExtended { .. } => 28,
+        QueryEvent::ItemsReserved { .. } => 29,
+        QueryEvent::ReservationEnded { .. } => 30,
+        QueryEvent::ItemLoadsChanged { .. } => 31,
     }
 }
