@@ -105,6 +105,7 @@ pub(crate) async fn run(
     let _nothing_to_reload = stop::outlive_hangups()?;
     let stop = CancellationToken::new();
     let (options, worker) = build(&arguments, global, output)?;
+    arguments.query.listen(&options.address).await?;
     let endpoints = options.endpoints.clone();
     let working = async {
         match arguments.role {

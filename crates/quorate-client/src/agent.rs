@@ -16,6 +16,7 @@ mod handle;
 mod incoming;
 mod ledger;
 mod operations;
+mod publish;
 mod session;
 pub(crate) mod tasks;
 
@@ -26,6 +27,7 @@ use std::time::Duration;
 
 pub use event::{AgentEvent, FenceCause, Observer};
 pub use handle::SessionHandle;
+pub use publish::{Publication, PublishError};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;

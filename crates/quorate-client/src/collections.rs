@@ -32,6 +32,11 @@ reads! { CollectionServiceClient:
 writes! { CollectionServiceClient:
     /// Changes the catalogue, all or none.
     put_catalog(PutCatalogRequest) -> PutCatalogResponse;
+    /// Changes the segments and the position of a channel, if the claim names its owner. Workers
+    /// use [`crate::agent::SessionHandle::publish`], which keeps the sequence.
+    publish_segments(PublishSegmentsRequest) -> PublishSegmentsResponse;
+    /// Hands out ids that nobody else gets.
+    allocate_ids(AllocateIdsRequest) -> AllocateIdsResponse;
     /// Asks for a collection, or partitions of it, to be served.
     load_collection(LoadCollectionRequest) -> LoadCollectionResponse;
     /// Ends that.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::codec::Streaming;
 
 use crate::channel::DECODE_BYTES_MAX;
@@ -20,6 +20,9 @@ use crate::proto::collection_service_client::CollectionServiceClient;
 const PAUSE: Duration = Duration::from_millis(500);
 /// A stream that says nothing for this long is given up: coordinators speak every 5 s.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
+/// How long a caller that could have a stale answer waits for a fresh one, and how often one does.
+const FRESH_WITHIN: Duration = Duration::from_millis(500);
+const FRESH_EVERY: Duration = Duration::from_secs(2);
 
 /// What has to be dropped of what a proxy cached.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -135,15 +138,33 @@ pub struct ShardLeaderCache {
     kept: Mutex<Kept>,
 }
 
+/// The leaders of a collection for a caller that accepts stale answers.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Leaders {
+    /// As [`ShardLeaderCache::leaders`] gives them.
+    Fresh(Arc<proto::GetShardLeadersResponse>),
+    /// As they were when the group was lost. Mark what is read through them as stale.
+    Stale(Arc<proto::GetShardLeadersResponse>),
+}
+
 #[derive(Debug, Default)]
 struct Kept {
     /// A watch is served and has said from which revision on.
     followed: bool,
     leaders: BTreeMap<u64, Arc<proto::GetShardLeadersResponse>>,
+    stale: BTreeMap<u64, Stale>,
     /// By collection, the revision of its last change: an answer of before is not kept.
     changed: BTreeMap<u64, u64>,
     /// The same for all.
     floor: u64,
+}
+
+/// What was kept when a watch broke.
+#[derive(Debug)]
+struct Stale {
+    answer: Arc<proto::GetShardLeadersResponse>,
+    since: Instant,
+    ask_at: Instant,
 }
 
 impl ShardLeaderCache {
@@ -178,8 +199,26 @@ impl ShardLeaderCache {
         // kept, it would stay until the next change.
         if kept.followed && revision >= kept.floor_of(collection_id) {
             kept.leaders.insert(collection_id, Arc::clone(&answer));
+            kept.stale.remove(&collection_id);
         }
         Ok(answer)
+    }
+
+    /// The same, but for the group's `stale_read_ms` after the watch broke, what was kept until
+    /// then stands in for an answer.
+    pub async fn leaders_or_stale(&self, collection_id: u64) -> Result<Leaders, Error> {
+        let has_turn = self.kept().take_turn(collection_id);
+        if has_turn {
+            match timeout(FRESH_WITHIN, self.leaders(collection_id)).await {
+                Err(_) | Ok(Err(Error::Deadline { .. })) => {}
+                Ok(answer) => return answer.map(Leaders::Fresh),
+            }
+        }
+        let stale = self.kept().stale_of(collection_id);
+        match stale {
+            Some(stale) => Ok(Leaders::Stale(stale)),
+            None => self.leaders(collection_id).await.map(Leaders::Fresh),
+        }
     }
 
     /// Whether the leaders of a collection are kept now.
@@ -194,6 +233,7 @@ impl ShardLeaderCache {
             LeaderChange::Collections { revision, collection_ids } => {
                 for collection_id in collection_ids {
                     kept.leaders.remove(collection_id);
+                    kept.stale.remove(collection_id);
                     let changed = kept.changed.entry(*collection_id).or_default();
                     *changed = (*changed).max(*revision);
                 }
@@ -255,10 +295,38 @@ impl Kept {
     /// Nobody tells of changes: whoever leads now may be gone at any moment.
     fn unfollow(&mut self) {
         self.followed = false;
-        self.leaders.clear();
+        let now = Instant::now();
+        let last = std::mem::take(&mut self.leaders).into_iter();
+        self.stale.extend(last.map(|(collection_id, answer)| {
+            (collection_id, Stale { answer, since: now, ask_at: now })
+        }));
+        self.stale.retain(|_, stale| stale.may_be_used());
+    }
+
+    /// Whether this caller tries to replace a stale answer. A member without a quorum serves the
+    /// watch for a while, but no read: not every search is to wait for it.
+    fn take_turn(&mut self, collection_id: u64) -> bool {
+        let now = Instant::now();
+        let Some(stale) = self.stale.get_mut(&collection_id) else { return false };
+        let has_turn = self.followed && now >= stale.ask_at;
+        if has_turn {
+            stale.ask_at = now + FRESH_EVERY;
+        }
+        has_turn
+    }
+
+    fn stale_of(&self, collection_id: u64) -> Option<Arc<proto::GetShardLeadersResponse>> {
+        let stale = self.stale.get(&collection_id)?;
+        stale.may_be_used().then(|| Arc::clone(&stale.answer))
     }
 
     fn floor_of(&self, collection_id: u64) -> u64 {
         self.changed.get(&collection_id).copied().unwrap_or_default().max(self.floor)
+    }
+}
+
+impl Stale {
+    fn may_be_used(&self) -> bool {
+        self.since.elapsed() < Duration::from_millis(self.answer.stale_read_ms)
     }
 }

@@ -44,7 +44,7 @@ pub use delay::Delay;
 pub use endpoints::{EndpointError, Endpoints};
 pub use error::{Error, ErrorKind, FieldViolation, Refused};
 pub use events::{EventWatch, WatchItem, WatchOptions};
-pub use leaders::{LeaderChange, LeaderWatch, ShardLeaderCache};
+pub use leaders::{LeaderChange, LeaderWatch, Leaders, ShardLeaderCache};
 pub use listener::Listener;
 pub use net::tls::{FileError, KeyPairFiles};
 pub use nodes::{node_named, node_numbered};

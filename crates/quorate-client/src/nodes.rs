@@ -15,6 +15,8 @@ reads! { NodeServiceClient:
     describe_node(DescribeNodeRequest) -> DescribeNodeResponse;
     /// What draining a node would do.
     forecast_drain(ForecastDrainRequest) -> ForecastDrainResponse;
+    /// Whether these nodes can be stopped together without a drain. The leader answers.
+    check_stop(CheckStopRequest) -> CheckStopResponse;
 }
 
 writes! { NodeServiceClient:

@@ -5,8 +5,10 @@
 mod duties;
 mod event;
 mod item;
+mod kept;
 mod ledger;
 mod operations;
+mod view;
 mod views;
 mod wanted;
 mod worker;
@@ -17,7 +19,8 @@ pub use event::QueryEvent;
 pub use item::{Content, Item, ItemId};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
-pub use worker::{Load, LoadFailure, QuerySession, QueryWorker, Resources, ShardView};
+pub use view::{IncompleteView, SearchPlan, ShardView};
+pub use worker::{Load, LoadFailure, QuerySession, QueryWorker, Resources};
 
 use crate::agent::AgentOptions;
 use crate::agent::engine::Engine;

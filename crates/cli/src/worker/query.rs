@@ -8,7 +8,12 @@ use client::CancellationToken;
 use client::agent::AgentOptions;
 use client::demo::{DemoMemory, DemoQueryFault, DemoQueryOptions, DemoQueryWorker};
 use client::query::QueryOptions;
-use console::parse::bytes;
+use console::Failure;
+use console::parse::{bytes, duration};
+use tokio::net::TcpListener;
+
+/// After a connection could not be accepted.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// What only query workers do.
 #[derive(Debug, Args)]
@@ -42,6 +47,19 @@ pub(super) struct Query {
     /// Segments to report as missing from storage.
     #[arg(long, value_delimiter = ',', value_name = "SEGMENT,...")]
     missing_segments: Vec<u64>,
+    /// Keep segments when the session ends, and get them back without a load.
+    #[arg(long)]
+    keep_segments: bool,
+    /// When told to stop, announce a restart within this time instead of draining.
+    #[arg(long, value_parser = duration, value_name = "DURATION")]
+    restart_within: Option<Duration>,
+    /// Accept connections at --address, so that the group can tell when this process is dead.
+    #[arg(long, requires = "address")]
+    listen: bool,
+    /// Loads to report for these segments while it serves them.
+    #[arg(long, value_delimiter = ',', value_parser = segment_load)]
+    #[arg(value_name = "SEGMENT=LOAD,...")]
+    segment_loads: Vec<(u64, u64)>,
     /// Misbehave on purpose with items.
     #[arg(long, value_enum, default_value_t = Fault::None)]
     item_fault: Fault,
@@ -102,6 +120,22 @@ impl Query {
         }
     }
 
+    /// Accepts connections and closes them, until the process ends, if that was asked for.
+    pub(super) async fn listen(&self, address: &str) -> Result<(), Failure> {
+        if self.listen {
+            let refused = |error| Failure::usage(format!("cannot listen at {address}: {error}"));
+            let listener = TcpListener::bind(address).await.map_err(refused)?;
+            tokio::spawn(async move {
+                loop {
+                    if listener.accept().await.is_err() {
+                        tokio::time::sleep(ACCEPT_PAUSE).await;
+                    }
+                }
+            });
+        }
+        Ok(())
+    }
+
     /// Works until it is told to stop and everything is elsewhere.
     pub(super) async fn run(
         &self,
@@ -110,6 +144,15 @@ impl Query {
         stop: CancellationToken,
     ) -> Result<(), client::Error> {
         let options = QueryOptions { agent, loads_max: usize::from(self.loads_max) };
-        client::query::run_apart(options, DemoQueryWorker::new(demo), stop).await
+        let worker = DemoQueryWorker::new(demo)
+            .keeping_segments(self.keep_segments)
+            .restarting_within(self.restart_within)
+            .with_segment_loads(self.segment_loads.iter().copied().collect());
+        client::query::run_apart(options, worker, stop).await
     }
+}
+
+fn segment_load(text: &str) -> Result<(u64, u64), &'static str> {
+    let numbers = |(segment, load): (&str, &str)| segment.parse().ok().zip(load.parse().ok());
+    text.split_once('=').and_then(numbers).ok_or("must be SEGMENT=LOAD, both whole numbers")
 }

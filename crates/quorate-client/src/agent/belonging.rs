@@ -21,6 +21,8 @@ const REMIND_EVERY: Duration = Duration::from_secs(30);
 pub(crate) struct Belonging {
     cluster_id: String,
     generation: u32,
+    /// The group that took the worker last, with its generation.
+    last: Option<(String, u32)>,
     /// The addresses were found to lead to one group.
     pub(crate) is_settled: bool,
     /// Why the worker is kept out, as it was told last.
@@ -52,12 +54,15 @@ impl Belonging {
         register.generation = self.generation;
     }
 
-    /// A group at this revision has taken the worker.
-    pub(crate) fn registered(&mut self, cluster_id: &str, revision: u64) {
+    /// A group at this revision has taken the worker. True: it is neither the one before nor a
+    /// successor of it, so its ids mean other things.
+    pub(crate) fn registered(&mut self, cluster_id: &str, revision: u64) -> bool {
         cluster_id.clone_into(&mut self.cluster_id);
         self.generation = self.generation.max(generation_of(revision));
         self.told.clear();
         (self.remind_at, self.obstacle) = (None, None);
+        let last = self.last.replace((cluster_id.to_owned(), self.generation));
+        last.is_some_and(|(last, generation)| last != cluster_id && generation >= self.generation)
     }
 
     /// A coordinator has not.
@@ -83,7 +88,7 @@ impl Belonging {
     /// Without a session, the worker may join a group that was founded anew in place of its own.
     pub(crate) fn session_ended(&mut self) {
         if self.generation == 0 && !self.cluster_id.is_empty() {
-            *self = Self::default();
+            *self = Self { last: self.last.take(), ..Self::default() };
         }
     }
 

@@ -3,6 +3,7 @@
 //! Called by engine.rs and incoming.rs.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -14,6 +15,7 @@ use crate::agent::fence::Guard;
 use crate::agent::handle::{Death, SessionHandle};
 use crate::agent::ledger::{Action, Change, Ledger};
 use crate::agent::operations::{Finished, Operations};
+use crate::agent::publish::Publisher;
 use crate::operator::Operator;
 use crate::proto::{self, Directives, Register, Renewed, Report, Verdict};
 use crate::worker::Worker;
@@ -93,11 +95,12 @@ impl<W: Worker> DataDuties<W> {
                 let (channel, term) = (directive.channel.clone(), directive.term);
                 self.observer.tell(&AgentEvent::Starting { channel, term });
             }
-            let session = SessionHandle {
+            let session = |channel: &str, term| SessionHandle {
                 node,
                 guard: Arc::clone(&self.guard),
                 operator: self.operator.clone(),
                 deaths: self.deaths.0.clone(),
+                publisher: Arc::new(Publisher::new(channel, term)),
             };
             self.operations.begin(action, session);
         }
@@ -131,7 +134,7 @@ impl<W: Worker> Duties for DataDuties<W> {
         }
     }
 
-    fn register(&self, register: &mut Register) {
+    fn register(&self, register: &mut Register, _is_lapsed: bool) {
         register.running = self.running().unwrap_or_default();
         register.desired_digest = self.desired.digest();
     }
@@ -140,7 +143,7 @@ impl<W: Worker> Duties for DataDuties<W> {
         self.desired.begin_stream();
     }
 
-    fn registered(&mut self, node: (u64, u64)) {
+    fn registered(&mut self, node: (u64, u64), _keep: Duration) {
         self.node = Some(node);
         self.tell_running = true;
     }

@@ -40,6 +40,8 @@ pub(crate) struct Engine<D: Duties> {
 
     pub(crate) node: Option<(u64, u64)>,
     pub(crate) lease: Option<Lease>,
+    /// The lease is over, and the duties go on until it is known whether the session is.
+    pub(crate) is_lapsed: bool,
     pub(crate) born_at: Instant,
     pub(crate) ttl: Duration,
     pub(crate) leader_term: u64,
@@ -57,6 +59,10 @@ pub(crate) struct Engine<D: Duties> {
     seq: u64,
 
     drain_until: Option<Instant>,
+    /// The group lets the items of a node wait for its restart.
+    pub(crate) may_restart: bool,
+    /// What the goodbye announces in place of a drain; 0: nothing.
+    restart_within_ms: u64,
     /// The first report on this stream that said that the worker stops.
     pub(crate) stopping_seq: Option<u64>,
     pub(crate) stopping_heard: bool,
@@ -84,6 +90,7 @@ impl<D: Duties> Engine<D> {
             duties,
             node: None,
             lease: None,
+            is_lapsed: false,
             born_at: now,
             ttl: Duration::ZERO,
             leader_term: 0,
@@ -98,6 +105,8 @@ impl<D: Duties> Engine<D> {
             ack_seq: None,
             seq: 0,
             drain_until: None,
+            may_restart: false,
+            restart_within_ms: 0,
             stopping_seq: None,
             stopping_heard: false,
             options,
@@ -114,8 +123,8 @@ impl<D: Duties> Engine<D> {
     async fn serve(&mut self, stop: &CancellationToken) -> Result<(), Error> {
         loop {
             // This process may have been stopped since the last step: the clock comes first.
-            if self.lease_is_over() {
-                self.fence(FenceCause::Silence).await?;
+            if self.lease_is_over() && !self.is_lapsed {
+                self.lapse().await?;
                 continue;
             }
             if let Some(drained) = self.may_leave() {
@@ -129,14 +138,14 @@ impl<D: Duties> Engine<D> {
             self.dial_if_needed();
             let wake = self.wake(stop).await;
             // What woke us is worth nothing if the session ended meanwhile.
-            if !self.lease_is_over() {
+            if !self.lease_is_over() || self.duties.outlives_lease() {
                 self.handle(wake).await?;
             }
         }
     }
 
     async fn wake(&mut self, stop: &CancellationToken) -> Wake<D::Done> {
-        let fence_at = self.lease.as_ref().map(Lease::fence_at);
+        let fence_at = self.lease.as_ref().map(Lease::fence_at).filter(|_| !self.is_lapsed);
         let clock = [fence_at, self.drain_until, self.link.is_some().then_some(self.next_report)];
         let clock = clock.into_iter().flatten().min();
         let is_stopping = self.drain_until.is_some();
@@ -157,7 +166,12 @@ impl<D: Duties> Engine<D> {
             Wake::Stop => {
                 self.drain_until = Some(self.now() + self.options.drain_timeout);
                 self.next_report = self.now();
-                self.tell(&AgentEvent::Draining);
+                let within = self.duties.restart_within().filter(|_| self.may_restart);
+                let within_ms = within.unwrap_or_default().as_millis();
+                self.restart_within_ms = u64::try_from(within_ms).unwrap_or(u64::MAX);
+                if self.restart_within_ms == 0 {
+                    self.tell(&AgentEvent::Draining);
+                }
             }
             Wake::Dialed(dialed) => match *dialed {
                 Ok(link) => {
@@ -175,24 +189,50 @@ impl<D: Duties> Engine<D> {
         Ok(())
     }
 
-    /// Ends the session: nothing runs once this returns, and the next one is another.
+    /// No renewal was confirmed in time.
+    async fn lapse(&mut self) -> Result<(), Error> {
+        if !self.duties.outlives_lease() {
+            return self.fence(FenceCause::Silence).await;
+        }
+        self.is_lapsed = true;
+        // A registration that is under way does not name what is kept.
+        self.hang_up();
+        self.belonging.session_ended();
+        let coordinator = self.options.endpoints.addresses().join(",");
+        let error = format!("{}; keeping what is loaded", FenceCause::Silence);
+        self.tell(&AgentEvent::Disconnected { coordinator, error });
+        Ok(())
+    }
+
+    /// Ends the session and its stream: the next registration is for another.
     pub(crate) async fn fence(&mut self, cause: FenceCause) -> Result<(), Error> {
-        self.guard.close();
-        self.link = None;
-        self.dial = None;
-        self.is_registered = false;
-        let stopped = self.duties.end().await;
-        self.lease = None;
-        self.ack_seq = None;
+        self.hang_up();
+        self.end_session(cause).await;
         // Only a leader that commits can answer a new registration: its term is the one to trust.
         self.leader_term = 0;
         self.incarnation = incarnation()?;
         self.belonging.session_ended();
         self.dialer.session_ended(self.now().duration_since(self.born_at) < self.ttl);
+        Ok(())
+    }
+
+    /// Nothing is served under the session once this returns.
+    pub(crate) async fn end_session(&mut self, cause: FenceCause) {
+        self.guard.close();
+        let stopped = self.duties.end_session().await;
+        (self.lease, self.is_lapsed) = (None, false);
         if let Some((node_id, node_epoch)) = self.node.take() {
             self.tell(&AgentEvent::Fenced { node_id, node_epoch, cause, stopped });
         }
-        Ok(())
+    }
+
+    /// Gives the stream up, with all that waited for an answer on it.
+    fn hang_up(&mut self) {
+        (self.link, self.dial, self.is_registered) = (None, None, false);
+        (self.ack_seq, self.stopping_seq) = (None, None);
+        if let Some(lease) = self.lease.as_mut() {
+            lease.forget_sent();
+        }
     }
 
     pub(crate) async fn lost_link(&mut self, error: Error) -> Result<(), Error> {
@@ -202,15 +242,10 @@ impl<D: Duties> Engine<D> {
 
     /// A stream could not be opened or broke. The session may live on over another one.
     async fn lost(&mut self, address: &str, error: Error) -> Result<(), Error> {
-        self.link = None;
-        self.ack_seq = None;
-        self.stopping_seq = None;
-        if let Some(lease) = self.lease.as_mut() {
-            lease.forget_sent();
-        }
+        let was_registered = self.is_registered;
+        self.hang_up();
         self.pool.failed(address, &error);
         self.belonging.refused(&self.options, address, &error);
-        let was_registered = std::mem::take(&mut self.is_registered);
         match error.kind() {
             ErrorKind::Invalid => return Err(error),
             ErrorKind::Precondition if self.node.is_some() => {
@@ -234,6 +269,10 @@ impl<D: Duties> Engine<D> {
         if self.link.is_some() || self.dial.is_some() {
             return;
         }
+        if self.is_lapsed {
+            // A restored group counts its terms anew.
+            self.leader_term = 0;
+        }
         let (pause, address) = self.dialer.next();
         let seq = self.next_seq();
         let mut register = Register {
@@ -247,7 +286,7 @@ impl<D: Duties> Engine<D> {
             ..Register::default()
         };
         self.belonging.show(&mut register);
-        self.duties.register(&mut register);
+        self.duties.register(&mut register, self.is_lapsed);
         let channel = self.pool.channel(&address);
         // A coordinator that hangs must not cost the time in which the others could be asked.
         let limit = self.options.calls.attempt_timeout.min(self.renew_every / 2).max(DIAL_MIN);
@@ -313,6 +352,10 @@ impl<D: Duties> Engine<D> {
         if self.node.is_none() {
             return Some(true);
         }
+        let is_restart = self.restart_within_ms > 0;
+        if (is_restart && self.is_registered) || (self.is_lapsed && !self.is_registered) {
+            return Some(false);
+        }
         if self.stopping_heard && self.duties.is_idle() {
             return Some(true);
         }
@@ -322,9 +365,9 @@ impl<D: Duties> Engine<D> {
     async fn leave(&mut self, drained: bool) {
         self.guard.close();
         self.duties.end().await;
-        let seq = self.next_seq();
+        let (seq, restart_within_ms) = (self.next_seq(), self.restart_within_ms);
         if let (Some((node_id, node_epoch)), Some(mut link)) = (self.node, self.link.take())
-            && link.send(seq, Body::Goodbye(Goodbye { node_id, node_epoch }))
+            && link.send(seq, Body::Goodbye(Goodbye { node_id, node_epoch, restart_within_ms }))
         {
             // The coordinator ends the stream once the goodbye is in the log.
             let end = async { while link.next().await.is_ok() {} };

@@ -3,6 +3,7 @@
 //! Called by engine.rs; handle.rs reads the guard before every commit.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -80,6 +81,8 @@ pub(crate) struct Guard {
     /// By which all that is said about the session counts.
     pub(crate) clock: Clock,
     validity: Mutex<Option<Validity>>,
+    /// For how long after the lease the group allows stale reads.
+    stale_read_ms: AtomicU64,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -104,6 +107,20 @@ impl Guard {
         self.left_at(node, self.clock.now())
     }
 
+    pub(crate) fn allow_stale_reads(&self, for_ms: u64) {
+        self.stale_read_ms.store(for_ms, Ordering::Relaxed);
+    }
+
+    /// Whether this very session lives, or lapsed so recently that stale reads are allowed.
+    pub(crate) fn allows_stale_reads(&self, node: (u64, u64)) -> bool {
+        let allowed = Duration::from_millis(self.stale_read_ms.load(Ordering::Relaxed));
+        let validity = self.validity().filter(|validity| validity.node == node);
+        validity.is_some_and(|validity| {
+            let lapsed = self.clock.now().checked_duration_since(validity.fence_at);
+            lapsed.is_none_or(|lapsed| lapsed < allowed)
+        })
+    }
+
     fn left_at(&self, node: (u64, u64), now: Instant) -> Option<Duration> {
         let validity = self.validity().filter(|validity| validity.node == node)?;
         validity.fence_at.checked_duration_since(now).filter(|left| !left.is_zero())
@@ -117,7 +134,6 @@ impl Guard {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-    use std::sync::atomic::{AtomicU64, Ordering};
 
     use super::*;
 
@@ -178,7 +194,7 @@ mod tests {
         let slept_s = Arc::new(AtomicU64::new(0));
         let told = Arc::clone(&slept_s);
         let slept = move || Duration::from_secs(told.load(Ordering::Relaxed));
-        let guard = Guard { clock: Clock::with(slept), validity: Mutex::default() };
+        let guard = Guard { clock: Clock::with(slept), ..Guard::default() };
         let lease = Lease::new(ms(10_000), ms(1_000), guard.clock.now());
         guard.open((1, 2), lease.fence_at());
         assert_eq!(guard.left((1, 2)), Some(ms(9_000)));

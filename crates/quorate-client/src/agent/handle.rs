@@ -2,6 +2,7 @@
 //! The session itself is kept by engine.rs.
 //! Given to `Worker::watch`; used by the worker's own tasks.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use crate::agent::fence::Guard;
+use crate::agent::publish::Publisher;
 use crate::error::Error;
 use crate::operator::Operator;
 use crate::proto;
@@ -29,6 +31,7 @@ pub struct SessionHandle {
     pub(crate) guard: Arc<Guard>,
     pub(crate) operator: Operator,
     pub(crate) deaths: mpsc::Sender<Death>,
+    pub(crate) publisher: Arc<Publisher>,
 }
 
 impl SessionHandle {
@@ -66,19 +69,24 @@ impl SessionHandle {
         term: u64,
         positions: Bytes,
     ) -> Result<proto::WriteReceipt, Error> {
-        let left = self.time_left().ok_or(Error::Fenced)?;
-        let deadline = left.min(self.operator.options().deadline);
         let request = proto::CommitMetaRequest {
             write: None,
             name: channel.to_owned(),
             claim: Some(self.claim(term)),
             positions,
         };
-        match self.operator.with_deadline(deadline).commit_meta(request).await {
+        match self.fenced_operator()?.commit_meta(request).await {
             Ok(answer) => Ok(answer.receipt.unwrap_or_default()),
             Err(_) if !self.may_commit() => Err(Error::Fenced),
             Err(error) => Err(error),
         }
+    }
+
+    /// Ids for new segments, 1 to 1,000,000 of them, that nobody else gets.
+    pub async fn allocate_ids(&self, count: u32) -> Result<Range<u64>, Error> {
+        let request = proto::AllocateIdsRequest { write: None, count };
+        let first = self.operator.allocate_ids(request).await?.first;
+        Ok(first..first.saturating_add(count.into()))
     }
 
     /// Asks the group whether this session still owns the channel under this term: for stores that
@@ -103,5 +111,11 @@ impl SessionHandle {
         let (node, channel, reason) = (self.node, channel.to_owned(), reason.to_owned());
         // The agent is gone: so is the session, and its end takes the channel away.
         let _ = self.deaths.send(Death { node, channel, term, reason }).await;
+    }
+
+    /// For one call, which tries no longer than the session is certain to live.
+    pub(crate) fn fenced_operator(&self) -> Result<Operator, Error> {
+        let left = self.time_left().ok_or(Error::Fenced)?;
+        Ok(self.operator.with_deadline(left.min(self.operator.options().deadline)))
     }
 }

@@ -28,7 +28,11 @@ impl<D: Duties> Engine<D> {
         self.leader_term = message.leader_term;
         match message.body {
             Some(Body::Registered(registered)) => {
-                self.belonging.registered(&message.cluster_id, message.revision);
+                let is_other = self.belonging.registered(&message.cluster_id, message.revision);
+                if is_other && self.duties.outlives_lease() {
+                    self.end_session(FenceCause::Told("this is another group".to_owned())).await;
+                    self.duties.end().await;
+                }
                 self.registered(&registered).await
             }
             Some(Body::Fence(Fence { mut reason })) => {
@@ -62,12 +66,17 @@ impl<D: Duties> Engine<D> {
         let margin = Duration::from_millis(registered.margin_ms);
         let leader_term = self.leader_term;
         self.dialer.succeeded(&coordinator);
-        match self.node {
-            Some(known) if known != node => {
+        if self.node.is_some_and(|known| known != node) {
+            let cause = FenceCause::Told("the coordinator knows this session no more".to_owned());
+            if !self.is_lapsed {
                 // What runs here belongs to a session that is over, and a new one must be empty.
-                let reason = "the coordinator knows this session no more".to_owned();
-                return self.fence(FenceCause::Told(reason)).await;
+                return self.fence(cause).await;
             }
+            // The registration named what is kept, so its session is the one that gets it back.
+            self.end_session(cause).await;
+        }
+        self.granted(registered.stale_read_ms, registered.restart_wait_max_ms);
+        match self.node {
             // Not a renewal: that the session is known does not say that its silence is cleared.
             Some(_) => {
                 if let Some(lease) = self.lease.as_mut() {
@@ -95,20 +104,29 @@ impl<D: Duties> Engine<D> {
         self.is_registered = true;
         self.renew_every = Duration::from_millis(registered.renew_every_ms).max(RENEW_EVERY_MIN);
         self.next_report = self.now();
-        self.duties.registered(node);
+        self.duties.registered(node, Duration::from_millis(registered.keep_ms));
         self.stopping_heard = false;
         Ok(())
+    }
+
+    fn granted(&mut self, stale_read_ms: u64, restart_wait_max_ms: u64) {
+        if self.duties.outlives_lease() {
+            self.guard.allow_stale_reads(stale_read_ms);
+        }
+        self.may_restart = restart_wait_max_ms > 0;
     }
 
     fn confirmed(&mut self, seq: u64) {
         if let (Some(lease), Some(node)) = (self.lease.as_mut(), self.node) {
             lease.confirmed(seq);
+            self.is_lapsed &= lease.is_over(self.guard.clock.now());
             self.guard.open(node, lease.fence_at());
         }
     }
 
     fn renewed(&mut self, seq: u64, revision: u64, renewed: &Renewed) {
         self.confirmed(seq);
+        self.granted(renewed.stale_read_ms, renewed.restart_wait_max_ms);
         if self.ack_seq.is_some_and(|sent| sent <= seq) {
             self.ack_seq = None;
         }

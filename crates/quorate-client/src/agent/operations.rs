@@ -40,12 +40,16 @@ impl<W: Worker> Operations<W> {
     }
 
     /// Carries an action out. Whatever is under way for the channel is ended first.
-    pub(crate) fn begin(&mut self, action: Action, session: SessionHandle) {
+    pub(crate) fn begin(
+        &mut self,
+        action: Action,
+        session: impl FnOnce(&str, u64) -> SessionHandle,
+    ) {
         let worker = Arc::clone(&self.worker);
         match action {
             Action::Watch { serial, directive } => {
                 let (channel, term) = (directive.channel.clone(), directive.term);
-                let assignment = assignment(directive);
+                let (assignment, session) = (assignment(directive), session(&channel, term));
                 let work = async move { (term, watched(worker.watch(assignment, session).await)) };
                 self.tasks.begin(serial, channel, (term, panicked()), work);
             }

@@ -93,9 +93,12 @@ impl Default for DemoQueryOptions {
 }
 
 /// The demo query worker.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct DemoQueryWorker {
     options: DemoQueryOptions,
+    keeps_segments: bool,
+    restart_within: Option<Duration>,
+    segment_loads: BTreeMap<u64, u64>,
     begun: AtomicU64,
     asked: AtomicU64,
     store: Mutex<Store>,
@@ -116,8 +119,25 @@ struct Store {
 impl DemoQueryWorker {
     /// A worker that behaves so.
     pub fn new(options: DemoQueryOptions) -> Self {
-        let (begun, asked) = (AtomicU64::new(0), AtomicU64::new(0));
-        Self { options, begun, asked, store: Mutex::default() }
+        Self { options, ..Self::default() }
+    }
+
+    /// Whether it keeps its segments when its session ends.
+    #[must_use]
+    pub fn keeping_segments(self, keeps_segments: bool) -> Self {
+        Self { keeps_segments, ..self }
+    }
+
+    /// What it announces when it is told to stop.
+    #[must_use]
+    pub fn restarting_within(self, restart_within: Option<Duration>) -> Self {
+        Self { restart_within, ..self }
+    }
+
+    /// The loads that it reports for segments while it serves them, by segment id.
+    #[must_use]
+    pub fn with_segment_loads(self, segment_loads: BTreeMap<u64, u64>) -> Self {
+        Self { segment_loads, ..self }
     }
 
     /// Items served now.
@@ -245,5 +265,31 @@ impl QueryWorker for DemoQueryWorker {
         };
         let used_bytes = self.used_bytes().saturating_add(self.options.overhead_bytes);
         Resources { memory_bytes, cpus: self.options.cpus, used_bytes }
+    }
+
+    fn item_loads(&self) -> Option<Vec<(ItemId, u64)>> {
+        let load = |item: &ItemId| match item.item {
+            Item::Segment(segment) => Some((item.clone(), *self.segment_loads.get(&segment)?)),
+            Item::Channel(_) => None,
+        };
+        let is_measured = !self.segment_loads.is_empty();
+        is_measured.then(|| self.store().served.iter().filter_map(load).collect())
+    }
+
+    fn keeps_segments(&self) -> bool {
+        self.keeps_segments
+    }
+
+    fn resume_segment(&self, kept: &ItemId, load: Load) -> bool {
+        let mut store = self.store();
+        let Some(bytes) = store.taken.remove(kept) else { return false };
+        store.served.remove(kept);
+        store.taken.insert(load.item.clone(), bytes);
+        store.served.insert(load.item);
+        true
+    }
+
+    fn restart_within(&self) -> Option<Duration> {
+        self.restart_within
     }
 }

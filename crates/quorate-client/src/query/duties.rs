@@ -2,9 +2,12 @@
 //! acknowledgements out. Decisions are in ledger.rs, wanted.rs and views.rs.
 //! Called by the agent's engine.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 
 use crate::agent::acks::Given;
 use crate::agent::duties::Duties;
@@ -12,15 +15,23 @@ use crate::agent::fence::Guard;
 use crate::agent::{AgentEvent, Observer};
 use crate::operator::Operator;
 use crate::proto::{
-    Directives, ItemAck, ItemResult, ItemVerdict, Register, Renewed, Report, Verdict, ViewNotice,
+    Directives, ItemAck, ItemLoad, ItemLoads, ItemResult, ItemVerdict, Register, Renewed, Report,
+    Verdict, ViewNotice,
 };
 use crate::query::event::QueryEvent;
-use crate::query::item::ItemId;
+use crate::query::item::{ItemId, Wanted};
+use crate::query::kept::Kept;
 use crate::query::ledger::{Action, Change, Ledger, LowerEpoch, Outcome};
 use crate::query::operations::{Finished, Operations};
 use crate::query::views::{Fetch, Views};
 use crate::query::wanted::{Taken, WantedSet};
 use crate::query::worker::{Load, QuerySession, QueryWorker};
+
+/// Reports follow each other closely while items are loaded; not each needs their loads.
+const ITEM_LOADS_EVERY: Duration = Duration::from_millis(500);
+/// The protocol's bounds on the items with a load in one report, and on each load.
+const ITEM_LOADS_MAX: usize = 10_000;
+const ITEM_LOAD_MAX: u64 = 1 << 40;
 
 /// Everything a query node does under its session.
 pub(crate) struct QueryDuties<W> {
@@ -28,6 +39,11 @@ pub(crate) struct QueryDuties<W> {
     ledger: Ledger,
     wanted: WantedSet,
     views: Views,
+    keeps_segments: bool,
+    kept: Kept,
+    /// When what is still kept is released.
+    keep_until: Option<Instant>,
+    item_loads_due: Instant,
     node: Option<(u64, u64)>,
     guard: Arc<Guard>,
     observer: Observer,
@@ -42,6 +58,10 @@ impl<W: QueryWorker> QueryDuties<W> {
         observer: Observer,
     ) -> Self {
         Self {
+            keeps_segments: worker.keeps_segments(),
+            kept: Kept::default(),
+            keep_until: None,
+            item_loads_due: Instant::now(),
             operations: Operations::new(Arc::new(worker), operator, loads_max, home),
             ledger: Ledger::default(),
             wanted: WantedSet::default(),
@@ -53,16 +73,13 @@ impl<W: QueryWorker> QueryDuties<W> {
     }
 
     fn begin(&mut self, actions: impl IntoIterator<Item = Action>) {
-        let Some(node) = self.node else { return };
         for action in actions {
             match action {
                 Action::Load { serial, item, wanted, reload } => {
                     let epoch = wanted.epoch;
                     self.tell(QueryEvent::Loading { item: item.clone(), epoch, reload });
-                    let session = QuerySession { node, guard: Arc::clone(&self.guard) };
-                    let content = wanted.content;
-                    let load = Load { item, epoch, content, reload, session };
-                    self.operations.load(serial, load, wanted.revision);
+                    let revision = wanted.revision;
+                    self.operations.load(serial, self.load_of(item, wanted, reload), revision);
                 }
                 Action::Release { serial, item } => {
                     self.views.forget(&item);
@@ -71,6 +88,52 @@ impl<W: QueryWorker> QueryDuties<W> {
                 Action::Abandon { item } => self.operations.abandon(&item),
             }
         }
+    }
+
+    fn load_of(&self, item: ItemId, wanted: Wanted, reload: bool) -> Load {
+        let Wanted { epoch, content, metadata, .. } = wanted;
+        // Nothing is wanted without a session.
+        let node = self.node.unwrap_or_default();
+        let session = QuerySession { node, guard: Arc::clone(&self.guard), metadata };
+        Load { item, epoch, content, reload, session }
+    }
+
+    /// Serves the item from a kept copy, or releases a copy that is in the way of its load.
+    fn resume(&mut self, item: &ItemId) {
+        let Some(wanted) = self.wanted.get(item).filter(|_| !self.ledger.has(item)) else { return };
+        let Some((kept, fits)) = self.kept.take(item, wanted) else { return };
+        let load = self.load_of(item.clone(), wanted.clone(), false);
+        if fits && self.operations.worker().resume_segment(&kept, load) {
+            self.ledger.resume(item, wanted);
+        } else {
+            self.discard(&kept);
+        }
+    }
+
+    fn discard(&mut self, kept: &ItemId) {
+        let action = self.ledger.discard(kept);
+        self.begin(action);
+    }
+
+    fn item_loads(&mut self) -> Option<ItemLoads> {
+        let now = Instant::now();
+        if now < self.item_loads_due {
+            return None;
+        }
+        self.item_loads_due = now + ITEM_LOADS_EVERY;
+        let mut loads = self.operations.worker().item_loads()?;
+        loads.sort_by_key(|(_, load)| Reverse(*load));
+        let wire = |(item, load): (ItemId, u64)| ItemLoad {
+            key: Some(item.wire()),
+            load: load.min(ITEM_LOAD_MAX),
+        };
+        Some(ItemLoads { items: loads.into_iter().take(ITEM_LOADS_MAX).map(wire).collect() })
+    }
+
+    fn forget_session(&mut self) {
+        self.wanted.clear();
+        self.views.clear();
+        self.node = None;
     }
 
     fn fetch(&mut self, fetches: impl IntoIterator<Item = Fetch>) {
@@ -96,7 +159,7 @@ impl<W: QueryWorker> QueryDuties<W> {
                 Some(QueryEvent::Loaded { item, epoch })
             }
             Some(Change::LoadFailed { epoch, reason }) => {
-                if !self.ledger.is_kept(&item) {
+                if !self.ledger.is_active(&item) {
                     self.views.forget(&item);
                 }
                 Some(QueryEvent::LoadFailed { item, epoch, reason })
@@ -125,7 +188,7 @@ impl<W: QueryWorker> QueryDuties<W> {
     fn noticed(&mut self, notice: ViewNotice) {
         let shard = ItemId::channel(notice.replica_id, notice.channel);
         // Of what is not wanted here nothing has to be known.
-        if self.ledger.is_kept(&shard) {
+        if self.ledger.is_active(&shard) {
             let held = self.ledger.is_held(&shard);
             let fetch = self.views.want(&shard, notice.revision, held);
             self.fetch(fetch);
@@ -135,6 +198,7 @@ impl<W: QueryWorker> QueryDuties<W> {
     fn verdict(&mut self, seq: u64, revision: u64, verdict: ItemVerdict) {
         let (judged, epoch) = (verdict.verdict(), verdict.epoch);
         let Some(item) = verdict.key.and_then(ItemId::from_wire) else { return };
+        self.views.judged(&item, judged == Verdict::Unspecified);
         if self.ledger.verdict(seq, (&item, epoch), judged, &self.wanted) {
             let recorded = judged == Verdict::Recorded;
             self.tell(QueryEvent::AckSettled { item, epoch, recorded });
@@ -169,16 +233,22 @@ impl<W: QueryWorker> Duties for QueryDuties<W> {
         }
     }
 
-    fn register(&self, register: &mut Register) {
-        register.items_digest = self.wanted.digest();
+    fn register(&self, register: &mut Register, is_lapsed: bool) {
+        if is_lapsed || self.node.is_none() {
+            register.kept = self.kept.named_with(self.ledger.segments());
+        } else {
+            register.items_digest = self.wanted.digest();
+        }
     }
 
     fn stream_opened(&mut self) {
         self.wanted.begin_stream();
     }
 
-    fn registered(&mut self, node: (u64, u64)) {
-        self.node = Some(node);
+    fn registered(&mut self, node: (u64, u64), keep: Duration) {
+        if self.node.replace(node).is_none() {
+            self.keep_until = Instant::now().checked_add(keep);
+        }
         self.views.say_again();
     }
 
@@ -189,6 +259,7 @@ impl<W: QueryWorker> Duties for QueryDuties<W> {
             Taken::Changed { touched, views } => (touched, views),
         };
         for item in touched {
+            self.resume(&item);
             match self.ledger.reconcile(&item, &self.wanted) {
                 Ok(action) => self.begin(action),
                 Err(LowerEpoch { epoch, highest }) => {
@@ -211,6 +282,9 @@ impl<W: QueryWorker> Duties for QueryDuties<W> {
     }
 
     fn report(&mut self, seq: u64, report: &mut Report) {
+        if self.keep_until.take_if(|until| Instant::now() >= *until).is_some() {
+            self.kept.take_all().iter().for_each(|kept| self.discard(kept));
+        }
         let actions = self.ledger.retry_stuck();
         self.begin(actions);
         let ledger = &self.ledger;
@@ -229,6 +303,7 @@ impl<W: QueryWorker> Duties for QueryDuties<W> {
         report.memory_bytes = resources.memory_bytes;
         report.cpus = resources.cpus;
         report.used_bytes = resources.used_bytes;
+        report.item_loads = self.item_loads();
     }
 
     fn is_idle(&self) -> bool {
@@ -239,9 +314,28 @@ impl<W: QueryWorker> Duties for QueryDuties<W> {
         self.operations.stop_all().await;
         let stopped = self.ledger.len();
         self.ledger.clear();
-        self.wanted.clear();
-        self.views.clear();
-        self.node = None;
+        self.kept = Kept::default();
+        self.forget_session();
         stopped
+    }
+
+    async fn end_session(&mut self) -> usize {
+        if !self.keeps_segments {
+            return self.end().await;
+        }
+        self.operations.end_calls().await;
+        self.forget_session();
+        self.kept.extend(self.ledger.segments());
+        let releases = self.ledger.release_all_but_segments();
+        self.begin(releases);
+        self.ledger.len()
+    }
+
+    fn outlives_lease(&self) -> bool {
+        self.keeps_segments
+    }
+
+    fn restart_within(&self) -> Option<Duration> {
+        self.operations.worker().restart_within()
     }
 }

@@ -4,6 +4,8 @@
 
 use std::fmt;
 
+use bytes::Bytes;
+
 use crate::proto::item_key::Item as Wire;
 use crate::proto::{ItemDirective, ItemKey};
 
@@ -77,6 +79,7 @@ pub(crate) struct Wanted {
     pub(crate) epoch: u64,
     pub(crate) release: bool,
     pub(crate) content: Content,
+    pub(crate) metadata: Bytes,
     /// At which it was told: what is read because of it must not be older.
     pub(crate) revision: u64,
 }
@@ -119,6 +122,6 @@ impl Wanted {
             field_ids: directive.field_ids,
         };
         let (epoch, release) = (directive.epoch, directive.release);
-        Some((item, Self { epoch, release, content, revision }))
+        Some((item, Self { epoch, release, content, metadata: directive.metadata, revision }))
     }
 }

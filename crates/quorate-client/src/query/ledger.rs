@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use crate::agent::acks::Acks;
 use crate::proto::{ItemResult, Verdict};
-use crate::query::item::{Content, ItemId, Wanted};
+use crate::query::item::{Content, Item, ItemId, Wanted};
+use crate::query::kept::{CopyId, Fingerprint};
 use crate::query::wanted::WantedSet;
 use crate::survey::generation_of;
 
@@ -96,6 +97,10 @@ struct Local {
     /// reload up because word of it came too late, it names this one.
     before: Option<u64>,
     phase: Phase,
+    /// Of the last load that was begun.
+    begun: Option<Fingerprint>,
+    /// Of what is served.
+    loaded: Option<Fingerprint>,
     /// Of the action under way; results of earlier ones are ignored.
     serial: u64,
     /// The last release failed: it is tried again with the next report.
@@ -124,19 +129,50 @@ impl Ledger {
     }
 
     pub(crate) fn is_held(&self, item: &ItemId) -> bool {
-        let served = |local: &Local| local.held.is_some() && local.is_kept();
+        let served = |local: &Local| local.held.is_some() && local.is_active();
         self.locals.get(item).is_some_and(served)
     }
 
     /// Whether it is served or on the way to that.
-    pub(crate) fn is_kept(&self, item: &ItemId) -> bool {
-        self.locals.get(item).is_some_and(Local::is_kept)
+    pub(crate) fn is_active(&self, item: &ItemId) -> bool {
+        self.locals.get(item).is_some_and(Local::is_active)
     }
 
     /// A new session begins with nothing.
     pub(crate) fn clear(&mut self) {
         self.locals.clear();
         self.acks.clear();
+    }
+
+    /// The segments that are served.
+    pub(crate) fn segments(&self) -> impl Iterator<Item = (CopyId, Fingerprint)> {
+        self.locals.iter().filter_map(|(item, local)| local.as_segment(item))
+    }
+
+    /// A new session begins: forgets [`Self::segments`], and releases everything else.
+    pub(crate) fn release_all_but_segments(&mut self) -> Vec<Action> {
+        self.acks.clear();
+        let locals = std::mem::take(&mut self.locals).into_iter();
+        let others = locals.filter(|(item, local)| local.as_segment(item).is_none());
+        others.filter_map(|(item, _)| self.discard(&item)).collect()
+    }
+
+    /// Whether there is or may be something of it.
+    pub(crate) fn has(&self, item: &ItemId) -> bool {
+        self.locals.contains_key(item)
+    }
+
+    /// Releases what an earlier session left.
+    pub(crate) fn discard(&mut self, item: &ItemId) -> Option<Action> {
+        self.locals.insert(item.clone(), Local::new(Phase::Releasing { answer: None }));
+        self.release(item)
+    }
+
+    /// What an earlier session left is served as it is wanted.
+    pub(crate) fn resume(&mut self, item: &ItemId, want: &Wanted) {
+        let (held, loaded) = (Some(want.epoch), Some(Fingerprint::of(want)));
+        self.locals.insert(item.clone(), Local { held, loaded, ..Local::new(Phase::Held) });
+        self.acks.give(item.clone(), want.epoch, ItemResult::Loaded, "");
     }
 
     /// Compares one item with what is wanted of it.
@@ -185,6 +221,7 @@ impl Ledger {
         match (local.phase.clone(), outcome) {
             (Phase::Loading { epoch, .. }, Outcome::Loaded { .. }) => {
                 local.before = local.held.replace(epoch);
+                local.loaded = local.begun;
                 local.phase = Phase::Held;
                 self.acks.give(item.clone(), epoch, ItemResult::Loaded, "");
                 (Some(Change::Loaded { epoch }), None)
@@ -272,8 +309,7 @@ impl Ledger {
             return None;
         }
         let phase = Phase::Loading { epoch: want.epoch, content: want.content.clone() };
-        let local = Local { held: None, before: None, phase, serial: 0, stuck: false };
-        self.locals.insert(item.clone(), local);
+        self.locals.insert(item.clone(), Local::new(phase));
         self.load(item, want)
     }
 
@@ -339,7 +375,9 @@ impl Ledger {
 
     fn load(&mut self, item: &ItemId, want: &Wanted) -> Option<Action> {
         let serial = self.renew_serial(item);
-        let reload = self.locals.get(item)?.held.is_some();
+        let local = self.locals.get_mut(item)?;
+        local.begun = Some(Fingerprint::of(want));
+        let reload = local.held.is_some();
         Some(Action::Load { serial, item: item.clone(), wanted: want.clone(), reload })
     }
 
@@ -360,7 +398,16 @@ impl Ledger {
 }
 
 impl Local {
-    fn is_kept(&self) -> bool {
+    fn new(phase: Phase) -> Self {
+        Self { held: None, before: None, phase, begun: None, loaded: None, serial: 0, stuck: false }
+    }
+
+    fn as_segment(&self, item: &ItemId) -> Option<(CopyId, Fingerprint)> {
+        let Item::Segment(segment_id) = item.item else { return None };
+        self.held.and(self.loaded).map(|loaded| ((segment_id, item.replica_id), loaded))
+    }
+
+    fn is_active(&self) -> bool {
         matches!(self.phase, Phase::Held | Phase::Loading { .. })
     }
 

@@ -221,7 +221,7 @@ fn a_lower_epoch_is_refused_and_nothing_is_released_for_it() {
 fn a_release_is_acknowledged_also_of_what_is_not_held() {
     let mut story = Story::serving(5);
     let serial = story.releases(release(5));
-    assert!(!story.ledger.is_held(&item()) && !story.ledger.is_kept(&item()));
+    assert!(!story.ledger.is_held(&item()) && !story.ledger.is_active(&item()));
     assert_eq!(story.said(), None, "not before it is released");
     let (change, action) = story.ends(serial, Outcome::Released);
     assert_eq!((change, action), (Some(Change::Released), None));

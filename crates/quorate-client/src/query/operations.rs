@@ -14,8 +14,9 @@ use crate::operator::Operator;
 use crate::proto::{Consistency, GetShardViewRequest, ItemResult, ReadOptions};
 use crate::query::item::{Item, ItemId};
 use crate::query::ledger::Outcome;
+use crate::query::view::ShardView;
 use crate::query::views::Fetch;
-use crate::query::worker::{Load, LoadFailure, QueryWorker, ShardView};
+use crate::query::worker::{Load, LoadFailure, QueryWorker};
 use crate::worker::ReleaseFailure;
 
 /// Before the view of a channel that is being loaded is asked for again.
@@ -131,10 +132,13 @@ impl<W: QueryWorker> Operations<W> {
 
     /// Fetches a view and hands it to the worker.
     pub(crate) fn fetch(&mut self, fetch: Fetch) {
-        let Fetch { shard, min_revision, serial } = fetch;
+        let Fetch { shard, min_revision, serial, pause } = fetch;
         let (worker, operator, name) =
             (Arc::clone(&self.worker), self.operator.clone(), shard.clone());
         let work = async move {
+            if !pause.is_zero() {
+                sleep(pause).await;
+            }
             match fetched(worker.as_ref(), &operator, &name, min_revision).await {
                 Ok(revision) => Some(revision),
                 Err(error) => {
@@ -148,12 +152,17 @@ impl<W: QueryWorker> Operations<W> {
 
     /// Ends all calls, then everything the worker serves. Nothing is left once this returns.
     pub(crate) async fn stop_all(&mut self) {
+        self.end_calls().await;
+        self.worker.stop_all().await;
+    }
+
+    /// Nothing is under way or waits once this returns.
+    pub(crate) async fn end_calls(&mut self) {
         self.queue.clear();
         self.queued.clear();
         self.loading.clear();
         self.items.end_all().await;
         self.views.end_all().await;
-        self.worker.stop_all().await;
     }
 
     pub(crate) fn worker(&self) -> &W {

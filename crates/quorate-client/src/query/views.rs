@@ -3,12 +3,18 @@
 //! Called by duties.rs.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::proto::ViewAck;
 use crate::query::item::ItemId;
 
 /// Acknowledgements in one report; the others follow in the next.
 const REPORT_VIEWS_MAX: usize = 1_000;
+/// A channel's acknowledgement stays open while the shard's deletions are loaded. In a busy group
+/// each verdict names a newer revision, so without a pause fetches and reports would chase it.
+const OPEN_PAUSE: Duration = Duration::from_millis(250);
+/// So many fetches are made without that pause.
+const OPEN_AT_ONCE: u32 = 3;
 
 /// A view to be fetched; `serial` comes back with it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,12 +22,16 @@ pub(crate) struct Fetch {
     pub(crate) shard: ItemId,
     pub(crate) min_revision: u64,
     pub(crate) serial: u64,
+    /// Before it is asked for.
+    pub(crate) pause: Duration,
 }
 
 #[derive(Debug, Default)]
 struct Shard {
     known: u64,
     wanted: u64,
+    /// Fetches since the acknowledgement of the channel was left open; none: it is not.
+    while_open: Option<u32>,
     /// Serial of the fetch under way, and the revision it asks for.
     fetching: Option<(u64, u64)>,
 }
@@ -42,6 +52,13 @@ impl Views {
         let entry = self.shards.entry(shard.clone()).or_default();
         entry.wanted = entry.wanted.max(revision);
         if held { self.fetch(shard) } else { None }
+    }
+
+    /// The acknowledgement of the channel was answered: left open, or settled.
+    pub(crate) fn judged(&mut self, shard: &ItemId, is_open: bool) {
+        if let Some(entry) = self.shards.get_mut(shard) {
+            entry.while_open = is_open.then(|| entry.while_open.unwrap_or_default());
+        }
     }
 
     /// The channel was loaded, with a view of this revision if it was fetched for it.
@@ -131,7 +148,9 @@ impl Views {
         self.serial += 1;
         let (min_revision, serial) = (entry.wanted, self.serial);
         entry.fetching = Some((serial, min_revision));
-        Some(Fetch { shard: shard.clone(), min_revision, serial })
+        entry.while_open = entry.while_open.map(|fetches| fetches.saturating_add(1));
+        let pause = if entry.while_open > Some(OPEN_AT_ONCE) { OPEN_PAUSE } else { Duration::ZERO };
+        Some(Fetch { shard: shard.clone(), min_revision, serial, pause })
     }
 }
 

@@ -7,9 +7,11 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use crate::agent::fence::Guard;
-use crate::proto;
 use crate::query::item::{Content, ItemId};
+use crate::query::view::ShardView;
 use crate::worker::ReleaseFailure;
 
 /// An item to be loaded.
@@ -25,6 +27,13 @@ pub struct Load {
     pub reload: bool,
     /// Under which it is served; ask it before every search.
     pub session: QuerySession,
+}
+
+impl Load {
+    /// Of a segment: the opaque bytes that it was published with, such as a path.
+    pub fn metadata(&self) -> &Bytes {
+        &self.session.metadata
+    }
 }
 
 /// Why an item was not loaded. Nothing new of it is left; of a reload, what was served before is.
@@ -48,27 +57,6 @@ pub struct Resources {
     /// Memory in use, in bytes: by items, and by what shares it with them, growing segments above
     /// all. What the items do not explain is not given to others. 0: not said.
     pub used_bytes: u64,
-}
-
-/// What the leader of a shard has to know of it.
-#[derive(Debug, Clone, PartialEq)]
-pub struct ShardView {
-    /// Of which replica.
-    pub replica_id: u64,
-    /// The channel of the shard.
-    pub channel: String,
-    /// Which segments are served where, and the target that searches see. Not every route is to be
-    /// searched: [`Self::searched`] has those that are.
-    pub view: proto::GetShardViewResponse,
-}
-
-impl ShardView {
-    /// The sealed segments that searches see, each with the node id to ask. With the growing
-    /// segments of `view.growing`, which the leader has itself, they hold each row once.
-    pub fn searched(&self) -> impl Iterator<Item = (u64, u64)> {
-        let routes = self.view.routes.iter().filter(|route| !route.next_only);
-        routes.map(|route| (route.segment_id, route.node_id))
-    }
 }
 
 /// Loads and serves items. The agent calls at most one of `load_*` and `release` at a time for one
@@ -96,6 +84,35 @@ pub trait QueryWorker: Send + Sync + 'static {
 
     /// What this node can hold and uses. Asked for every report; must return at once.
     fn resources(&self) -> Resources;
+
+    /// How busy items have been over the last few seconds, in a unit that all nodes share; those
+    /// not named are idle. None: not measured. Must return at once.
+    fn item_loads(&self) -> Option<Vec<(ItemId, u64)>> {
+        None
+    }
+
+    /// Whether sealed segments outlive a session; asked once. If so, nothing is stopped while no
+    /// coordinator answers. Once the session is known to be over, channels and unfinished loads get
+    /// `release` in place of `stop_all`, and each segment later [`Self::resume_segment`] or
+    /// `release`. `stop_all` still comes when the agent ends or joins another group.
+    fn keeps_segments(&self) -> bool {
+        false
+    }
+
+    /// A kept segment is wanted again, with the same content: serve it as `load.item`, which may
+    /// be of another replica, under `load.session`. False: it is released and loaded anew. Must
+    /// return at once.
+    fn resume_segment(&self, kept: &ItemId, load: Load) -> bool {
+        let _ = (kept, load);
+        false
+    }
+
+    /// Asked when the agent is told to stop: within which time this worker will be back under its
+    /// name. It then leaves at once and its items wait for it, if the group allows that.
+    /// Otherwise, and with none, it is drained.
+    fn restart_within(&self) -> Option<Duration> {
+        None
+    }
 }
 
 /// One session of a query worker. It stays of that session: after fencing every check fails.
@@ -103,6 +120,8 @@ pub trait QueryWorker: Send + Sync + 'static {
 pub struct QuerySession {
     pub(crate) node: (u64, u64),
     pub(crate) guard: Arc<Guard>,
+    /// Of the load that it came with. A field of `Load` would break programs that take one apart.
+    pub(crate) metadata: Bytes,
 }
 
 impl QuerySession {
@@ -120,6 +139,13 @@ impl QuerySession {
     /// process was stopped and the agent has not run since.
     pub fn may_serve(&self) -> bool {
         self.time_left().is_some()
+    }
+
+    /// Whether a caller that accepts stale answers may be served: at a worker that keeps segments,
+    /// for the group's `stale_read_ms` longer than [`Self::may_serve`]. In that time, mark answers
+    /// as stale and name the position for which they are exact.
+    pub fn may_serve_stale(&self) -> bool {
+        self.guard.allows_stale_reads(self.node)
     }
 
     /// How long the session is certain to live without another renewal.

@@ -69,6 +69,9 @@ pub(crate) struct FakeSession {
     responses: mpsc::Sender<Result<SessionResponse, Status>>,
     pub(crate) leader_term: u64,
     pub(crate) revision: u64,
+    pub(crate) cluster_id: String,
+    /// The times for keeping, stale reads and restarts.
+    pub(crate) grants: Registered,
 }
 
 impl Drop for Fake {
@@ -207,8 +210,13 @@ impl FakeSession {
 
     pub(crate) async fn send(&self, seq: u64, body: Down) {
         let (leader_term, revision) = (self.leader_term, self.revision);
-        let message =
-            SessionResponse { seq, leader_term, revision, body: Some(body), ..Default::default() };
+        let message = SessionResponse {
+            seq,
+            leader_term,
+            revision,
+            body: Some(body),
+            cluster_id: self.cluster_id.clone(),
+        };
         // The worker may have closed the stream already.
         let _ = self.responses.send(Ok(message)).await;
     }
@@ -224,6 +232,7 @@ impl FakeSession {
             ttl_ms,
             margin_ms: ttl_ms / 3,
             renew_every_ms: ttl_ms / 4,
+            ..self.grants
         };
         self.send(seq, Down::Registered(registered)).await;
     }
@@ -236,7 +245,7 @@ impl FakeSession {
             verdict: Verdict::Recorded.into(),
         };
         let acks = settled.iter().map(verdict).collect();
-        self.send(seq, Down::Renewed(Renewed { acks, items: Vec::new() })).await;
+        self.send(seq, Down::Renewed(Renewed { acks, ..Renewed::default() })).await;
     }
 
     pub(crate) async fn full(&self, set: Vec<Directive>) {
@@ -337,7 +346,14 @@ impl NodeService for Service {
         self.judge().await?;
         let (responses, stream) = mpsc::channel(64);
         let requests = request.into_inner();
-        let session = FakeSession { requests, responses, leader_term: 1, revision: 1 };
+        let session = FakeSession {
+            requests,
+            responses,
+            leader_term: 1,
+            revision: 1,
+            cluster_id: String::new(),
+            grants: Registered::default(),
+        };
         self.sessions.send(session).await.map_err(|_| Status::internal("test is over"))?;
         Ok(Response::new(ReceiverStream::new(stream)))
     }
@@ -354,6 +370,7 @@ impl NodeService for Service {
     answers! {
         read list_nodes(ListNodesRequest) -> ListNodesResponse from read;
         read describe_node(DescribeNodeRequest) -> DescribeNodeResponse from read;
+        read check_stop(CheckStopRequest) -> CheckStopResponse from read;
         write drain_node(DrainNodeRequest) -> DrainNodeResponse from write;
         write undrain_node(UndrainNodeRequest) -> UndrainNodeResponse from write;
         write freeze_node(FreezeNodeRequest) -> FreezeNodeResponse from write;

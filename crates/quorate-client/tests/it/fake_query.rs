@@ -14,6 +14,9 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::fake::{Fake, FakeSession, Service, answers, status};
 
+/// What every answer with leaders allows.
+pub(crate) const STALE_READ_MS: u64 = 60_000;
+
 /// What a fake says of views and leaders.
 #[derive(Debug)]
 pub(crate) struct Query {
@@ -25,6 +28,7 @@ pub(crate) struct Query {
     leaders: Mutex<(u64, u64)>,
     leaders_asked: Mutex<Vec<u64>>,
     watched_from: Mutex<Vec<u64>>,
+    pub(crate) published: Mutex<Vec<PublishSegmentsRequest>>,
 }
 
 impl Default for Query {
@@ -36,6 +40,7 @@ impl Default for Query {
             leaders: Mutex::default(),
             leaders_asked: Mutex::default(),
             watched_from: Mutex::default(),
+            published: Mutex::default(),
         }
     }
 }
@@ -143,7 +148,9 @@ impl FakeSession {
             verdict: verdict.into(),
         };
         let items = acks.iter().map(one).collect();
-        self.send(seq, Down::Renewed(Renewed { acks: Vec::new(), items })).await;
+        let Registered { stale_read_ms, restart_wait_max_ms, .. } = self.grants;
+        let renewed = Renewed { acks: Vec::new(), items, stale_read_ms, restart_wait_max_ms };
+        self.send(seq, Down::Renewed(renewed)).await;
     }
 
     /// The next report that `pick` finds something in; those before are confirmed and recorded.
@@ -221,16 +228,34 @@ impl CollectionService for Service {
         let query = &self.script.query;
         let at_least = request.read.map_or(0, |read| read.min_revision);
         query.leaders_asked.lock().expect("no panic").push(at_least);
+        self.judge().await?;
         let (node_id, revision) = *query.leaders.lock().expect("no panic");
         let header = Some(ReadHeader { revision, ..ReadHeader::default() });
         let leader = ShardLeader { node_id, ..ShardLeader::default() };
         let shards = vec![ShardLeaders { channel: "c".to_owned(), leaders: vec![leader] }];
         let collection_id = request.collection.unwrap_or_default().collection_id;
-        let answer = GetShardLeadersResponse { header, collection_id, shards, target_version: 1 };
+        let answer = GetShardLeadersResponse {
+            header,
+            collection_id,
+            shards,
+            target_version: 1,
+            stale_read_ms: STALE_READ_MS,
+        };
         Ok(Response::new(answer))
     }
 
+    async fn publish_segments(
+        &self,
+        request: Request<PublishSegmentsRequest>,
+    ) -> Result<Response<PublishSegmentsResponse>, Status> {
+        let mut request = request.into_inner();
+        let write = request.write.take();
+        self.script.query.published.lock().expect("no panic").push(request);
+        self.write(write).await
+    }
+
     answers! {
+        write allocate_ids(AllocateIdsRequest) -> AllocateIdsResponse from write;
         write put_catalog(PutCatalogRequest) -> PutCatalogResponse from write;
         read list_collections(ListCollectionsRequest) -> ListCollectionsResponse from read;
         read list_databases(ListDatabasesRequest) -> ListDatabasesResponse from read;

@@ -4,11 +4,12 @@
 use std::sync::Arc;
 
 use quorate_client::proto::WatchShardLeadersResponse;
-use quorate_client::{Endpoints, LeaderChange, Operator, Options, ShardLeaderCache};
+use quorate_client::{Endpoints, LeaderChange, Leaders, Operator, Options, ShardLeaderCache};
 use tokio::time::timeout;
 
 use crate::fake::{Fake, PATIENCE, Stance};
-use crate::query::until;
+use crate::fake_query::STALE_READ_MS;
+use crate::query::{skip, until};
 
 fn operator(fakes: &[&Fake]) -> Operator {
     let addresses = fakes.iter().map(|fake| fake.address.as_str());
@@ -149,4 +150,60 @@ async fn the_cache_drops_what_changed_and_asks_at_that_revision() {
     assert!(!cache.is_kept(3));
     following.abort();
     until("nothing is kept without a watch", || !cache.is_kept(4)).await;
+}
+
+#[tokio::test]
+async fn stale_leaders_are_only_for_those_who_ask_and_only_for_the_time_allowed() {
+    let mut leader = Fake::start(Stance::Leads).await;
+    leader.query().set_leader(1, 5);
+    let cache = ShardLeaderCache::new(operator(&[&leader]));
+    let story = async {
+        let stream = leader.leaders().await;
+        stream.send(Ok(changed(5, &[]))).await.expect("read");
+        kept(&cache, 3).await;
+        let last = cache.leaders(3).await.expect("kept");
+        assert_eq!(cache.leaders_or_stale(3).await.ok(), Some(Leaders::Fresh(last.clone())));
+        leader.query().set_leader(2, 8);
+        drop(stream);
+        until("the break", || !cache.is_kept(3)).await;
+        assert_eq!(cache.leaders_or_stale(3).await.ok(), Some(Leaders::Stale(last.clone())));
+        let new = cache.leaders(3).await.expect("asked");
+        assert_ne!(new, last);
+        skip(STALE_READ_MS).await;
+        assert_eq!(cache.leaders_or_stale(3).await.ok(), Some(Leaders::Fresh(new)));
+    };
+    tokio::select! {
+        () = cache.run("p1") => panic!("the watch ended"),
+        () = story => {}
+    }
+}
+
+#[tokio::test]
+async fn few_wait_for_a_member_that_serves_the_watch_but_no_read() {
+    let mut leader = Fake::start(Stance::Leads).await;
+    leader.query().set_leader(1, 5);
+    let cache = ShardLeaderCache::new(operator(&[&leader]));
+    let is_stale = async || matches!(cache.leaders_or_stale(3).await.unwrap(), Leaders::Stale(_));
+    let story = async {
+        let stream = leader.leaders().await;
+        stream.send(Ok(changed(5, &[]))).await.expect("read");
+        kept(&cache, 3).await;
+        drop(stream);
+        let stream = leader.leaders().await;
+        stream.send(Ok(changed(5, &[]))).await.expect("read");
+        kept(&cache, 4).await;
+        leader.set(Stance::Hangs);
+        let before = leader.query().leaders_asked().len();
+        assert_eq!(tokio::join!(is_stale(), is_stale(), is_stale()), (true, true, true));
+        assert!(leader.query().leaders_asked().len() <= before + 1);
+        leader.set(Stance::Leads);
+        while is_stale().await {
+            skip(1_000).await;
+        }
+        assert!(cache.is_kept(3));
+    };
+    tokio::select! {
+        () = cache.run("p1") => panic!("the watch ended"),
+        () = story => {}
+    }
 }

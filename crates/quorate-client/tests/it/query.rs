@@ -10,12 +10,13 @@ use quorate_client::agent::{AgentEvent, Observer};
 use quorate_client::demo::{DemoQueryOptions, DemoQueryWorker};
 use quorate_client::proto::*;
 use quorate_client::query::{
-    ItemId, Load, LoadFailure, QueryEvent, QueryOptions, QueryWorker, Resources, ShardView,
+    IncompleteView, ItemId, Load, LoadFailure, QueryEvent, QueryOptions, QueryWorker, Resources,
+    ShardView,
 };
 use quorate_client::{CancellationToken, Endpoints, Error, ReleaseFailure, query};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tonic::Code;
 
 use crate::fake::{Fake, PATIENCE, Stance};
@@ -25,10 +26,11 @@ const TTL_MS: u64 = 60_000;
 const NODE: (u64, u64) = (1, 2);
 
 /// A demo worker that the test looks into.
-struct Shared(Arc<DemoQueryWorker>);
+struct Shared(Arc<DemoQueryWorker>, watch::Sender<Option<Load>>);
 
 impl QueryWorker for Shared {
     async fn load_segment(&self, load: Load) -> Result<(), LoadFailure> {
+        self.1.send_replace(Some(load.clone()));
         self.0.load_segment(load).await
     }
 
@@ -51,11 +53,29 @@ impl QueryWorker for Shared {
     fn resources(&self) -> Resources {
         self.0.resources()
     }
+
+    fn item_loads(&self) -> Option<Vec<(ItemId, u64)>> {
+        self.0.item_loads()
+    }
+
+    fn keeps_segments(&self) -> bool {
+        self.0.keeps_segments()
+    }
+
+    fn resume_segment(&self, kept: &ItemId, load: Load) -> bool {
+        self.1.send_replace(Some(load.clone()));
+        self.0.resume_segment(kept, load)
+    }
+
+    fn restart_within(&self) -> Option<Duration> {
+        self.0.restart_within()
+    }
 }
 
 /// A running query agent with a demo worker.
 pub(crate) struct Running {
     pub(crate) worker: Arc<DemoQueryWorker>,
+    last: watch::Receiver<Option<Load>>,
     events: mpsc::Receiver<AgentEvent>,
     pub(crate) stop: CancellationToken,
     pub(crate) agent: JoinHandle<Result<(), Error>>,
@@ -67,6 +87,10 @@ impl Running {
     }
 
     pub(crate) fn start_with(fakes: &[&Fake], demo: DemoQueryOptions, loads_max: usize) -> Self {
+        Self::start_worker(fakes, DemoQueryWorker::new(demo), loads_max)
+    }
+
+    pub(crate) fn start_worker(fakes: &[&Fake], worker: DemoQueryWorker, loads_max: usize) -> Self {
         let addresses = fakes.iter().map(|fake| fake.address.as_str());
         let endpoints = Endpoints::from_addresses(addresses).expect("well formed");
         let (sender, events) = mpsc::channel(4_096);
@@ -76,10 +100,16 @@ impl Running {
         options.agent.observer = Observer::new(move |event| {
             sender.try_send(event.clone()).expect("the test reads its events");
         });
-        let worker = Arc::new(DemoQueryWorker::new(demo));
+        let (worker, (told, last)) = (Arc::new(worker), watch::channel(None));
         let stop = CancellationToken::new();
-        let agent = tokio::spawn(query::run(options, Shared(Arc::clone(&worker)), stop.clone()));
-        Self { worker, events, stop, agent }
+        let agent =
+            tokio::spawn(query::run(options, Shared(Arc::clone(&worker), told), stop.clone()));
+        Self { worker, last, events, stop, agent }
+    }
+
+    /// Of the segment that was loaded or resumed last.
+    pub(crate) fn last_load(&self) -> Load {
+        self.last.borrow().clone().expect("one was")
     }
 
     /// The next event for which `pick` gives something; those before are passed over.
@@ -118,6 +148,13 @@ pub(crate) async fn until(what: &str, reached: impl Fn() -> bool) {
         }
     };
     timeout(PATIENCE, waiting).await.unwrap_or_else(|_| panic!("waited too long for {what}"));
+}
+
+/// As if this process had been suspended for that long.
+pub(crate) async fn skip(ms: u64) {
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_millis(ms)).await;
+    tokio::time::resume();
 }
 
 fn once(items: &[ItemId]) -> BTreeMap<ItemId, u64> {
@@ -295,4 +332,63 @@ async fn a_registration_that_is_refused_for_good_ends_the_agent() {
     let agent = Running::start(&[&leader], quick());
     let error = agent.agent.await.expect("no panic").expect_err("refused");
     assert_eq!(error.reason(), Some("INVALID_ARGUMENT"));
+}
+
+#[tokio::test]
+async fn an_open_ack_does_not_chase_a_busy_group_and_comes_with_that_of_the_deletions() {
+    let mut leader = Fake::start(Stance::Leads).await;
+    let _agent = Running::start(&[&leader], quick());
+    let mut session = leader.session().await;
+    session.begin_query(NODE, TTL_MS).await;
+    session.all_items(vec![channel(1, "c", 5)], 40).await;
+    let begun = Instant::now();
+    for revision in 41..47 {
+        let (seq, report) = session.report().await;
+        session.revision = revision;
+        session.judged(seq, &report.item_acks, Verdict::Unspecified).await;
+    }
+    assert!(begun.elapsed() >= Duration::from_millis(500), "two pauses: {:?}", begun.elapsed());
+    session.items(vec![ItemDirective { level_zero: true, ..segment(1, 7, 5) }], &[]).await;
+    loop {
+        let (seq, report) = session.report().await;
+        let told: Vec<String> = report.item_acks.iter().map(|ack| facts(ack).0).collect();
+        if told != ["c"] {
+            break assert_eq!(told, ["c", "7"]);
+        }
+        session.judged(seq, &report.item_acks, Verdict::Unspecified).await;
+    }
+}
+
+#[tokio::test]
+async fn item_loads_are_reported_busiest_first_and_within_bounds() {
+    let mut leader = Fake::start(Stance::Leads).await;
+    let loads = [(7, 30), (8, u64::MAX), (9, 1)].into();
+    let worker = DemoQueryWorker::new(quick()).with_segment_loads(loads);
+    let _agent = Running::start_worker(&[&leader], worker, 16);
+    let mut session = leader.session().await;
+    session.begin_query(NODE, 4_000).await;
+    session.all_items(vec![segment(1, 7, 5), segment(1, 8, 5)], 40).await;
+    session.record(2).await;
+    let (_, loads) = session.report_where(|report| report.item_loads.clone()).await;
+    let load = |segment_id, load| ItemLoad { key: segment(1, segment_id, 5).key, load };
+    assert_eq!(loads.items, [load(8, 1 << 40), load(7, 30)]);
+}
+
+#[test]
+fn only_a_whole_view_has_a_plan() {
+    let route = |segment_id, node_id| Route { segment_id, node_id, ..Route::default() };
+    let routes = vec![
+        route(1, 4),
+        Route { level_zero: true, ..route(2, 5) },
+        Route { next_only: true, ..route(3, 4) },
+    ];
+    let view = GetShardViewResponse { routes, position: "p".into(), ..Default::default() };
+    let mut shard = ShardView { replica_id: 1, channel: "c".to_owned(), view };
+    assert_eq!(shard.plan(), Err(IncompleteView::NoTarget));
+    shard.view.target_version = 9;
+    let plan = shard.plan().expect("whole");
+    assert_eq!((plan.sealed, plan.deletions, plan.position), (vec![(1, 4)], vec![2], "p".into()));
+    shard.view.routes.push(route(6, 0));
+    assert_eq!(shard.plan(), Err(IncompleteView::Missing(vec![6])));
+    assert_eq!(shard.searched().last(), Some((6, 0)));
 }
