@@ -3,6 +3,7 @@
 
 mod changes;
 mod fetch;
+mod growth;
 mod indexes;
 mod keeper;
 

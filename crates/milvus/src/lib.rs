@@ -26,6 +26,7 @@ mod records;
 mod service;
 pub mod session;
 mod status;
+mod tuning;
 pub mod version;
 mod watching;
 mod write;

@@ -32,6 +32,7 @@ use crate::found::id;
 use crate::host::{Host, Unavailable};
 use crate::leader::{balance, read};
 use crate::status::{NOT_SUPPORTED, refuse, success};
+use crate::tuning;
 use crate::write::Write;
 
 /// Component states in the words of Milvus.
@@ -171,9 +172,10 @@ impl<H: Host> QueryCoord for Service<H> {
 
     async fn show_configurations(
         &self,
-        _: Request<ShowConfigurationsRequest>,
+        request: Request<ShowConfigurationsRequest>,
     ) -> Answer<ShowConfigurationsResponse> {
-        let answer = ShowConfigurationsResponse { status: success(), configuations: Vec::new() };
+        let found = tuning::configurations(&self.cluster.host.state(), &request.get_ref().pattern);
+        let answer = ShowConfigurationsResponse { status: success(), configuations: found };
         Ok(Response::new(answer))
     }
 

@@ -152,7 +152,7 @@ fn segments(
                 index: *index,
             });
         } else {
-            // Its rows change all the time, and nothing is decided by them.
+            // Its rows follow from what the shard's leader says: see growth.rs.
             grow.push(GrowingSpec { segment, partition, channel, rows: 0 });
         }
     }

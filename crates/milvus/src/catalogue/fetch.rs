@@ -80,6 +80,7 @@ impl<H: Host> Cluster<H> {
         let listed = Listed { described, partitions, gone, sealed, growing, fresh };
         let version = self.put(collection, &listed, &channels).await?;
         self.take_up_indexes(collection, &finished).await?;
+        self.record_growth(collection).await?;
         Ok(Current { version, about, channels, finished })
     }
 

@@ -11,7 +11,7 @@ use state::{State, level};
 
 use super::{MilvusDoor, member};
 use crate::records::Records;
-use crate::{Unsupported, handover, inspection, place};
+use crate::{Unsupported, handover, inspection, place, tuning};
 
 /// A leader that does not answer is a finding of its own.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -43,6 +43,11 @@ pub(super) async fn judge(
         return Loads::GivenUp;
     }
     judge_way_in(Records { state, root }, verdict);
+    if place::is_held(state, root) {
+        for words in tuning::ignored(state, root) {
+            verdict.add(Reason::MilvusSettingIgnored, || words);
+        }
+    }
     if let Some(text) = staleness(door, core, state).await {
         let remedy =
             "look at the root and data coordinators of Milvus; what is loaded stays loaded";

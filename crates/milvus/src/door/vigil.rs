@@ -2,11 +2,11 @@
 //! who has hung up and what trouble the group had, and may end the lease of a dead query node.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
 use coordinator::Core;
+use coordinator::greeting::Greeting;
 use coordinator::leader::LeaderTerm;
 use coordinator::leases::attendance::Census;
 use futures::future::join_all;
@@ -18,15 +18,12 @@ use state::keys::diary::{Trouble, TroubleKind};
 use state::keys::record::{Entry, LeaseRef};
 use state::keys::{AlarmKind, Keys, Observation};
 use state::{State, level};
-use tokio::time::{sleep, timeout};
-use tokio_util::task::AbortOnDropHandle;
+use tokio::time::sleep;
 use tracing::{info, warn};
 
 use crate::session::Session;
 
 const EVERY: Duration = Duration::from_millis(250);
-const CONNECT_WAIT: Duration = Duration::from_millis(500);
-const GREET_AGAIN: Duration = Duration::from_secs(5);
 /// Keys that are looked at in one round; further sessions only have their leases.
 const SESSIONS_MAX: usize = 20_000;
 /// Query nodes that are connected to at a time.
@@ -36,18 +33,10 @@ const SESSION_BYTES_MAX: usize = 4_096;
 /// By lease, with the value if it is a query node's.
 type Sessions = BTreeMap<LeaseRef, Option<Arc<Entry>>>;
 
-/// Whether a query node has answered is this leader's own knowledge: a firewall may refuse the
-/// next one from the start.
-struct Acquaintance {
-    address: String,
-    /// Finishes when the address has accepted a connection.
-    greeting: AbortOnDropHandle<()>,
-}
-
 struct Vigil {
     core: Arc<Core>,
     term: Arc<LeaderTerm>,
-    query_nodes: BTreeMap<LeaseRef, Acquaintance>,
+    query_nodes: BTreeMap<LeaseRef, Greeting>,
 }
 
 /// Never returns. Without `ends_dead_leases` it connects to no Milvus.
@@ -133,11 +122,6 @@ fn stalls(keys: &Keys, census: &Census, now: Timestamp) -> impl Iterator<Item = 
     })
 }
 
-async fn connect(address: &str) -> Result<(), ErrorKind> {
-    let connected = timeout(CONNECT_WAIT, net::host::connect(address)).await;
-    connected.map_err(|_| ErrorKind::TimedOut)?.map(drop).map_err(|error| error.kind())
-}
-
 impl Vigil {
     fn now(&self) -> Timestamp {
         self.core.time(&self.core.views.now())
@@ -145,7 +129,7 @@ impl Vigil {
 
     fn greet(&mut self, sessions: &Sessions) {
         let mut known = std::mem::take(&mut self.query_nodes);
-        let mut waiting = known.values().filter(|it| !it.greeting.is_finished()).count();
+        let mut waiting = known.values().filter(|it| !it.was_answered()).count();
         for (lease, entry) in sessions {
             let session = entry.as_ref().and_then(|it| Session::read(&[], &it.value));
             let Some(Session { address, .. }) = session else { continue };
@@ -153,13 +137,7 @@ impl Vigil {
                 self.query_nodes.insert(*lease, known);
             } else if waiting < CONNECTS_MAX {
                 waiting += 1;
-                let greeted = address.clone();
-                let greeting = AbortOnDropHandle::new(net::host::spawn(async move {
-                    while connect(&greeted).await.is_err() {
-                        sleep(GREET_AGAIN).await;
-                    }
-                }));
-                self.query_nodes.insert(*lease, Acquaintance { address, greeting });
+                self.query_nodes.insert(*lease, Greeting::begin(address));
             }
         }
     }
@@ -172,11 +150,8 @@ impl Vigil {
         }
         let mut knocks = Vec::new();
         for (lease, node) in &self.query_nodes {
-            if census.hung_up.contains_key(&lease.lease) && node.greeting.is_finished() {
-                knocks.push(async move {
-                    (connect(&node.address).await == Err(ErrorKind::ConnectionRefused))
-                        .then_some(*lease)
-                });
+            if census.hung_up.contains_key(&lease.lease) && node.was_answered() {
+                knocks.push(async move { node.is_refused_now().await.then_some(*lease) });
             }
         }
         knocks.truncate(CONNECTS_MAX);

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from pymilvus import utility
 
+from lab.living import reports
 from lab.living.scene import Scene, nodes, restart
 from lab.living.table import TIMEOUT, Table
 from lab.meter import Wrong
@@ -22,7 +23,7 @@ ROUNDS, SHED_WITHIN = 20, 20.0
 
 def growing(scene: Scene) -> None:
     """What was flushed leaves the memory of the shard's leader, also if compaction replaced it."""
-    milvus = scene.milvus(Standalone, compaction=True)
+    milvus = scene.milvus(Standalone, True, **reports.SMALL_BUFFER)
     milvus.start()
     scene.connect(milvus)
     table = Table("growing", lossy=True)
@@ -44,6 +45,10 @@ def growing(scene: Scene) -> None:
             raise Failed("the node reports no growing rows although some are not flushed")
         table.flush()
     scene.timed("no node has a growing row", SHED_WITHIN, lambda: not any(held()))
+    if scene.group.coordinator:
+        reports.memory_in_use(scene, milvus)
+        reports.growing_rows(scene, table)
+        reports.settings(scene)
     table.check()
 
 
