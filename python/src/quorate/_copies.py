@@ -4,42 +4,37 @@ import asyncio
 import contextlib
 from collections import Counter
 from collections.abc import Callable, Iterator
-from typing import Generic
+from typing import Any, Generic
 
 from ._client import Client
 from ._engine import S, Segment, ShardLeader
 from ._errors import QuorateError
-from ._runtime import log, now
+from ._runtime import log
 from .v1.collection_pb2 import GetShardViewRequest, GetShardViewResponse
 
 # A replica, and the name of a channel or the id of a segment.
 Key = tuple[int, str | int]
 
-# The searches in one copy that must fail in a row, and for how long, before the node gives up.
-FAILURES_MAX, FAILING_SECONDS = 5, 2.0
-
 
 class Copy:
     """It is released only when no thread searches in it."""
 
-    def __init__(self, release: Callable[[], None]) -> None:
-        self.release = release
-        self.searches: set[asyncio.Future[None]] = set()
+    def __init__(self, collection_id: int, release: Callable[[], None]) -> None:
+        self.collection_id, self.release = collection_id, release
+        self.searches: set[asyncio.Future[Any]] = set()
         self.cost = 0.0
-        self.failures = 0
-        self._failing_since = 0.0
+        self.good_query: bytes | None = None  # the last that it answered in time
+        self.failures, self.failing_since = 0, 0.0  # in a row
+        self.is_on_trial = False
 
-    def failed(self) -> bool:
-        """Counts a search that raised. True: the copy is broken."""
-        if not self.failures:
-            self._failing_since = now()
-        self.failures += 1
-        return self.failures >= FAILURES_MAX and now() - self._failing_since >= FAILING_SECONDS
+    def pin(self, until: asyncio.Future[Any]) -> None:
+        self.searches.add(until)
+        until.add_done_callback(self.searches.discard)
 
 
 class Sealed(Copy, Generic[S]):
     def __init__(self, segment: Segment, loaded: S, release: Callable[[S], None]) -> None:
-        super().__init__(lambda: release(loaded))
+        super().__init__(segment.collection_id, lambda: release(loaded))
         self.segment, self.loaded = segment, loaded
         # Those of the group in which its id is known to stand for these rows.
         self.generations: set[int] = set()
@@ -48,8 +43,10 @@ class Sealed(Copy, Generic[S]):
 class Shard(Copy, Generic[S]):
     """`changed` is called when there is a newer view to acknowledge."""
 
-    def __init__(self, leader: ShardLeader[S], changed: Callable[[], None]) -> None:
-        super().__init__(leader.close)
+    def __init__(
+        self, collection_id: int, leader: ShardLeader[S], changed: Callable[[], None]
+    ) -> None:
+        super().__init__(collection_id, leader.close)
         self.leader = leader
         self.view = GetShardViewResponse()
         # No search uses a view before this revision.

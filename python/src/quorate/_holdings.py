@@ -24,7 +24,7 @@ from .v1 import node_pb2 as pb
 
 KEPT_MAX, FIGURES_MAX, FIGURE_MAX = 100_000, 10_000, 1 << 40
 FAILURES = (pb.ITEM_RESULT_FAILED, pb.ITEM_RESULT_EXHAUSTED, pb.ITEM_RESULT_MISSING)
-REFUSE_SECONDS = 30.0
+REFUSE_SECONDS = 60.0
 FIGURES_SECONDS = 2.0
 
 
@@ -56,23 +56,28 @@ class Holdings(Generic[S]):
         self._acks: Acks[Key, pb.ItemAck] = Acks(session.hurry)
         self._views_due: dict[Key, int] = {}
         self._revision = 0
-        self._keep_until = self._refuse_until = self._figures_at = now()
-        self._refusal = ""
+        self._keep_until = self._figures_at = now()
+        self._refused: dict[int, tuple[float, str]] = {}  # by collection: until when, and why
 
-    def give_up(self, why: str) -> None:
-        """The protocol has no word for a served segment that broke, so the session ends.
+    def give_up(self, broken: Copy, why: str) -> None:
+        """Gives up the copy's collection, and refuses it for a while, which tells `health` why.
 
-        The next one refuses loads for a while, which gets the reason into `health`.
+        The protocol has no word for a served segment that broke. So this takes a new session, into
+        which the segments of other collections are kept.
         """
-        if now() >= self._refuse_until:
-            log.error("%s gives up all that it serves: %s", self.session.who.name, why)
-            self._refusal, self._refuse_until = why, now() + REFUSE_SECONDS
+        collection = broken.collection_id
+        if broken in self.held.values() and not self._refusal(collection):
+            log.error("%s gives up collection %d: %s", self.session.who.name, collection, why)
+            self._refused[collection] = now() + REFUSE_SECONDS, why
             self.session.resign()
 
+    def _refusal(self, collection_id: int) -> str:
+        until, why = self._refused.get(collection_id, (0.0, ""))
+        return why if now() < until else ""
+
     def introduce(self, register: pb.Register) -> None:
-        if not self._keep:
-            return
-        held = [(key[0], it) for key, it in self.held.items() if isinstance(it, Sealed)]
+        copies = self.held.items() if self._keep else ()
+        held = [(key[0], it) for key, it in copies if isinstance(it, Sealed)]
         groups: dict[tuple[int, int], list[int]] = {}
         for replica, it in [*held, *self.kept.values()][:KEPT_MAX]:
             groups.setdefault((it.segment.collection_id, replica), []).append(it.segment.segment_id)
@@ -133,7 +138,7 @@ class Holdings(Generic[S]):
 
     async def end(self, *, keep: bool) -> None:
         for key, copy in list(self.held.items()):
-            if keep and isinstance(copy, Sealed):
+            if keep and isinstance(copy, Sealed) and not self._refusal(copy.collection_id):
                 name = (copy.segment.collection_id, copy.segment.segment_id)
                 if name not in self.kept:
                     self.kept[name] = key[0], copy
@@ -169,8 +174,8 @@ class Holdings(Generic[S]):
             self._answer(key, pb.ITEM_RESULT_LOADED)
         elif answered and answered.epoch == want.epoch and answered.result in FAILURES:
             pass  # the group says when to try again
-        elif now() < self._refuse_until:
-            self._answer(key, pb.ITEM_RESULT_FAILED, self._refusal)
+        elif why := self._refusal(want.collection_id):
+            self._answer(key, pb.ITEM_RESULT_FAILED, why)
         else:
             self._loading[key] = content, self.tasks.start(self._load(key, want))
 
@@ -179,7 +184,7 @@ class Holdings(Generic[S]):
             if segment := _content(want):
                 return Sealed(segment, self.engine.load(segment), self.engine.release)
             leader = self.engine.lead(want.collection_id, want.key.channel)
-            return Shard(leader, functools.partial(self._view_known, key))
+            return Shard(want.collection_id, leader, functools.partial(self._view_known, key))
 
         try:
             copy = await self._in_turn(load)

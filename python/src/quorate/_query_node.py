@@ -32,7 +32,7 @@ class QueryNode(Generic[S]):
     insecure: serve outside loopback without `tls`.
     keep_segments: keep them when the session lapses or ends. Stale reads need this.
     report_loads: tell the group how busy each item is; see `Engine.cost`.
-    loads_max, searches_max: callbacks that run at a time.
+    loads_max, searches_max: loads that run at a time, and searches of each collection.
     load_timeout, search_timeout: seconds after which one callback counts as hanging.
     """
 

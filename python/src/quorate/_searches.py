@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Generic
 
@@ -14,8 +15,12 @@ from ._runtime import all_of, ends_within, log, now
 from ._search_pb2 import SearchResponse, SearchSegmentsRequest, SearchShardRequest
 from ._transport import Connections
 
-# A callback in one copy. It returns its cost.
-Step = tuple[Copy, Callable[[], float]]
+# A callback in one copy. It takes the query, and returns its cost.
+Step = tuple[Copy, Callable[[bytes], float]]
+
+# A copy is in doubt when all its searches have failed for so long. If it has never answered, so
+# many failures count as proof.
+FAILING_SECONDS, FAILURES_MAX = 1.0, 5
 
 
 class Searches(Generic[S]):
@@ -23,11 +28,13 @@ class Searches(Generic[S]):
         self, holdings: Holdings[S], peers: Connections, searches_max: int, search_timeout: float
     ) -> None:
         self._holdings, self._peers, self._session = holdings, peers, holdings.session
-        self._turns, self._timeout = asyncio.Semaphore(searches_max), search_timeout
+        self._timeout = search_timeout
+        # By collection, so that one whose searches hang does not hold up the others.
+        self._turns = defaultdict[int, asyncio.Semaphore](lambda: asyncio.Semaphore(searches_max))
 
     async def shard(self, request: SearchShardRequest, seconds: float) -> SearchResponse:
         shard = self._holdings.held.get((request.replica_id, request.channel))
-        if not isinstance(shard, Shard) or shard.view.collection_id != request.collection_id:
+        if not isinstance(shard, Shard) or shard.collection_id != request.collection_id:
             raise Unavailable(f"this node does not lead {request.channel}", "NOT_SHARD_LEADER")
         stale = self._is_stale(request.accept_stale)
         with shard.searching() as view:
@@ -45,14 +52,14 @@ class Searches(Generic[S]):
             seen = View(view.position, [it.loaded for it in deletions], tuple(view.growing))
             answer = SearchResponse()
 
-            def lead() -> float:
+            def lead(query: bytes) -> float:
                 began = time.thread_time()
-                growing: Growing = shard.leader.search(seen, request.query)
+                growing: Growing = shard.leader.search(seen, query)
                 answer.parts.extend(growing.parts)
                 answer.position, common.query = growing.position, growing.query
                 return (time.thread_time() - began) * 1e6
 
-            await self._run([(shard, lead)], deletions)
+            await self._run([(shard, lead)], request.query, deletions)
             by_node: dict[int, list[int]] = {}
             for route in routes:
                 if not route.level_zero:
@@ -67,10 +74,10 @@ class Searches(Generic[S]):
 
     async def segments(self, request: SearchSegmentsRequest, seconds: float) -> SearchResponse:
         answer = SearchResponse(stale=self._is_stale(request.accept_stale))
-        engine, query = self._holdings.engine, request.query
+        engine = self._holdings.engine
 
         def step(copy: Sealed[S]) -> Step:
-            def search() -> float:
+            def search(query: bytes) -> float:
                 began = time.thread_time()
                 answer.parts.append(engine.search(copy.loaded, query))
                 return engine.cost(copy.loaded, query, (time.thread_time() - began) * 1e6)
@@ -79,7 +86,8 @@ class Searches(Generic[S]):
                 raise QuorateError("views of this group do not mark deletions", "LEVEL_TOO_LOW")
             return copy, search
 
-        await self._run([step(self._sealed(request, it)) for it in request.segment_ids])
+        steps = [step(self._sealed(request, it)) for it in request.segment_ids]
+        await self._run(steps, request.query)
         return answer
 
     async def _ask(
@@ -110,55 +118,85 @@ class Searches(Generic[S]):
         message = f"{self._session.who.name} does not hold segment {segment_id}"
         raise Unavailable(message, "SEGMENT_NOT_LOADED")
 
-    async def _run(self, steps: Sequence[Step], also_read: Sequence[Copy] = ()) -> None:
-        """Runs the steps in one thread. Their copies stay until it ends, caller or not."""
-        used = [*(copy for copy, _ in steps), *also_read]
-        over: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        costs: list[float] = []
-
-        def unpin(_: object = None) -> None:
-            for copy in used:
-                copy.searches.discard(over)
-            over.set_result(None)
-
-        def work() -> None:
-            for _, call in steps:
-                costs.append(float(call()))
-
+    async def _run(
+        self, steps: Sequence[Step], query: bytes, also_read: Sequence[Copy] = ()
+    ) -> None:
+        """Once the steps have their turn, they are run and judged even if the caller goes."""
+        if not steps:
+            return
+        used, turns = [*(it for it, _ in steps), *also_read], self._turns[steps[0][0].collection_id]
+        waiting = asyncio.get_running_loop().create_future()
         for copy in used:
-            copy.searches.add(over)
+            copy.pin(waiting)
         try:
-            await self._turns.acquire()
-        except asyncio.CancelledError:
-            unpin()
-            raise
-        running = self._holdings.threads.start(work)
-        running.add_done_callback(unpin)
-        judging = self._holdings.tasks.start(self._judge(running, steps, costs))
+            await turns.acquire()
+        finally:
+            waiting.set_result(None)
+        judging = self._holdings.tasks.start(self._judge(steps, query, used))
+        judging.add_done_callback(lambda _: turns.release())
+        for copy in used:
+            copy.pin(judging)
         if error := await asyncio.shield(judging):
             raise error
 
     async def _judge(
-        self, running: asyncio.Future[None], steps: Sequence[Step], costs: list[float]
+        self, steps: Sequence[Step], query: bytes, used: Sequence[Copy]
     ) -> QuorateError | None:
-        done = -1
-        while not running.done() and done < len(costs):  # each step has the whole timeout
-            done = len(costs)
-            await ends_within(running, self._timeout)
-        self._turns.release()
-        for (copy, _), cost in zip(steps, costs, strict=False):
-            copy.failures = 0
-            copy.cost += cost if cost > 0 else 0.0  # unlike max(), this drops NaN
-        if not running.done():
-            why = f"a search hangs: no result in {self._timeout:g} s"
-            self._holdings.give_up(why)
-            return QuorateError(why, "SEARCH_FAILED")
-        error = running.exception()
+        done, error = await self._in_thread(steps, query, used)
         if error is None or isinstance(error, InvalidQuery):
             return error
-        why, copy = f"a search raised {error!r}", steps[len(costs)][0]
+        copy = steps[done][0]
         if not copy.failures:
-            log.error("a search failed", exc_info=error)
-        if copy.failed():
-            self._holdings.give_up(why)
-        return QuorateError(why, "SEARCH_FAILED")
+            log.error("%s", error, exc_info=error.__cause__)
+            copy.failing_since = now()
+        copy.failures += 1
+        if now() - copy.failing_since >= FAILING_SECONDS and not copy.is_on_trial:
+            copy.is_on_trial = True
+            trial = self._holdings.tasks.start(self._try_copy(steps[done], used, str(error)))
+            for it in used:
+                it.pin(trial)
+        return error
+
+    async def _try_copy(self, step: Step, used: Sequence[Copy], why: str) -> None:
+        """If it still answers what it answered before, the queries were to blame."""
+        copy = step[0]
+        if copy.good_query is None:
+            is_broken = copy.failures >= FAILURES_MAX
+        else:
+            _, error = await self._in_thread([step], copy.good_query, used)
+            is_broken = error is not None and copy.failures > 0
+        copy.is_on_trial = False
+        if is_broken:
+            self._holdings.give_up(copy, why)
+
+    async def _in_thread(
+        self, steps: Sequence[Step], query: bytes, used: Sequence[Copy]
+    ) -> tuple[int, QuorateError | None]:
+        """How many steps succeeded, and what stopped the next. Each has the whole timeout."""
+        done, is_late = 0, False
+
+        def work() -> None:
+            nonlocal done
+            for copy, call in steps:
+                cost = call(query)
+                copy.cost += cost if cost > 0 else 0.0  # unlike max(), this drops NaN
+                copy.failures = 0  # even if it is late: what is slow is not broken
+                if is_late:
+                    return
+                copy.good_query, done = query, done + 1
+
+        running, seen = self._holdings.threads.start(work), -1
+        for copy in used:
+            copy.pin(running)
+        while not running.done() and (seen < done or done == len(steps)):
+            seen = done
+            await ends_within(running, self._timeout)
+        if is_late := not running.done():
+            why = f"a search hangs: no result in {self._timeout:g} s"
+            return seen, QuorateError(why, "SEARCH_FAILED")
+        cause = running.exception()
+        if cause is None or isinstance(cause, InvalidQuery):
+            return done, cause
+        error = QuorateError(f"a search raised {cause!r}", "SEARCH_FAILED")
+        error.__cause__ = cause
+        return done, error

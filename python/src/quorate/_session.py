@@ -103,7 +103,7 @@ class Session:
         self.hurry()
 
     def resign(self) -> None:
-        """Gives up everything, and registers again."""
+        """Ends this session as for a restart, and begins the next with what the duties keep."""
         self._resigns = True
         self.hurry()
 
@@ -241,7 +241,9 @@ class Session:
     async def _say_goodbye(self, stream: _Stream) -> None:
         goodbye = pb.Goodbye(node_id=self.granted.node_id, node_epoch=self.granted.node_epoch)
         goodbye.restart_within_ms = self._restart_ms()
-        await self._end(keep=False)
+        if comes_back := self._leave_by == math.inf:
+            goodbye.restart_within_ms = min(self.granted.ttl_ms, self.granted.restart_wait_max_ms)
+        await self._end(keep=comes_back)
         self._send(stream, pb.SessionRequest(goodbye=goodbye))
         async with asyncio.timeout(ATTEMPT_SECONDS):
             while True:  # the fence comes once the goodbye is in the log
@@ -291,7 +293,7 @@ class Session:
         return RIVAL_PAUSE_SECONDS * self._rivals
 
     async def _end(self, *, keep: bool) -> None:
-        keep, self._resigns = keep and not self._resigns, False
+        self._resigns = False
         self.node, self.lease_until = None, min(self.lease_until, now())
         self.who.incarnation = secrets.token_hex(16)
         await self._duties.end(keep=keep)
