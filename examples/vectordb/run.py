@@ -29,9 +29,8 @@ def install(folder: Path, requirements: Path, *flags: str) -> Path:
             print(f"installing Python packages into {folder}", file=sys.stderr)
             subprocess.run([sys.executable, "-m", "venv", folder], check=True, stdout=sys.stderr)
             pip = [str(python), "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-            pip += ["--no-deps", "--no-compile"]
             for what in (["-r", str(requirements)], [*flags, str(ROOT / "python")]):
-                subprocess.run(pip + what, check=True, stdout=sys.stderr)
+                subprocess.run([*pip, "--no-deps", *what], check=True, stdout=sys.stderr)
             stamp.write_text(wanted)
     return python
 

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 
 import faiss
 import numpy as np
+import numpy.ma  # or else np.isin imports it in the middle of a search
 import quorate
 
 from .messages import Query, encode_part

@@ -83,7 +83,7 @@ class Processes:
     def spawn(self, name: str, command: list[str], env: dict[str, str]) -> None:
         with (self.folder / f"{name}.log").open("ab") as log:
             self.running[name] = subprocess.Popen(
-                TIED + command, stdout=log, stderr=log, env=os.environ | env, process_group=0
+                TIED + command, stdout=log, stderr=log, env=os.environ | env, start_new_session=True
             )
 
     def kill(self, *names: str) -> None:

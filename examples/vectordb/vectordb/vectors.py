@@ -2,6 +2,7 @@
 
 import importlib.metadata
 from pathlib import Path
+from tokenize import TokenError
 
 import numpy as np
 
@@ -32,7 +33,7 @@ def read(file: Path, dimension: int | None = None) -> Array:
 def npy(file: Path) -> Array:
     try:
         return np.lib.format.open_memmap(file, "r")
-    except ValueError as error:
+    except (ValueError, SyntaxError, TypeError, OverflowError, TokenError) as error:
         raise ValueError(f"the file is cut, or is no NumPy array of numbers ({error})") from None
 
 
