@@ -1,4 +1,4 @@
-//! A command that runs at the lowest priority beside others; its output is shown when it has ended.
+//! A command that runs beside others; its output is shown when it has ended.
 //! Used by the gate.
 
 use std::fs::{self, File};
@@ -18,13 +18,18 @@ pub(crate) struct Background {
 }
 
 impl Background {
-    pub(crate) fn start(workspace: &Workspace, name: &str, of: &Command) -> anyhow::Result<Self> {
+    pub(crate) fn start(
+        workspace: &Workspace,
+        name: &str,
+        of: &Command,
+        niceness: u8,
+    ) -> anyhow::Result<Self> {
         let folder = workspace.target.join("gate");
         fs::create_dir_all(&folder)?;
         let log = folder.join(format!("{name}.log"));
         let output = File::create(&log)?;
         let mut nice = workspace.command("nice");
-        nice.args(["-n", "19"]).arg(of.get_program()).args(of.get_args());
+        nice.args(["-n", &niceness.to_string()]).arg(of.get_program()).args(of.get_args());
         nice.envs(of.get_envs().filter_map(|(name, value)| Some((name, value?))));
         nice.current_dir(of.get_current_dir().unwrap_or(&workspace.root));
         let child = nice.stdout(output.try_clone()?).stderr(output).spawn();

@@ -11,7 +11,8 @@ use crate::background::Background;
 use crate::omission::{self, LeftOut};
 use crate::workspace::{Workspace, run as run_command};
 use crate::{
-    build, codegen, deploy, documented, etcd, milvus, page, settings_page, tests, tidy, walls,
+    build, codegen, database, deploy, documented, etcd, milvus, page, settings_page, tests, tidy,
+    walls,
 };
 
 #[derive(Clone, Copy)]
@@ -19,9 +20,11 @@ enum Work {
     Check(fn(&Workspace) -> anyhow::Result<()>),
     /// It gets the processor time that later steps leave, which mostly wait for timers and disks.
     Beside(fn(&Workspace) -> anyhow::Result<Command>),
+    /// The same at the usual priority: it mostly waits, but has leases to renew.
+    Abreast(fn(&Workspace) -> anyhow::Result<Command>),
 }
 
-use Work::{Beside, Check};
+use Work::{Abreast, Beside, Check};
 
 type Step = (&'static str, Work);
 
@@ -56,6 +59,7 @@ const ALL: &[Step] = &[
     ("tests", Check(tests::others)),
     ("documented commands exist", Check(documented::check)),
     ("docs/settings.md is fresh", Check(settings_page::check)),
+    ("the example database", Abreast(database::gate)),
     ("samples for deployment", Check(|workspace| deploy::run(workspace, &[]))),
     ("the page in Chromium", Check(page::check)),
     ("the answers of etcd 3.5", Check(etcd::check)),
@@ -84,8 +88,10 @@ pub(crate) fn run(workspace: &Workspace, quick: bool, from: &str) -> anyhow::Res
         let start = Instant::now();
         match work {
             Check(check) => times.push(verdict(name, check(workspace), start)?),
-            Beside(command) => {
-                match command(workspace).and_then(|it| Background::start(workspace, name, &it)) {
+            Beside(command) | Abreast(command) => {
+                let niceness = if matches!(work, Beside(_)) { 19 } else { 0 };
+                let spawn = |it| Background::start(workspace, name, &it, niceness);
+                match command(workspace).and_then(spawn) {
                     Ok(background) => running.push((*name, background)),
                     Err(error) => times.push(verdict(name, Err(error), start)?),
                 }

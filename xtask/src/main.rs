@@ -8,6 +8,7 @@ mod build;
 mod changelog;
 mod ci;
 mod codegen;
+mod database;
 mod deploy;
 mod dist;
 mod documented;
@@ -110,6 +111,13 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Tests the Python package and the example database under faults
+    #[command(disable_help_flag = true)]
+    Database {
+        /// For pytest, such as `test_seeds.py -k test_faults --seeds 7`
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Lints the page, and tests it in headless Chromium
     Page {
         /// Instead, photograph every view beside a real Milvus, or time it in a large group
@@ -198,6 +206,7 @@ fn run(command: &Command) -> anyhow::Result<()> {
             milvus::run(&workspace, &arguments)
         }
         Command::Etcd { arguments } => etcd::run(&workspace, arguments),
+        Command::Database { arguments } => database::run(&workspace, arguments),
         Command::Deploy { arguments } => deploy::run(&workspace, arguments),
         Command::Page { part: None } => page::check(&workspace),
         Command::Page { part: Some(part) } if part == "scale" => page::scale(&workspace),

@@ -8,11 +8,14 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
+use crate::database;
 use crate::workspace::{Workspace, run};
 
 const REQUIREMENTS: &str = "examples/python/requirements.txt";
 const LINTS: &str = "xtask/python-lints.txt";
 const LINTED: [&str; 4] = ["examples/python", "tests/milvus", "tests/deploy", "tests/etcd"];
+/// These are checked against the types of the packages that they import.
+const TYPED: [&str; 3] = ["python", "examples/vectordb", "tests/database"];
 const STAMP: &str = "made-from";
 
 /// Where the interpreter and the generated modules are.
@@ -45,10 +48,16 @@ pub(crate) fn lint(workspace: &Workspace) -> anyhow::Result<()> {
     fs::create_dir_all(&workspace.target)?;
     let interpreter = install(workspace, "python-lints", LINTS)?;
     let checks: [&[&str]; 3] = [&["ruff", "check"], &["ruff", "format", "--check"], &["mypy"]];
-    for (folder, check) in LINTED.iter().flat_map(|folder| checks.map(|check| (folder, check))) {
+    let folders = LINTED.iter().chain(&TYPED);
+    for (folder, check) in folders.flat_map(|folder| checks.map(|check| (folder, check))) {
         let mut command = workspace.command(&interpreter);
         command.current_dir(workspace.root.join(folder)).arg("-m").args(check);
-        command.env("MYPY_CACHE_DIR", workspace.target.join("mypy-cache"));
+        let mut cache = workspace.target.join("mypy-cache");
+        if TYPED.contains(folder) && check == ["mypy"] {
+            command.arg("--python-executable").arg(database::prepare(workspace)?);
+            cache.push("typed");
+        }
+        command.env("MYPY_CACHE_DIR", cache);
         run(command.env("RUFF_NO_CACHE", "true"))?;
     }
     Ok(())

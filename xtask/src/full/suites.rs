@@ -1,5 +1,5 @@
 //! Every suite of `ci full`, in a size that tests behaviour and measures nothing.
-//! A test here fails when tests/milvus, tests/etcd or tests/examples has a suite that no tier runs.
+//! A test here fails when a folder of tests/ has a suite that no tier runs.
 
 use anyhow::ensure;
 
@@ -26,6 +26,13 @@ pub(super) enum Load {
 
 #[rustfmt::skip]
 const TABLE: &[(&str, Load, &str)] = &[
+    // Each runs several groups side by side.
+    ("database/seeds", Heavy, "database test_seeds.py -n 3"),
+    ("database/outages", Heavy, "database test_outages.py -n 4"),
+    ("database/balance", Heavy, "database test_balance.py -n 4"),
+    ("database/bad-input", Heavy, "database test_bad_input.py -n 4"),
+    ("database/package", Light, "database test_package.py"),
+
     ("deploy/slow", Light, "deploy --all -m slow"),
 
     ("milvus/users", Light, "milvus users --failover"),
@@ -122,6 +129,8 @@ pub(super) fn all(workspace: &Workspace) -> anyhow::Result<Vec<Suite>> {
     for commit in released::commits(workspace)? {
         let line = format!("example upgrade @new @{commit}");
         all.push(Suite::new(format!("upgrade/from-{commit}"), Heavy, line));
+        let line = format!("database test_upgrade.py --old @{commit}");
+        all.push(Suite::new(format!("upgrade/database-{commit}"), Light, line));
     }
     all.sort_by(|a, b| a.area().cmp(b.area()));
     Ok(all)
@@ -171,6 +180,10 @@ mod tests {
         }
         for file in workspace.root.join("tests/examples").read_dir().unwrap() {
             exist.push(format!("example {}", file.unwrap().path().file_stem().unwrap().display()));
+        }
+        for file in workspace.root.join("tests/database").read_dir().unwrap() {
+            let suite = format!("database {}", file.unwrap().file_name().display());
+            exist.extend(suite.contains(" test_").then_some(suite));
         }
         assert!(exist.len() > 60, "{exist:?}");
         let mut lines: Vec<_> = all(&workspace).unwrap().into_iter().map(|it| it.line).collect();

@@ -45,7 +45,7 @@ fn descend(folder: &Path, prefix: &str, files: &mut Vec<SourceFile>) -> anyhow::
         let kind = entry.file_type()?;
         if kind.is_dir() && !SKIPPED_FOLDERS.contains(&name.as_str()) {
             descend(&entry.path(), &format!("{path}/"), files)?;
-        } else if kind.is_file() && is_text(&path) {
+        } else if kind.is_file() && is_text(&path) && !name.contains("_pb2") {
             let text = fs::read_to_string(entry.path())
                 .with_context(|| format!("{path} cannot be read as text"))?;
             files.push(SourceFile { path, text });

@@ -1,0 +1,167 @@
+"""The example's processes, rigged, with a judge as their client."""
+
+import asyncio
+import contextlib
+import inspect
+import json
+import os
+import random
+import time
+from collections.abc import AsyncIterator, Callable, Coroutine
+from pathlib import Path
+from typing import Any
+
+import quorate
+from quorate.v1 import collection_pb2 as pb
+
+from judge import Judge
+from relay import Relay
+from vectordb.database import COLLECTION, COLLECTION_ID, Database
+from vectordb.processes import Processes
+from vectordb.store import Config, Store
+
+ROOT = Path(__file__).resolve().parents[2]
+# In this order of registration, replicas that ignore zones would each span both.
+NODES = ("a1", "b1", "a2", "b2")
+WRITERS = ("w1", "w2")
+SHORT_SESSIONS = {"ttl_ms": 4000, "expiry_grace_ms": 500, "margin_ms": 1000}
+# Simulated memory, by which every node gets its share of the tiny segments.
+EVEN = {"overheads": [1 << 30], "segment_bytes": 64 << 20}
+CONFIG = Config(64, segment_rows=100, keep_files_seconds=40)
+
+
+def program() -> str:
+    return str(ROOT / os.environ["LAB_QUORATE"])
+
+
+async def until(what: str, holds: Callable[[], object], seconds: float = 45.0) -> None:
+    deadline = time.monotonic() + seconds
+    while not (await found if inspect.isawaitable(found := holds()) else found):
+        assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
+        await asyncio.sleep(0.2)
+
+
+class Cluster(Processes):
+    def __init__(self, folder: Path, config: Config = CONFIG, seed: int = 0) -> None:
+        # An address of its own: nobody else takes the ports of a member that is restarted.
+        self.host = "127." + ".".join(str(random.randint(1, 254)) for _ in range(3))
+        super().__init__(program(), folder, self.host)
+        self.store, self.seed = Store.create(folder / "store", config), seed
+        self.worker_module = "rigged"
+        self.worker_env = {"PYTHONPATH": f"{ROOT}/tests/database:{ROOT}/examples/vectordb"}
+        self.credentials: quorate.Credentials | None = None
+        self.nodes_tls: quorate.Credentials | None = None
+        self.relay = Relay()
+        self.rigs: dict[str, dict[str, object]] = {name: {} for name in NODES + WRITERS}
+        self.background: list[asyncio.Task[None]] = []
+        self.rig()
+
+    @contextlib.asynccontextmanager
+    async def group(self, **settings: str | float) -> AsyncIterator["Cluster"]:
+        """A wrong answer in the background ends the block at once."""
+        async with contextlib.AsyncExitStack() as stack:
+            enter = stack.enter_async_context
+            stack.callback(self.close)
+            stack.push_async_callback(self.relay.close)
+            await self.start_group()
+            self.client = await enter(quorate.Client(self.coordinators, self.credentials))
+            self.operator = quorate.Operator(self.client)
+            relayed = [await self.relay.open(it) for it in self.client.addresses]
+            self.routing = await enter(quorate.Client(relayed, self.credentials))
+            self.router = await enter(quorate.Router(self.routing, tls=self.nodes_tls))
+            self.judge = Judge(Database(self.store, self.router), self.seed)
+            if settings:
+                await self.operator.configure(**settings)
+            try:
+                async with asyncio.TaskGroup() as self.tasks:
+                    yield self
+                    for task in self.background:
+                        task.cancel()
+            except ExceptionGroup as errors:
+                raise errors.exceptions[0] from None
+
+    async def add_nodes(self, *names: str, flags: tuple[str, ...] = ()) -> None:
+        for name in names:
+            self.start_worker("query", name, "--zone", name[0], *flags)
+        await self.registered(self.operator, *names)
+
+    async def fill(self, rows: int, writers: int = 1, is_sealed: bool = True) -> None:
+        async def all_sealed() -> bool:
+            return (await self.operator.describe(COLLECTION)).rows == rows
+
+        self.judge.insert(rows)
+        for name in WRITERS[:writers]:
+            self.start_worker("writer", name)
+        await self.registered(self.operator, *WRITERS[:writers])
+        await self.operator.create_collection(COLLECTION_ID, COLLECTION, self.store.channels)
+        if is_sealed:
+            await until("all rows are sealed", all_sealed)
+
+    async def serve(self, nodes: int, replicas: int = 1, rows: int = 800, writers: int = 1) -> None:
+        await asyncio.gather(self.add_nodes(*NODES[:nodes]), self.fill(rows, writers))
+        await self.load(replicas)
+
+    async def load(self, replicas: int = 1) -> None:
+        await self.operator.load(COLLECTION, replicas=replicas, wait=45)
+        self.beside(self.judge.keep_searching())
+
+    def beside(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        self.background.append(self.tasks.create_task(work))
+        return self.background[-1]
+
+    def rig(self, *names: str, **faults: object) -> None:
+        """Of these workers, or of all; rigged.py reads them."""
+        for name in names or self.rigs:
+            self.rigs[name] |= faults
+            (self.folder / "rig").write_text(json.dumps(self.rigs[name]))
+            (self.folder / "rig").replace(self.folder / f"{name}.json")
+
+    def events(self, kind: str, *names: str) -> list[str]:
+        files = (self.folder / f"{name}.events" for name in names or self.rigs)
+        lines = (line for it in files if it.exists() for line in it.read_text().splitlines())
+        return [line.split()[1] for line in lines if line.startswith(f"{kind} ")]
+
+    async def placement(self) -> dict[str, set[int]]:
+        """The sealed segments that each node serves."""
+        segments = [it for it in await self.operator.segments(COLLECTION) if not it.growing]
+        names = {it.node_id: it.name for it in await self.operator.nodes()}
+        placed: dict[str, set[int]] = {name: set() for name in NODES if name in self.workers}
+        for segment in segments:
+            for copy in segment.copies:
+                if copy.state == "serving" and copy.node_id in names:
+                    placed[names[copy.node_id]].add(segment.spec.segment_id)
+        return placed
+
+    async def shard_leaders(self) -> list[str]:
+        replicas = (await self.operator.describe(COLLECTION)).replicas
+        ids = {shard.leader for it in replicas for shard in it.shards}
+        return sorted(it.name for it in await self.operator.nodes() if it.node_id in ids)
+
+    async def leader(self) -> str:
+        answer = await self.client.call(pb.ListCollectionsRequest(), pb.ListCollectionsResponse)
+        return f"member-{answer.header.leader}"
+
+    async def is_whole(self) -> bool:
+        replicas = (await self.operator.describe(COLLECTION)).replicas
+        return all(shard.serviceable for it in replicas for shard in it.shards)
+
+    async def is_empty(self, name: str) -> bool:
+        nodes = [it for it in await self.operator.nodes() if it.name == name]
+        return not any(it.segments or it.query_channels for it in nodes)
+
+    async def health_says(self, words: str) -> bool:
+        return any(words in f"{it.reason}: {it.text}" for it in await self.operator.health())
+
+    async def answers(self, count: int = 10) -> None:
+        """Waits for so many fresh answers in a row."""
+        since = time.monotonic()
+
+        def are_in() -> bool:
+            last = [it for it in self.judge.searches if it.began > since and not it.accept_stale]
+            return len(last) >= count and not any(it.error for it in last[-count:])
+
+        try:
+            await until("searches succeed", are_in)
+        except AssertionError as error:
+            error.add_note(str(self.judge.failures()[-1:]))
+            raise

@@ -1,0 +1,131 @@
+"""The package as users get it: installed, secured, and as its README shows it."""
+
+import asyncio
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import quorate
+
+from cluster import ROOT, SHORT_SESSIONS, Cluster, program, until
+from vectordb.database import COLLECTION
+from vectordb.engine import Engine
+from vectordb.processes import MEMBERS
+
+
+def test_a_wheel_runs_the_examples_outside_the_checkout(tmp_path: Path) -> None:
+    def run(*command: str | Path) -> str:
+        env = os.environ | {"PYTHONPATH": ""}
+        return subprocess.check_output(command, cwd=tmp_path, env=env, text=True, timeout=300)
+
+    shutil.copytree(ROOT / "examples/vectordb", tmp_path, dirs_exist_ok=True)
+    shutil.copytree(ROOT / "examples/python", tmp_path / "plain")
+    run(sys.executable, "-m", "venv", "env")
+    run("env/bin/pip", "wheel", "--no-deps", ROOT / "python")
+    (wheel,) = tmp_path.glob("quorate-*.whl")
+    run("env/bin/pip", "install", "--no-compile", "--constraint", "requirements.txt", wheel)
+    assert "--name" in run("env/bin/python", "plain/data_node.py", "--help")
+    assert list(tmp_path.glob("env/lib/*/site-packages/quorate/py.typed"))
+    run("env/bin/pip", "install", "--no-compile", "--no-deps", "-r", "requirements.txt")
+    said = run("env/bin/python", "-m", "vectordb", "--seconds=5", "--quorate", program())
+    assert re.search(r"in all: [1-9]\d* answered, \d+ stale, 0 failed, 0 wrong", said)
+    print(said.splitlines()[-1])
+
+
+async def test_the_demo_outlives_kills_and_cleans_up(tmp_path: Path) -> None:
+    script, out = ROOT / "examples/vectordb/run.py", tmp_path / "out"
+    command = [sys.executable, str(script), "--quorate", program(), "--index=HNSW32"]
+    with out.open("w") as file, subprocess.Popen(command, stdout=file) as demo:
+        try:
+            await until("it searches", lambda: "answered" in out.read_text(), 300)
+            pids = dict(re.findall(r"(\S+) +kill -9 (\d+)", out.read_text()))
+            for name in ("member-1", "query-a1", "writer-b"):
+                os.kill(int(pids[name]), signal.SIGKILL)
+            await until("they are back", lambda: out.read_text().count("is now process") == 3)
+        finally:
+            demo.terminate()
+    assert demo.returncode == 0 and out.read_text().endswith("0 failed, 0 wrong\n")
+    assert not any(Path("/proc", it).exists() for it in pids.values())
+    assert not Path(re.findall("files and logs: (.*)", out.read_text())[0]).exists()
+
+
+@pytest.mark.gate
+async def test_the_program_in_the_readme(tmp_path: Path) -> None:
+    code = (ROOT / "python/README.md").read_text().split("```python")[1].split("```")[0]
+    async with Cluster(tmp_path).group() as cluster:
+        env = {"QUORATE_COORDINATORS": cluster.coordinators}
+        cluster.spawn("readme", [sys.executable, "-c", code], env)
+        await until("it ends", lambda: cluster.running["readme"].poll() is not None)
+        assert (tmp_path / "readme.log").read_text() == "[b'apple apricot']\n"
+
+
+async def test_a_node_that_keeps_nothing_and_its_rival(tmp_path: Path) -> None:
+    class Counting(Engine):
+        def release(self, loaded: object) -> None:
+            released.append(loaded)
+
+    released: list[object] = []
+    async with Cluster(tmp_path).group(stale_read_ms=60_000, **SHORT_SESSIONS) as cluster:
+        cluster.beside(quorate.QueryNode(cluster.client, "a1", Counting(cluster.store)).run())
+        await cluster.serve(0)
+        await cluster.answers()
+        cluster.kill(*MEMBERS)
+        await until("it releases all", lambda: len(released) == 8, 10)
+        assert (await cluster.judge.search(accept_stale=True)).error
+        await asyncio.gather(*map(cluster.restart, MEMBERS))
+        await cluster.answers()
+        await cluster.add_nodes("a1")
+        await until("it gives way", lambda: len(released) == 16)
+        await cluster.answers()
+        assert "is over" not in (tmp_path / "a1.log").read_text()
+
+
+async def authority(cluster: Cluster, name: str, host: str) -> dict[str, str]:
+    folder = cluster.folder / name
+    for words in (["init"], ["member", "--host", host]):
+        command = [cluster.program, "cert", *words, f"--dir={folder}"]
+        await asyncio.to_thread(subprocess.check_output, command)
+    files = {"ca": "ca.pem", "cert": "member.pem", "key": "member.key"}
+    return {kind: str(folder / file) for kind, file in files.items()}
+
+
+async def test_tls_with_the_role_worker(tmp_path: Path) -> None:
+    cluster, token = Cluster(tmp_path), tmp_path / "token"
+    group = await authority(cluster, "group", cluster.host)
+    nodes = await authority(cluster, "nodes", "127.0.0.1")
+    cluster.member_flags = [f"--tls-{kind}={file}" for kind, file in group.items()]
+    cluster.member_flags.append("--auth-bind-sessions=true")
+    cluster.cli_flags = [f"--{kind}-file={file}" for kind, file in group.items()]
+    cluster.credentials = quorate.Credentials(group["ca"], None, group["cert"], group["key"])
+    cluster.nodes_tls = quorate.Credentials(nodes["ca"], None, nodes["cert"], nodes["key"])
+    cluster.worker_env |= {f"VECTORDB_{kind.upper()}_FILE": file for kind, file in nodes.items()}
+    cluster.worker_env |= {"QUORATE_CA_FILE": group["ca"], "QUORATE_TOKEN_FILE": str(token)}
+    async with cluster.group():
+        await cluster.cli("user", "add", "workers", "--role=worker", f"--token-out={token}")
+        await cluster.serve(2)
+        cluster.beside(cluster.judge.keep_writing())
+        await until("a compaction", lambda: cluster.events("compacted"))
+        await cluster.answers()
+        assert not cluster.judge.failures()
+
+        worker = quorate.Credentials(group["ca"], token)
+        async with quorate.Client(cluster.coordinators, worker) as client:
+            with pytest.raises(quorate.QuorateError) as refused:
+                await quorate.Operator(client).release(COLLECTION)
+            assert refused.value.reason == "PERMISSION_DENIED"
+            foreign = quorate.Credentials(nodes["ca"], None, group["cert"], group["key"])
+            for tls in (None, quorate.Credentials(nodes["ca"]), foreign):
+                async with quorate.Router(client, tls=tls) as router:
+                    with pytest.raises(quorate.Unavailable, match="127.0.0.1"):
+                        await router.search(COLLECTION, b"", timeout=2)
+            with pytest.raises(ValueError, match="give tls"):
+                quorate.QueryNode(client, "open", Engine(cluster.store), listen="0.0.0.0:0")
+
+        del cluster.worker_env["QUORATE_TOKEN_FILE"]
+        with pytest.raises(OSError, match="(?s)a2 has ended.*error: .*token"):
+            await cluster.add_nodes("a2")

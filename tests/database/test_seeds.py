@@ -1,0 +1,126 @@
+"""Seeded faults under inserts, deletes, compaction and searches."""
+
+import asyncio
+import itertools
+import json
+import subprocess
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
+from random import Random
+
+import pytest
+
+import faults
+from cluster import EVEN, SHORT_SESSIONS, Cluster, until
+from judge import WrongAnswer
+
+Fault = Callable[[Cluster, Random], Awaitable[None]]
+
+ALWAYS = [faults.kill_query_node, faults.suspend_writer]
+OTHERS = [
+    faults.kill_and_restart,
+    faults.suspend_query_node,
+    faults.drain,
+    faults.cut_router_off,
+    faults.lose_quorum,
+    faults.restore,
+]
+# There are 20, so 20 seeds in a row have each once.
+TRIPLES = list(itertools.combinations(OTHERS, 3))
+RECOVERY_SECONDS, UNEXPLAINED_SECONDS = 15.0, 5.0
+CAUSES = {"worker_silent", "collection_unreadable", "no_quorum", "no_group", "commit_stalled"}
+
+
+async def test_faults(tmp_path: Path, seed: int) -> None:
+    await run(tmp_path, seed, plan(seed))
+
+
+@pytest.mark.gate
+async def test_two_faults(tmp_path: Path) -> None:
+    await run(tmp_path, 2, ALWAYS, watch_seconds=0)
+
+
+@pytest.mark.parametrize("hole", ["view", "publication"])
+async def test_a_hole_is_found(tmp_path: Path, hole: str) -> None:
+    """A view that omits what nobody serves, or a publication without the owner's claim."""
+    with pytest.raises(WrongAnswer) as found:
+        for seed in range(1, 6):
+            (tmp_path / str(seed)).mkdir()
+            await run(tmp_path / str(seed), seed, plan(seed), hole=hole)
+    print(f"found by seed {seed}: {found.value}")
+
+
+def plan(seed: int) -> list[Fault]:
+    return Random(seed).sample([*ALWAYS, *TRIPLES[seed % len(TRIPLES)]], 5)
+
+
+async def run(
+    folder: Path,
+    seed: int,
+    chosen: Sequence[Fault],
+    hole: str = "",
+    watch_seconds: float = RECOVERY_SECONDS,
+) -> None:
+    random, recoveries = Random(seed), []
+    explained: list[str] = []
+    settings = {"stale_read_ms": 120_000, "replace_dead_query_nodes": seed % 5 == 0}
+    settings |= {} if seed % 2 else SHORT_SESSIONS
+    async with Cluster(folder, seed=seed).group(**settings) as cluster:
+        judge = cluster.judge
+        judge.pause_seconds = 0.3
+        cluster.relay.delay_seconds = delay = 0.1 if seed % 4 else 0
+        cluster.rig(hole=hole, load_seconds=0.3, delay_seconds=delay, **EVEN)
+        await cluster.serve(4, replicas=1 if seed % 3 else 2, rows=600, writers=2)
+        cluster.beside(judge.keep_writing())
+        cluster.beside(judge.keep_searching(accept_stale=True))
+        cluster.beside(hold_health_to_searches(cluster, explained))
+        await cluster.answers(1)  # a router that knows no leaders has nothing to go by
+        for fault in chosen:
+            print(f"{time.strftime('%X')} {fault.__name__}")
+            await fault(cluster, random)
+            ended = time.monotonic()
+            if fault is chosen[-1]:
+                await asyncio.sleep(watch_seconds)
+            await cluster.answers(6)
+            assert not judge.failures(since=ended + RECOVERY_SECONDS)
+            recoveries.append(max([ended, *(it.ended for it in judge.failures())]) - ended)
+
+        async def is_handed_off() -> bool:
+            return (await cluster.operator.describe(1)).current.version > revision
+
+        # Searches alone would not show writers or targets that stand still.
+        revision = (await cluster.operator.describe(1)).header.revision
+        await until("new segments are searched", is_handed_off)
+        assert cluster.events("compacted")
+        assert all(it.poll() is None for it in cluster.running.values())
+    failed, stale = len(judge.failures()), sum(it.stale for it in judge.searches)
+    print(f"seed {seed}: {len(judge.searches) - failed} right, {stale} stale, {failed} failed;")
+    print(f"recovered in {max(recoveries):.1f} s; health said {sorted(set(explained))}")
+
+
+async def hold_health_to_searches(cluster: Cluster, explained: list[str]) -> None:
+    """Asks over the router's links. An answer counts if searches failed before and after it."""
+
+    def failing() -> list[float]:
+        fresh = (it for it in reversed(cluster.judge.searches) if not it.accept_stale)
+        return [it.began for it in itertools.takewhile(lambda it: it.error, fresh)]
+
+    command = [cluster.program, "health", "--output=json"]
+    command += ["--coordinators", ",".join(cluster.routing.addresses)]
+    while True:
+        await asyncio.sleep(0.1)
+        if not (before := failing()) or time.monotonic() - before[-1] < UNEXPLAINED_SECONDS:
+            continue
+        was_cut = cluster.relay.is_cut
+        health = await asyncio.to_thread(subprocess.run, command, capture_output=True)
+        said, complaint = health.stdout, health.stderr
+        causes = CAUSES & {it["reason"] for it in json.loads(said or "{}").get("findings", [])}
+        if was_cut and health.returncode:
+            causes.add("unreachable")
+        explained += causes
+        said_at = time.monotonic()
+        await asyncio.sleep(1)
+        while not causes and before[-1] in (after := failing()):
+            assert after[0] < said_at, f"{cluster.judge.failures()[-1]}, but {said + complaint!r}"
+            await asyncio.sleep(0.1)
