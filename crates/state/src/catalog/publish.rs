@@ -74,6 +74,11 @@ impl State {
         Some(&self.query().published.get(&shard)?.of(target)?.1.0)
     }
 
+    /// Where the sealed segments of a channel end now; none: it has never published any.
+    pub(crate) fn published_position(&self, channel: &ChannelName) -> Option<&[u8]> {
+        Some(&self.query().published.get(&self.shard_named(channel)?)?.positions.last()?.1.0)
+    }
+
     /// The bytes that a sealed segment was added with; empty if there were none.
     #[must_use]
     pub fn segment_metadata(&self, collection: CollectionId, segment: SegmentId) -> &[u8] {
@@ -103,6 +108,10 @@ pub(crate) fn publish(tx: &mut Tx<'_>, publication: &Publication) -> Handled {
     let expected = last.filter(|it| it.term == term).map_or(1, |it| it.sequence.saturating_add(1));
     if sequence != expected {
         return Err(QueryRejection::OutOfSequence { channel, sequence, expected }.into());
+    }
+    if position.0.is_empty() && state.published_position(&channel).is_some_and(|it| !it.is_empty())
+    {
+        return Err(parameter("position", "empty", "a compaction repeats the last position"));
     }
     check_own_segments(state, (collection, shard), publication)?;
     let mut changes = Vec::from([CatalogChange::Segments { collection, put, grow, remove }]);

@@ -8,6 +8,7 @@ use crate::ids::ChannelName;
 use crate::limits;
 use crate::outcome::{Rejection, limit_len};
 use crate::release::check_owner;
+use crate::serving::reject::parameter;
 use crate::session;
 use crate::tx::{ALREADY, Handled, Tx, Verdict};
 use crate::watch::find;
@@ -21,6 +22,10 @@ pub(crate) fn commit_meta(
     limit_len("positions", positions.len(), limits::POSITIONS_BYTES_MAX)?;
     let channel = find(tx.state(), name)?;
     check_owner(channel, claim)?;
+    if tx.state().published_position(name).is_some_and(|published| published != positions) {
+        let allowed = "its position moves only with its segments, by PublishSegments";
+        return Err(parameter("name", name, allowed));
+    }
     if let Some(committed) = &channel.committed
         && committed.term == claim.term
         && committed.positions == positions

@@ -41,6 +41,10 @@ pub(crate) fn watch_channels(tx: &mut Tx<'_>, specs: &[ChannelSpec]) -> Handled 
         let former_owners = tx.state().former_owners(&spec.name).to_vec();
         let term = ChannelTerm::at(tx.revision());
         tx.emit(Event::ChannelAdded { spec: Arc::new(spec.clone()), term, former_owners });
+        // Its segments have outlived a drop: a writer that began earlier would seal rows twice.
+        if let Some(positions) = tx.state().published_position(&spec.name).map(<[u8]>::to_vec) {
+            tx.emit(Event::MetaCommitted { channel: spec.name.clone(), term, positions });
+        }
     }
     Ok(Verdict::Done)
 }

@@ -86,6 +86,26 @@ fn no_late_publication_brings_a_compacted_segment_back() {
 }
 
 #[test]
+fn nothing_parts_the_position_from_the_segments() {
+    let (mut cluster, claim) = loaded();
+    let channel = || channel("own_1");
+    cluster.accept_query(publish(claim, 1, 1, &[]));
+    let QueryCommand::Publish(next) = publish(claim, 2, 2, &[]) else { unreachable!() };
+    let without = Publication { position: Opaque::default(), ..*next };
+    refuses(&mut cluster, QueryCommand::Publish(without.into()), "position = empty");
+    let commit = Command::CommitMeta { channel: channel(), claim, positions: [9].into() };
+    assert!(matches!(cluster.run(commit), Outcome::Rejected(_)));
+    cluster.accept(Command::MarkDropped { channel: channel(), claim: Some(claim) });
+    cluster.revoke(claim.node.node);
+    cluster.accept(Command::WatchChannels([spec("own_1")].into()));
+    let next = writer(&mut cluster, "next").node.node;
+    assert_eq!(
+        state::directives_for(&cluster.state, next)[0].committed.as_ref().unwrap().positions,
+        [1]
+    );
+}
+
+#[test]
 fn a_claim_covers_only_its_channel() {
     let (mut cluster, claim) = loaded();
     refuses(&mut cluster, publish(claim, 1, 1, &[100]), "has no segment 100");
