@@ -116,13 +116,15 @@ fn settled_members(view: &View<'_>, group: &GroupName, report: &mut QueryReport)
 /// What the settings say.
 pub(super) fn weights(state: &State) -> Weights {
     let weight = |setting| state.number(setting);
+    // Beside all the memory in use a segment is small, and mere counts would outweigh it.
+    let emphasis = if state.flag(Setting::BalanceByReports) { 16 } else { 1 };
     Weights {
         kinds: [
-            weight(Setting::BalanceWeightMemory),
+            weight(Setting::BalanceWeightMemory) * emphasis,
             weight(Setting::BalanceWeightRows),
             weight(Setting::BalanceWeightSegments),
-            weight(Setting::BalanceWeightChannels),
-            weight(Setting::BalanceWeightLoad),
+            weight(Setting::BalanceWeightChannels) * emphasis,
+            weight(Setting::BalanceWeightLoad) * emphasis,
         ],
         collection: weight(Setting::BalanceWeightCollection),
         tolerance_permille: weight(Setting::BalanceTolerancePermille),

@@ -27,16 +27,21 @@ pub(super) fn pins(
     Errand { stage, cause, full }.run(view.state, nodes, wanted(view.state), moves_max, report)
 }
 
+/// A plan pins deletions too. They go with their channel, and a move without it would be given up.
+fn pinned(state: &State) -> impl Iterator<Item = (&ItemKey, &Arc<Pin>)> {
+    state.pins().filter(|(key, _)| !state.holds_deletions(**key))
+}
+
 /// Pinned items with the nodes that are to have them, where the worker is here.
 fn wanted(state: &State) -> impl Iterator<Item = (ItemKey, NodeId)> + '_ {
-    state.pins().filter_map(|(key, pin)| Some((*key, state.node_by_name(&pin.worker)?.node)))
+    pinned(state).filter_map(|(key, pin)| Some((*key, state.node_by_name(&pin.worker)?.node)))
 }
 
 /// Pinned items that get to their worker as things are: nothing else is evened out until they are
 /// there. One that has no room, or is to be emptied, holds nothing up.
 pub(super) fn pending(view: &View<'_>) -> u64 {
     let comes = |(key, pin): &(&ItemKey, &Arc<Pin>)| comes(view, **key, pin).unwrap_or(false);
-    u64::try_from(view.state.pins().filter(comes).count()).unwrap_or(u64::MAX)
+    u64::try_from(pinned(view.state).filter(comes).count()).unwrap_or(u64::MAX)
 }
 
 fn comes(view: &View<'_>, key: ItemKey, pin: &Pin) -> Option<bool> {

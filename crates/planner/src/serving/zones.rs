@@ -28,7 +28,7 @@ impl Cell<'_> {
     }
 }
 
-/// None: there is one zone only, or some replica of `bytes` would not fit into its own.
+/// Pools for replicas of `bytes` each; none: the nodes are dealt evenly, whatever their zones.
 pub(super) fn divide(
     state: &State,
     replicas: &[&Members<'_>],
@@ -38,6 +38,45 @@ pub(super) fn divide(
     if state.setting(Setting::ZoneLabel).is_empty() {
         return None;
     }
+    by_zone(state, replicas, nodes, bytes).or_else(|| keep_one_whole(state, replicas, nodes, bytes))
+}
+
+fn usable(state: &State, nodes: &[NodeId]) -> u64 {
+    nodes.iter().map(|it| state.usable_bytes(*it).unwrap_or(u64::MAX)).fold(0, u64::saturating_add)
+}
+
+/// After the loss of a zone, even shares may be too small for any replica. Then one that fits
+/// into its nodes keeps them.
+fn keep_one_whole(
+    state: &State,
+    replicas: &[&Members<'_>],
+    nodes: &[NodeId],
+    bytes: u64,
+) -> Option<Vec<Pool>> {
+    let number = |count: usize| u64::try_from(count).ok().filter(|count| *count > 0);
+    let (all, count) = (usable(state, nodes), number(nodes.len())?);
+    if (all / count).saturating_mul(count.div_ceil(number(replicas.len())?)) >= bytes {
+        return None;
+    }
+    let whole = replicas.iter().max_by_key(|it| (usable(state, it.rw), it.replica))?;
+    let (own, rest): (Vec<_>, Vec<_>) = nodes.iter().partition(|it| whole.rw.contains(it));
+    if usable(state, &own) < bytes {
+        return None;
+    }
+    let others = replicas.iter().map(|it| it.replica).filter(|id| *id != whole.replica).collect();
+    Some(vec![
+        Pool { replicas: vec![whole.replica], nodes: own },
+        Pool { replicas: others, nodes: rest },
+    ])
+}
+
+/// None: there is one zone only, or some replica would not fit into its own.
+fn by_zone(
+    state: &State,
+    replicas: &[&Members<'_>],
+    nodes: &[NodeId],
+    bytes: u64,
+) -> Option<Vec<Pool>> {
     let mut zones: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
     nodes.iter().for_each(|node| zones.entry(state.zone_of(*node)).or_default().push(*node));
     let unlabelled = zones.remove("");
@@ -62,9 +101,8 @@ pub(super) fn divide(
     let pool = |cell: &Cell<'_>| {
         let mut nodes = cell.zones.concat();
         nodes.sort_unstable();
-        let usable = nodes.iter().map(|node| state.usable_bytes(*node).unwrap_or(u64::MAX));
         let needed = cell.replicas.iter().map(|_| (bytes / 100).saturating_mul(percent));
-        let fits = usable.fold(0, u64::saturating_add) >= needed.fold(0, u64::saturating_add);
+        let fits = usable(state, &nodes) >= needed.fold(0, u64::saturating_add);
         fits.then(|| Pool { replicas: cell.replicas.iter().map(|it| it.replica).collect(), nodes })
     };
     cells.iter().map(pool).collect()

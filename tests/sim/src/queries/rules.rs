@@ -201,6 +201,8 @@ impl Oracle {
             let mine = before.usable_nodes(replica).contains(&node.node)
                 && before.may_join(node)
                 && before.is_accepted(node)
+                // Deletions follow a channel that went elsewhere.
+                && !(before.holds_deletions(item.key) && item.cause == state::decision::Cause::Follow)
                 && moves.contains_key(&item.key);
             self.demand(!mine, "loads go on under another leader", || {
                 format!("{} is taken from {from}", item.key)
@@ -211,8 +213,14 @@ impl Oracle {
     /// F8: only what was said is taken.
     fn judge_report(&mut self, before: &State, node: NodeRef, acks: &[ItemAck], receipt: &Receipt) {
         for event in &receipt.record.events {
-            let Event::Query(QueryEvent::ItemsServed { node: by, keys }) = event else { continue };
-            for key in keys {
+            let Event::Query(
+                QueryEvent::ItemsServed { node: by, keys }
+                | QueryEvent::ItemsStaged { node: by, keys },
+            ) = event
+            else {
+                continue;
+            };
+            for key in keys.iter().filter(|key| !before.is_staged(*by, **key)) {
                 let epoch = before.item(*key).map(|item| item.epoch);
                 let mut said = acks.iter().filter(|ack| ack.key == *key);
                 let said = said.any(|ack| Some(ack.epoch) == epoch) && *by == node.node;

@@ -85,3 +85,19 @@ fn a_zone_that_is_too_small_does_not_keep_a_replica_from_loading() {
     join(&mut cluster, 1, 64);
     assert_eq!(vital_zones(&cluster), 0);
 }
+
+#[test]
+fn the_replica_that_survives_a_zone_keeps_the_nodes_that_it_needs() {
+    let mut cluster = Cluster::at_level(8, &[("zone_label", "zone")]);
+    let nodes = [0, 0, 1, 1].map(|zone| join(&mut cluster, zone, 10));
+    cluster.collection(1, &["c_0", "c_1"], 12);
+    cluster.load(1, 2, &[]);
+    cluster.rest();
+    nodes[..2].iter().for_each(|node| cluster.lose(*node));
+    for _ in 0..2 {
+        cluster.rest();
+        assert_eq!([nodes[2], nodes[3]].map(|node| cluster.segments_on(node)), [6, 6]);
+        join(&mut cluster, 0, 10);
+    }
+    assert_eq!(vital_zones(&cluster), 0);
+}
