@@ -14,6 +14,7 @@ use state::command::{Command, Request};
 use state::epoch::{Term, Timestamp};
 use state::keys::command::KeysCommand;
 use state::outcome::Outcome;
+use state::serving::command::QueryCommand;
 use state::snapshot::DigestMismatch;
 use state::{Context, State};
 
@@ -97,6 +98,7 @@ const fn ends_sessions(command: &Command) -> bool {
         Command::RegisterSession(_)
         | Command::Revoke { .. }
         | Command::ExpireSession { .. }
+        | Command::Query(QueryCommand::Restart { .. })
         | Command::NodeExited { .. } => true,
         Command::LeaderStart { .. }
         | Command::SessionsObserved { .. }
