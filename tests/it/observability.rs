@@ -41,13 +41,17 @@ fn labels(series: &BTreeMap<String, u64>) -> BTreeSet<String> {
     series.keys().filter_map(of).collect()
 }
 
-/// Every label has values of a fixed list, or groups that operators name: none can grow with
-/// collections or nodes. A new label has to be added here, and thought about.
+/// Every label has values of a fixed list, or names groups or live workers: none can grow with
+/// collections or past sessions. A new label has to be added here, and thought about.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_series_is_left_of_what_was_dropped() {
     let (group, mut query) = empty().await;
     let _node = QueryNode::start(&group, "a").await;
     let before = series(&group).await;
+    let gone = QueryNode::start(&group, "b").await;
+    assert_eq!(series(&group).await[r#"quorate_worker_memory_bytes{worker="b"}"#], 1 << 30);
+    let node = Some(v1::NodeRef { node_id: gone.id, name: String::new() });
+    group.operator().revoke_node(v1::RevokeNodeRequest { node, write: None }).await.unwrap();
     let ids = 1..=50_u64;
     for id in ids.clone() {
         query.collection(id, &[&format!("ch_{id}v0")], &[]).await;
@@ -61,7 +65,8 @@ async fn no_series_is_left_of_what_was_dropped() {
     wait_for("everything is released", || async { (query.tasks().await.total == 0).then_some(()) })
         .await;
     let after = series(&group).await;
-    let known = ["group", "how", "kind", "le", "phase", "port", "reason", "state", "status"];
+    let known =
+        ["group", "how", "kind", "le", "phase", "port", "reason", "state", "status", "worker"];
     assert_eq!(labels(&after).difference(&known.map(str::to_owned).into()).count(), 0, "{after:?}");
     // A reason appears when a move is refused for the first time, a method with its first call.
     let names = |series: &BTreeMap<String, u64>| -> Vec<String> {

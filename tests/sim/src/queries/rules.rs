@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use state::State;
 use state::command::{Command, Request};
+use state::decision::Cause;
 use state::epoch::Revision;
 use state::event::Event;
 use state::ids::{CollectionId, NodeId, ReplicaId, Text};
@@ -198,11 +199,12 @@ impl Oracle {
             else {
                 continue;
             };
+            let follows_its_channel =
+                before.holds_deletions(item.key) && item.cause == Cause::Follow;
             let mine = before.usable_nodes(replica).contains(&node.node)
                 && before.may_join(node)
                 && before.is_accepted(node)
-                // Deletions follow a channel that went elsewhere.
-                && !(before.holds_deletions(item.key) && item.cause == state::decision::Cause::Follow)
+                && !follows_its_channel
                 && moves.contains_key(&item.key);
             self.demand(!mine, "loads go on under another leader", || {
                 format!("{} is taken from {from}", item.key)
