@@ -381,6 +381,19 @@ impl Handle {
         past::reach(&self.replica)
     }
 
+    /// The entries from `first` to `last`, which must be applied: at least one, and about 8 MiB at
+    /// most.
+    ///
+    /// # Errors
+    /// When the first is purged, or the log cannot be read.
+    pub async fn entries(
+        &self,
+        first: u64,
+        last: u64,
+    ) -> Result<Vec<past::AppliedEntry>, PastError> {
+        past::entries(&self.replica, first, last).await
+    }
+
     /// What each member has at an index; 0 asks for the newest that all have applied.
     pub async fn witnesses(&self, index: u64) -> Vec<MemberWitness> {
         operate::witnesses(&self.replica, index).await

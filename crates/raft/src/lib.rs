@@ -54,7 +54,7 @@ pub use membership::recovery::Survivor;
 pub use membership::trouble::Trouble;
 pub use membership::{MemberChange, Requirements};
 pub use options::{BackendKind, Options, Timers};
-pub use snapshot::past::{PastError, Reach, Replay};
+pub use snapshot::past::{AppliedEntry, PastError, Reach, Replay};
 pub use start::start;
 pub use status::{
     Counters, Leadership, MemberState, MemberWitness, PeerStatus, Place, SnapshotInfo, Status,

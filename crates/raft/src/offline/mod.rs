@@ -48,6 +48,22 @@ pub struct OpenSnapshot {
     sections: Sections,
 }
 
+impl OpenSnapshot {
+    fn new(sections: Sections) -> Self {
+        let head = &sections.head;
+        let header = SnapshotHeader {
+            version: 1,
+            index: head.meta.last.map_or(0, |last| last.index),
+            term: head.meta.last.map_or(0, |last| last.term),
+            cluster_id: head.cluster.clone(),
+            members: head.meta.membership.members(),
+            digest: head.digest,
+            witness: head.witness,
+        };
+        Self { header, sections }
+    }
+}
+
 impl SectionReader for OpenSnapshot {
     fn section(&mut self) -> Result<Option<(u16, Vec<u8>)>, RestoreError> {
         self.sections.section()
@@ -101,18 +117,17 @@ pub fn list_snapshots(dir: &Path) -> Result<Vec<FoundSnapshot>, OfflineError> {
 /// # Errors
 /// When the file cannot be read or is damaged.
 pub fn open_snapshot(path: &Path) -> Result<OpenSnapshot, OfflineError> {
-    let file = open_file(path)?;
-    let header = SnapshotHeader {
-        version: 1,
-        index: file.info.index,
-        term: file.info.term,
-        cluster_id: file.head.cluster.clone(),
-        members: file.head.meta.membership.members(),
-        digest: file.head.digest,
-        witness: file.head.witness,
-    };
-    let sections = file.sections().map_err(|error| unusable(path, error))?;
-    Ok(OpenSnapshot { header, sections })
+    open_file(path)?.sections().map(OpenSnapshot::new).map_err(|error| unusable(path, error))
+}
+
+/// Reads the head of a snapshot. Damage behind it shows when the sections are read.
+///
+/// # Errors
+/// When it does not begin like a snapshot.
+pub fn read_snapshot(
+    from: impl io::Read + Send + Sync + 'static,
+) -> Result<OpenSnapshot, RestoreError> {
+    Sections::read(Box::new(from)).map(OpenSnapshot::new)
 }
 
 fn open_file(path: &Path) -> Result<SnapshotFile, OfflineError> {

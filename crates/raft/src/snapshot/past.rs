@@ -1,6 +1,8 @@
 //! What a running member had at an earlier entry: a kept snapshot and the log after it, replayed
 //! beside its own machine. Nothing is written.
 
+use bytes::Bytes;
+
 use crate::error::Fault;
 use crate::log::record::Position;
 use crate::machine::{EntryMeta, RestoreError, SectionReader};
@@ -8,8 +10,8 @@ use crate::proposal::Proposal;
 use crate::replica::Replica;
 use crate::snapshot::snapshot_file::SnapshotFile;
 use crate::snapshot::snapshot_store::SnapshotStore;
-use crate::types::{Body, Payload};
-use net::background;
+use crate::types::{Body, Entry, Payload};
+use net::{background, host};
 
 /// Bytes of entries that are read at a time.
 const CHUNK_BYTES: usize = 8 << 20;
@@ -61,6 +63,51 @@ pub struct Reach {
     pub snapshot_bytes: u64,
 }
 
+/// An entry of the log, as far as a machine needs it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AppliedEntry {
+    /// The stamp is 0 without a body.
+    pub meta: EntryMeta,
+    /// An earlier index, and the proposer's witness there.
+    pub attested: Option<(u64, [u8; 16])>,
+    /// None: it began a term or changed the members.
+    pub body: Option<Bytes>,
+}
+
+impl AppliedEntry {
+    fn of(entry: &Entry) -> Result<Self, PastError> {
+        let Position { index, term } = Position::of(&entry.log_id);
+        let meta = EntryMeta { index, term, stamp_ms: 0 };
+        let Payload::Normal(Body(bytes)) = &entry.payload else {
+            return Ok(Self { meta, attested: None, body: None });
+        };
+        let Proposal { stamp_ms, attest, body } =
+            Proposal::decode(bytes).map_err(|error| PastError::Unreadable(error.to_string()))?;
+        let attested = attest.map(|it| (it.index, it.witness));
+        Ok(Self { meta: EntryMeta { stamp_ms, ..meta }, attested, body: Some(body) })
+    }
+}
+
+/// See `Handle::entries`.
+pub(crate) async fn entries(
+    replica: &Replica,
+    first: u64,
+    last: u64,
+) -> Result<Vec<AppliedEntry>, PastError> {
+    let read = replica.log.read(first, last.saturating_add(1), CHUNK_BYTES).await;
+    let oldest = replica.log.first();
+    match read {
+        Ok(entries) if entries.first().is_some_and(|entry| entry.log_id.index == first) => {
+            let decode = move || entries.iter().map(AppliedEntry::of).collect();
+            let decoded = host::spawn_blocking(decode).await;
+            decoded.map_err(|error| PastError::Unreadable(error.to_string()))?
+        }
+        _ if first < oldest => Err(PastError::Gone { index: first, oldest }),
+        Ok(_) => Err(PastError::Unreadable(format!("entry {first} is missing"))),
+        Err(error) => Err(PastError::Unreadable(error.to_string())),
+    }
+}
+
 pub(crate) fn reach(replica: &Replica) -> Reach {
     let (first, mut bases) = (replica.log.first(), replica.snapshots.indexes());
     let floor = first.saturating_sub(1);
@@ -94,20 +141,12 @@ pub(crate) async fn apply<R: Replay>(
 ) -> Result<R, PastError> {
     let unreadable = PastError::Unreadable;
     while next <= index {
-        let entries = replica.log.read(next, index.saturating_add(1), CHUNK_BYTES).await;
-        let entries = entries.map_err(|error| unreadable(error.to_string()))?;
-        let follows = entries.first().is_some_and(|first| first.log_id.index == next);
-        let Some(last) = entries.last().filter(|_| follows) else {
-            return Err(unreadable(format!("entry {next} is missing")));
-        };
-        next = last.log_id.index.saturating_add(1);
+        let entries = entries(replica, next, index).await?;
+        next = entries.last().map_or(index, |last| last.meta.index).saturating_add(1);
         let applied = background::run("raft-past", move || {
-            for entry in &entries {
-                let Payload::Normal(Body(bytes)) = &entry.payload else { continue };
-                let proposal = Proposal::decode(bytes).map_err(|error| error.to_string())?;
-                let Position { index, term } = Position::of(&entry.log_id);
-                let meta = EntryMeta { index, term, stamp_ms: proposal.stamp_ms };
-                past.apply(&meta, &proposal.body).map_err(|fault| fault.to_string())?;
+            for AppliedEntry { meta, body, .. } in &entries {
+                let Some(body) = body else { continue };
+                past.apply(meta, body).map_err(|fault| fault.to_string())?;
             }
             Ok(past)
         })

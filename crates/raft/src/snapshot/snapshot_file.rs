@@ -115,7 +115,7 @@ impl Read for FileFrom {
 /// The sections of a file, one after the other.
 pub(crate) struct Sections {
     pub(crate) head: Head,
-    from: BufReader<FileFrom>,
+    from: Box<dyn Read + Send + Sync>,
     sum: crc32fast::Hasher,
     counted: Foot,
     ended: bool,
@@ -123,7 +123,11 @@ pub(crate) struct Sections {
 
 impl Sections {
     fn new(file: Arc<File>) -> Result<Self, RestoreError> {
-        let mut from = BufReader::with_capacity(1 << 18, FileFrom { file, at: 0 });
+        Self::read(Box::new(BufReader::with_capacity(1 << 18, FileFrom { file, at: 0 })))
+    }
+
+    /// Reads only the head; each later checksum is compared when its part is read.
+    pub(crate) fn read(mut from: Box<dyn Read + Send + Sync>) -> Result<Self, RestoreError> {
         let bytes = next_record(&mut from, Kind::SNAPSHOT_HEAD, HEAD_MAX)?;
         let head = decode_small::<Head>(Kind::SNAPSHOT_HEAD, &bytes)?;
         let mut sum = crc32fast::Hasher::new();
