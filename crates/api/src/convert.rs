@@ -322,7 +322,7 @@ pub fn record(recorded: &Recorded) -> v1::EventRecord {
         term: record.term.0,
         at_ms: record.at.0,
         caused_by: record.caused_by.to_string(),
-        actor: record.actor.to_string(),
+        actor: coordinator::access::caller::split_address(&record.actor).0.into(),
         request_id: record
             .request_id
             .map(|id| bytes::Bytes::copy_from_slice(&id.0))

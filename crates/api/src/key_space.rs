@@ -1,4 +1,4 @@
-//! KeySpaceService: imports, the freeze for the way back, and the guards of Milvus' files.
+//! KeySpaceService: imports, the freeze for the way back, undo, and the guards of Milvus' files.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use state::State;
 use state::command::Command;
 use state::keys::command::{KeysCommand, Transaction};
 use state::keys::import::{Copied, ImportCommand, Phase, Step};
+use state::keys::milvus::is_cleanup_switch;
 use state::keys::record::{KeyRevision, LeaseId};
 use state::keys::{Alarm, AlarmKind, Fingerprint};
 use tonic::{Request, Response, Status};
@@ -78,9 +79,35 @@ impl KeySpaceService for KeySpace {
         self.write(write, KeysCommand::AllowNewMilvus { another }).await
     }
 
+    async fn undo(
+        &self,
+        request: Request<v1::UndoRequest>,
+    ) -> Result<Response<v1::UndoResponse>, Status> {
+        self.0.undo(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn stage_undo(&self, request: Request<v1::StageUndoRequest>) -> Changed {
+        let v1::StageUndoRequest { write, run, step } = request.into_inner();
+        let step = step.ok_or_else(|| status::bad_field("step", "none", "one is needed"))?;
+        let receipt = Some(self.0.undo_step(write, run, step).await?);
+        Ok(Response::new(v1::KeySpaceChanged { receipt }))
+    }
+
+    async fn accept_loss(&self, request: Request<v1::AcceptLossRequest>) -> Changed {
+        let v1::AcceptLossRequest { write, prefix } = request.into_inner();
+        self.write(write, KeysCommand::AcceptLoss { prefix: prefix.as_ref().into() }).await
+    }
+
     async fn allow_cleanup(&self, request: Request<v1::AllowCleanupRequest>) -> Changed {
         let v1::AllowCleanupRequest { write, key } = request.into_inner();
-        let paused = self.0.reads.view(None).await?.state.keys().paused_cleanups();
+        let state = self.0.reads.view(None).await?.state;
+        let (keys, paused) = (state.keys(), state.keys().paused_cleanups());
+        if keys.milvus_roots().any(|root| is_cleanup_switch(root, &key) && keys.has_lost_keys(root))
+        {
+            let why = "living collections have lost keys, and Milvus would delete their files: run \
+                the undo that `quorate health` names, or `quorate milvus accept-loss`";
+            return Err(status::precondition("KEYS_LOST", why));
+        }
         let nothing = Transaction { parts: vec![Default::default()] };
         let named = paused.iter().find(|it| *it.key == *key);
         self.write(write, KeysCommand::Transact(named.map_or(nothing, |it| it.resumption()))).await

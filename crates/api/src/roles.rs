@@ -26,7 +26,7 @@ const TABLE: Table = &[
     ("quorate.v1.HistoryService", &[(READ, "GetTimeline FindMoment CompareMoments")]),
     ("quorate.v1.KeySpaceService", &[
         (READ, "DescribeKeySpace"),
-        (ADMINISTER, "ImportKeys FreezeKeys AllowNewMilvus AllowCleanup"),
+        (ADMINISTER, "ImportKeys FreezeKeys AllowNewMilvus AllowCleanup Undo StageUndo AcceptLoss"),
     ]),
     ("quorate.v1.MaintenanceService", &[
         // Has to answer where the caller's token is unknown: in another group, or in none.

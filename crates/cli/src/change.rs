@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 const LOOK: Duration = Duration::from_millis(200);
 /// A wait that lasts this long says what for.
 const TELL_AFTER: Duration = Duration::from_secs(1);
-const REASON_BYTES_MAX: usize = 256;
+pub(crate) const REASON_BYTES_MAX: usize = 256;
 
 /// The two flags.
 #[derive(Debug, Args)]

@@ -12,8 +12,13 @@ use crate::{member, milvus};
 pub(crate) const MEMBER_AWAY: &str = "member_away";
 const ROLE_MISSING: &str = "milvus_role_missing";
 /// The notes that count with `--milvus`.
-const OF_MILVUS: [&str; 4] =
-    ["milvus_process_down", ROLE_MISSING, "milvus_channel_orphaned", "milvus_checkpoint_stalled"];
+const OF_MILVUS: [&str; 5] = [
+    "milvus_segments_lost",
+    "milvus_process_down",
+    ROLE_MISSING,
+    "milvus_channel_orphaned",
+    "milvus_checkpoint_stalled",
+];
 /// The code of gRPC for a call that a coordinator does not know.
 const UNIMPLEMENTED: i32 = 12;
 /// A round trip from which on all are shown unasked.
@@ -35,8 +40,8 @@ pub(crate) struct Strictness {
 pub(crate) struct Health {
     #[command(flatten)]
     pub(crate) strictness: Strictness,
-    /// Also exit with 6 if a Milvus has a process down, a role missing, an orphaned channel or a
-    /// stalled checkpoint, or if there is no Milvus.
+    /// Also exit with 6 if a Milvus has lost segments, a process down, a role missing, an orphaned
+    /// channel or a stalled checkpoint, or if there is no Milvus.
     #[arg(long)]
     milvus: bool,
     /// Show the round trips between the members, even if all are below 100 ms.
@@ -51,6 +56,8 @@ pub(crate) struct Verdict {
     findings: Vec<Finding>,
     #[serde(skip)]
     links: Vec<Link>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) backup: Option<crate::backup::Status>,
 }
 
 #[derive(Debug, Serialize)]
@@ -102,7 +109,10 @@ pub(crate) async fn run(
                 reason: ROLE_MISSING.into(),
                 severity: Grade::Note,
                 text: described.remarks.join("; "),
-                remedy: String::from("start Milvus with this group in its etcd.endpoints"),
+                remedy: String::from(
+                    "if it had keys here, bring them back first with `quorate undo` or a restore; \
+                     otherwise start Milvus with this group in its etcd.endpoints",
+                ),
             });
         } else {
             described.remarks.iter().for_each(|remark| output.note(remark));
@@ -153,6 +163,7 @@ impl Verdict {
                 let findings = answer.findings.into_iter().map(Finding::from).collect();
                 Ok(Self {
                     links: answer.links.into_iter().map(link).collect(),
+                    backup: answer.backup.map(Into::into),
                     ..Self::of(findings)
                 })
             }
@@ -171,13 +182,13 @@ impl Verdict {
             text,
             remedy: String::from("leave one group behind these addresses: etcd clients use both"),
         }));
-        Self { links: self.links, ..Self::of(self.findings) }
+        Self { links: self.links, backup: self.backup, ..Self::of(self.findings) }
     }
 
     fn of(mut findings: Vec<Finding>) -> Self {
         findings.sort_by_key(|finding| finding.severity);
         let verdict = findings.iter().map(|one| one.severity).fold(Grade::Healthy, Grade::min);
-        Self { verdict, findings, links: Vec::new() }
+        Self { verdict, findings, links: Vec::new(), backup: None }
     }
 
     /// Why it is not healthy; empty if there are only warnings.

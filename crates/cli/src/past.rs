@@ -2,6 +2,7 @@
 
 pub(crate) mod diff;
 pub(crate) mod notable;
+pub(crate) mod undo;
 
 use clap::{Arg, ArgMatches, Command};
 use client::Operator;
@@ -61,12 +62,16 @@ pub(crate) async fn enter(at: Moment, global: &mut Global, output: &Output) -> R
 }
 
 async fn find(operator: &Operator, moment: Moment) -> Result<proto::Moment, Failure> {
+    look_up(operator, moment).await.map_err(failure)
+}
+
+async fn look_up(operator: &Operator, moment: Moment) -> Result<proto::Moment, client::Error> {
     let by = Some(match moment {
         Moment::Revision(revision) => By::Revision(revision),
         Moment::Time(at_ms) => By::AtMs(at_ms),
         Moment::Ago(age) => By::AgoMs(u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
     });
-    let found = operator.find_moment(FindMomentRequest { by }).await.map_err(failure)?;
+    let found = operator.find_moment(FindMomentRequest { by }).await?;
     Ok(found.moment.unwrap_or_default())
 }
 

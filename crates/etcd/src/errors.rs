@@ -126,7 +126,10 @@ pub(crate) fn keys(rejection: &KeysRejection) -> Status {
         }
         KeysRejection::Held => (Code::PermissionDenied, "etcdserver: permission denied"),
         KeysRejection::Importing => return Status::unavailable(rejection.to_string()),
-        KeysRejection::Import(_) | KeysRejection::Parts | KeysRejection::PlaceTaken => {
+        KeysRejection::Import(_)
+        | KeysRejection::Undo(_)
+        | KeysRejection::Parts
+        | KeysRejection::PlaceTaken => {
             return Status::failed_precondition(rejection.to_string());
         }
     };

@@ -23,7 +23,8 @@ use raft::{AskError, ProposeError};
 use state::command::{Command, Request};
 use state::ids::Text;
 use state::keys::KeysAnswer;
-use state::keys::command::{KeysCommand, Transaction};
+use state::keys::catalogue::Path;
+use state::keys::command::{KeysCommand, Operation, Transaction};
 use state::keys::record::{KeyRevision, LeaseId};
 use state::octets::Octets;
 use state::outcome::Outcome;
@@ -44,8 +45,12 @@ const WORTH_BYTES: usize = 1 << 20;
 
 /// Has the leader answer a call of the current caller, who waits about as long as with etcd.
 pub(crate) async fn ask(core: &Core, call: Call) -> Result<Answer, Status> {
+    ask_as(core, caller::name().unwrap_or_default(), call).await
+}
+
+pub(crate) async fn ask_as(core: &Core, author: String, call: Call) -> Result<Answer, Status> {
     let unanswered = unanswered(core);
-    let answer = forward::ask(core, caller::name().unwrap_or_default(), call, forward::USUAL).await;
+    let answer = forward::ask(core, author, call, forward::USUAL).await;
     answer.map_err(|error| match error {
         forward::Error::Unanswered(error) => unanswered(error),
         forward::Error::Refused(status) => status,
@@ -56,12 +61,13 @@ pub(crate) async fn ask(core: &Core, call: Call) -> Result<Answer, Status> {
 /// because this member does not lead.
 pub(crate) async fn propose(
     core: &Core,
+    author: &str,
     transaction: Transaction,
 ) -> Option<Result<Placed, Status>> {
     core.leading()?;
     let unanswered = unanswered(core);
     let write = || {
-        let actor = actor(&caller::name().unwrap_or_default());
+        let actor = actor(author);
         let command = Command::Keys(KeysCommand::Transact(transaction));
         core.proposer
             .write_within(forward::USUAL.answer, &[Request { actor, retry: None, command }])
@@ -78,6 +84,17 @@ pub(crate) async fn propose(
             | ProposeError::TooLarge { .. }),
         ) => Err(errors::proposed(&error)),
     })
+}
+
+/// The current caller; with its address, if this may delete many keys or drop a collection.
+pub(crate) fn author(transaction: &Transaction) -> String {
+    let is_notable = transaction.operations().any(|operation| match operation {
+        Operation::Delete { keys } => !keys.is_one() || Path::of(&keys.key).is_some(),
+        Operation::Put(put) => Path::of(&put.key).is_some_and(|path| path.is_in_catalogue()),
+        Operation::Range(_) | Operation::Part(_) => false,
+    });
+    let name = caller::name().unwrap_or_default();
+    if is_notable { caller::with_address(actor(&name).as_str()) } else { name }
 }
 
 /// Words the failure of a call that begins now.
@@ -105,6 +122,7 @@ pub struct EtcdDoor {
     turns: Turns,
     budgets: Arc<Budgets>,
     grants: AtomicU64,
+    readers: milvus::readers::Readers,
 }
 
 #[tonic::async_trait]
@@ -118,10 +136,12 @@ impl Door for EtcdDoor {
             Call::Revoke(asked) => revoke(forwarded, asked).await,
             Call::TimeToLive(asked) => Box::pin(time_to_live(forwarded, asked)).await,
             Call::Alarm(asked) => Box::pin(alarms::set(forwarded, asked)).await,
+            Call::ConfigRead(asked) => Ok((0, self.readers.answer(asked))),
             Call::Renewals(_)
             | Call::Unattended(_)
             | Call::Attempts(_)
             | Call::Milvus(_)
+            | Call::Backup(_)
             | Call::Postponed(_) => {
                 return None;
             }
@@ -142,13 +162,14 @@ impl Door for EtcdDoor {
             importing::judge(state.keys(), verdict);
         } else {
             let requires_consent = self.port.is_some_and(|port| port.requires_consent);
-            milvus::judge(state, core.time(&core.views.now()), requires_consent, verdict);
+            milvus::judge(core, state, requires_consent, verdict).await;
         }
         Loads::Ours
     }
 
     async fn judge_past(&self, _: &Core, view: &View, verdict: &mut Verdict) -> Loads {
         space::judge(&view.state, None, verdict);
+        milvus::judge_losses(view.state.keys(), verdict).await;
         if view.state.keys().is_importing() {
             importing::judge(view.state.keys(), verdict);
         }

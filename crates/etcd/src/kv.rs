@@ -16,6 +16,7 @@ use tonic::body::Body;
 use tonic::codegen::http::Request;
 
 use crate::forwarded::ask;
+use crate::milvus::readers;
 use crate::response::Header;
 use crate::wire::{Incoming, Message, Methods, Outgoing, Piece, Record, Served, decode};
 use crate::{Etcd, errors, request, response};
@@ -49,7 +50,7 @@ impl Etcd {
         out.keep(asked.len() + elements * ELEMENT_BYTES).await;
         // Boxed, or every call would allocate and copy what the largest needs.
         let answering = match method {
-            "Range" => self.range(decode(asked, &mut out.pace).await?).boxed(),
+            "Range" => self.range(decode(asked, &mut out.pace).await?, remote).boxed(),
             "RangeStream" => return Box::pin(self.range_stream(asked, out)).await,
             "Put" => self.put(decode(asked, &mut out.pace).await?),
             "DeleteRange" => {
@@ -63,8 +64,13 @@ impl Etcd {
         out.reply(self, answer).await
     }
 
-    async fn range(&self, asked: pb::RangeRequest) -> Result<Message, Status> {
-        let (header, scan) = self.scan(&asked).await?;
+    async fn range(&self, asked: pb::RangeRequest, remote: &Remote) -> Result<Message, Status> {
+        let scanned = self.scan(&asked).await;
+        if let Some(root_path) = readers::settings_of(&asked) {
+            let seen = scanned.as_ref().ok().map(|(_, scan)| scan.revision());
+            Box::pin(self.note_reader(root_path, remote, seen)).await;
+        }
+        let (header, scan) = scanned?;
         let mut answer = Message::of(&pb::RangeResponse { header, ..Default::default() });
         answer.push(Piece::Scan(scan.into()));
         Ok(answer)

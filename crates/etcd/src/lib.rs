@@ -76,16 +76,26 @@ struct Parts {
     budgets: Arc<wire::Budgets>,
     turns: wire::Turns,
     snapshots: Arc<Semaphore>,
+    connections: milvus::readers::Connections,
     requires_consent: bool,
 }
 
 impl Etcd {
     fn new(core: Arc<Core>, config: PortConfig, stop: CancellationToken) -> Self {
         let hub = watch::Hub::start(&core.views, stop.clone());
-        let (budgets, turns) = Default::default();
+        let (budgets, turns, connections) = Default::default();
         let snapshots = Arc::new(Semaphore::new(snapshot::AT_ONCE));
         let PortConfig { requires_consent } = config;
-        Self(Arc::new(Parts { core, stop, hub, budgets, turns, snapshots, requires_consent }))
+        Self(Arc::new(Parts {
+            core,
+            stop,
+            hub,
+            budgets,
+            turns,
+            snapshots,
+            connections,
+            requires_consent,
+        }))
     }
 
     /// For the answer to a request of the current caller.

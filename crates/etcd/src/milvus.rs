@@ -1,9 +1,13 @@
-//! The consent for a new Milvus, and what `health` says about Milvus' files.
+//! Which Milvus may start, and what `health` says about Milvus' files.
 
+mod losses;
+pub(crate) mod readers;
+
+use coordinator::Core;
 use coordinator::verdict::findings::{Reason, Verdict};
-use state::epoch::Timestamp;
-use state::keys::command::{Operation, Transaction};
-use state::keys::milvus::meta_root;
+use state::keys::Keys;
+use state::keys::command::{Operand, Operation, Transaction};
+use state::keys::milvus::{collector_root, meta_root, root_path};
 use state::octets::Octets;
 use state::{State, level};
 use tonic::Status;
@@ -13,39 +17,74 @@ use crate::Etcd;
 
 const DELETES: &str = "if it has data, it deletes those files: Milvus 2.3 within an hour of its \
     start, later versions within a week";
-const CHOICES: &str = "for a Milvus that has data run `quorate etcd import`, or restore a backup; \
+const CHOICES: &str = "if its keys were deleted, `quorate undo` puts them back; for a Milvus that \
+    has data elsewhere run `quorate etcd import`, or restore a backup; \
     for a new one run `quorate milvus new`";
 /// By then the files are gone, or there were none.
 const NOTED_MS: u64 = 8 * 24 * 60 * 60 * 1_000;
 
 impl Etcd {
-    /// Refuses the first write of a Milvus that needs consent and has none.
+    /// Refuses the first writes of a Milvus that would delete files.
     pub(crate) async fn admit_milvus(&self, transaction: &Transaction) -> Result<(), Status> {
+        let compares = || transaction.parts.iter().flat_map(|part| &part.compares);
         for operation in transaction.operations() {
             let Operation::Put(put) = operation else { continue };
-            let Some(root) = meta_root(&put.key).map(Octets::from) else { continue };
-            let state = Box::pin(self.fresh()).await?.state;
-            if state.keys().get(&put.key).is_some() || state.keys().allows_new_milvus() {
-                continue;
+            if let Some(root) = meta_root(&put.key) {
+                // Milvus ignores a failure to create this key, but exits if it cannot count it up.
+                let takes_id = compares().any(|it| matches!(it.with, Operand::Value(_)));
+                Box::pin(self.admit_start(root.into(), takes_id)).await?;
+            } else if let Some(root) = collector_root(&put.key)
+                && compares().next().is_some()
+            {
+                // A standby reads the segments only when it takes over.
+                Box::pin(self.admit_start(root.into(), true)).await?;
             }
-            if !self.requires_consent && !state.keys().expects_milvus() {
-                warn!(%root, "a Milvus starts without metadata; {DELETES}");
-                continue;
+        }
+        Ok(())
+    }
+
+    async fn admit_start(&self, root: Octets, is_decisive: bool) -> Result<(), Status> {
+        let state = self.fresh().await?.state;
+        let (keys, is_new) = (state.keys(), !state.keys().is_milvus(&root));
+        if self.requires_consent && (is_decisive || is_new) && keys.has_lost_keys(&root) {
+            let found = losses::findings(keys, &[&*root, b"/"].concat()).await.pop();
+            let (text, remedy) = found.ok_or_else(crate::errors::stopped)?;
+            return Err(refusal(format!("Quorate holds this start. {text}: {remedy}")));
+        }
+        if is_new && !keys.allows_new_milvus() {
+            if self.requires_consent || keys.expects_milvus() {
+                let another = keys.milvus_roots().next().map_or("", |_| " with `--another`");
+                return Err(refusal(format!(
+                    "Quorate has no metadata under {root}, and a Milvus that starts without it \
+                     deletes its files: {CHOICES}{another}; then restart Milvus"
+                )));
             }
-            let another = state.keys().milvus_roots().next().map_or("", |_| " with `--another`");
-            let text = format!(
-                "Quorate has no metadata under {root}, and a Milvus that starts without it deletes \
-                 its files: {CHOICES}{another}; then restart Milvus"
-            );
-            warn!("{text}");
-            return Err(Status::failed_precondition(text));
+            warn!(%root, "a Milvus starts without metadata; {DELETES}");
+        }
+        if is_decisive
+            && keys.cleanup_paused_at(root_path(&root)).is_some()
+            && readers::are_known(&self.core, &state)
+            && !self.is_reader(root_path(&root)).await?
+        {
+            return Err(refusal(format!(
+                "Quorate has paused the garbage collection of Milvus {root}, but this process has \
+                 not read that setting, probably because it started first: restart it. To do \
+                 without this check, give Milvus DATACOORD_ENABLEGARBAGECOLLECTION=false and run \
+                 `quorate milvus allow-cleanup`"
+            )));
         }
         Ok(())
     }
 }
 
-pub(crate) fn judge(state: &State, now: Timestamp, requires_consent: bool, verdict: &mut Verdict) {
-    let keys = state.keys();
+pub(crate) async fn judge(
+    core: &Core,
+    state: &State,
+    requires_consent: bool,
+    verdict: &mut Verdict,
+) {
+    let (keys, now) = (state.keys(), core.time(&core.views.now()));
+    judge_losses(keys, verdict).await;
     let has_milvus = keys.milvus_roots().next().is_some();
     if (requires_consent || keys.expects_milvus()) && !has_milvus && !keys.allows_new_milvus() {
         let text = "there is no Milvus metadata, so no Milvus can start: it would delete its files";
@@ -67,11 +106,38 @@ pub(crate) fn judge(state: &State, now: Timestamp, requires_consent: bool, verdi
             verdict.add(Reason::MilvusBeganEmpty, || (text, remedy));
         }
     }
-    let is_off = |key: &[u8]| keys.get(key).is_some_and(|entry| *entry.value == *b"false");
-    for paused in keys.paused_cleanups().iter().filter(|paused| is_off(&paused.key)) {
-        let text = format!("Milvus' garbage collection is off since a restore, by {}", paused.key);
-        let remedy = "once you need no file that is newer than the backup, run \
+    for root in keys.milvus_roots() {
+        let Some(paused_at) = keys.cleanup_paused_at(root_path(root)) else { continue };
+        let known = match keys.collector_since(root) {
+            Some(since) if since < paused_at => {
+                "its data coordinator started earlier: if that is still running, it still collects"
+            }
+            _ if readers::are_known(core, state) => {
+                "Milvus can start only from an address that has just read it"
+            }
+            _ => {
+                "below level 8 it is unknown whether Milvus reads it: start Milvus after Quorate, \
+                 or with DATACOORD_ENABLEGARBAGECOLLECTION=false"
+            }
+        };
+        let text = format!(
+            "since a restore, a delete or an undo, {}config/dataCoord.enableGarbageCollection \
+             tells Milvus to start with garbage collection off; {known}",
+            Octets::from(root_path(root))
+        );
+        let remedy = "once your collections are whole and you need no other file, run \
             `quorate milvus allow-cleanup` and restart Milvus";
         verdict.add(Reason::MilvusCleanupOff, || (text, remedy));
     }
+}
+
+pub(crate) async fn judge_losses(keys: &Keys, verdict: &mut Verdict) {
+    for words in losses::findings(keys, b"").await {
+        verdict.add(Reason::MilvusSegmentsLost, || words);
+    }
+}
+
+fn refusal(text: String) -> Status {
+    warn!("{text}");
+    Status::failed_precondition(text)
 }

@@ -24,7 +24,7 @@ use tokio::sync::broadcast::{self, error::RecvError};
 use tonic::Status;
 use tonic::codegen::http::Extensions;
 
-use crate::forwarded::{ask, propose};
+use crate::forwarded::{ask_as, author, propose};
 use crate::wire::Message;
 use crate::{Etcd, errors, request, response, sizes};
 
@@ -119,18 +119,19 @@ impl Etcd {
             return Err(errors::too_large());
         }
         let _turn = self.turns.for_write(bytes + compared * COMPARED_BYTES).await;
-        match propose(&self.core, transaction).await {
+        let author = author(&transaction);
+        match propose(&self.core, &author, transaction).await {
             Some(placed) => Ok(Done::Here(Local::Proposed(placed?))),
-            None => Box::pin(self.forward(asked)).await,
+            None => Box::pin(self.forward(author, asked)).await,
         }
     }
 
-    async fn forward(&self, asked: &pb::TxnRequest) -> Result<Done, Status> {
+    async fn forward(&self, author: String, asked: &pb::TxnRequest) -> Result<Done, Status> {
         let follows = request::steps(asked).any(request::returns_keys)
             && self.core.views.now().state.level() >= level::WHOLE_ETCD;
         let call = if follows { Call::FollowedTransaction } else { Call::Transaction };
         let applied = follows.then(|| self.core.views.follow());
-        match (ask(&self.core, call(asked.clone())).await?, applied) {
+        match (ask_as(&self.core, author, call(asked.clone())).await?, applied) {
             (Answer::Transaction(answer), _) => Ok(Done::ByLeader(answer)),
             (Answer::Position(position), Some(applied)) => {
                 let found = tokio::time::timeout(limits::READ_WAIT_MAX, find(position, applied));

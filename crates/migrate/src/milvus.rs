@@ -1,8 +1,8 @@
-//! `milvus new` and `milvus allow-cleanup`: the operator lifts the guards of Milvus' files.
+//! `milvus new`, `allow-cleanup` and `accept-loss`: the operator lifts the guards of Milvus' files.
 
 use clap::Subcommand;
 use client::Operator;
-use client::proto::{AllowCleanupRequest, AllowNewMilvusRequest};
+use client::proto::{AcceptLossRequest, AllowCleanupRequest, AllowNewMilvusRequest};
 use console::{Failure, Global, Output, connect};
 use serde_json::json;
 
@@ -19,8 +19,14 @@ pub enum Milvus {
         #[arg(long)]
         another: bool,
     },
-    /// Turn garbage collection on again after a restore. It deletes files newer than the backup.
+    /// Turn garbage collection on again after a restore or an undo. It deletes all unknown files.
     AllowCleanup {
+        /// Only for the Milvus with this etcd.rootPath; default: for all.
+        #[arg(long, value_name = "PATH")]
+        root: Option<String>,
+    },
+    /// Let Milvus start without the deleted keys that `health` reports. Their rows are lost.
+    AcceptLoss {
         /// Only for the Milvus with this etcd.rootPath; default: for all.
         #[arg(long, value_name = "PATH")]
         root: Option<String>,
@@ -33,6 +39,7 @@ impl Milvus {
         let operator = connect(global)?;
         match self {
             Self::New { another } => allow_new(another, &operator, output).await,
+            Self::AcceptLoss { root } => accept_loss(root, &operator, output).await,
             Self::AllowCleanup { root } => allow_cleanup(root, &operator, output).await,
         }
     }
@@ -74,4 +81,20 @@ async fn allow_cleanup(
         _ => String::from("Your own setting applies from Milvus' next start."),
     };
     output.show(&json!({ "settings": settings }), |_| lines.chain([end]).collect())
+}
+
+async fn accept_loss(
+    root: Option<String>,
+    operator: &Operator,
+    output: &Output,
+) -> Result<(), Failure> {
+    let prefix = root.map_or(String::new(), |it| format!("{}/", it.trim_end_matches('/'))).into();
+    let answer = operator.accept_loss(AcceptLossRequest { write: None, prefix }).await;
+    let is_accepted = answer.map_err(refused)?.receipt.is_some_and(|it| !it.events.is_empty());
+    let text = if is_accepted {
+        "The lost keys no longer hold Milvus' start. See `quorate health` for what is left to do."
+    } else {
+        "No keys are recorded as lost there."
+    };
+    output.show(&json!({ "accepted": is_accepted }), |_| text.into())
 }

@@ -6,10 +6,13 @@ mod checkup;
 mod collections;
 pub mod notes;
 mod processes;
+pub mod since;
 mod space;
 #[cfg(test)]
 mod tests;
+pub mod undo;
 mod values;
+pub mod woodpecker;
 mod words;
 
 use state::epoch::Timestamp;

@@ -17,4 +17,10 @@ writes! { KeySpaceServiceClient:
     allow_new_milvus(AllowNewMilvusRequest) -> KeySpaceChanged;
     /// Lets a Milvus collect garbage again, from its next start.
     allow_cleanup(AllowCleanupRequest) -> KeySpaceChanged;
+    /// Reverts changes of keys, or plans that.
+    undo(UndoRequest) -> UndoResponse;
+    /// Takes one step of an undo that the caller has planned.
+    stage_undo(StageUndoRequest) -> KeySpaceChanged;
+    /// Lets Milvus start without the keys that it has lost.
+    accept_loss(AcceptLossRequest) -> KeySpaceChanged;
 }

@@ -8,6 +8,7 @@ mod new_group;
 mod snapshots;
 mod space;
 mod standalone;
+mod undo;
 mod watches;
 
 use proto::etcdserverpb as pb;

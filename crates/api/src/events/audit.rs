@@ -15,6 +15,7 @@ use state::access::AccessEvent;
 use state::epoch::Revision;
 use state::event::{Event, EventRecord};
 use state::ids::NodeId;
+use state::keys::KeysEvent;
 use state::limits::TEXT_BYTES_MAX;
 use state::node::{DownCause, NodeRef};
 use state::overrides::event::BalanceEvent;
@@ -215,6 +216,7 @@ pub(crate) fn reason(event: &Event) -> Option<String> {
         Event::Balance(BalanceEvent::CheckerPaused { pause, .. }) => &pause.reason,
         Event::Balance(BalanceEvent::ItemsPinned { pin, .. }) => &pin.reason,
         Event::Balance(BalanceEvent::ReasonGiven { reason }) => reason,
+        Event::Keys(KeysEvent::KeysReverted { done, .. }) => &done.reason,
         _ => return None,
     };
     (!given.as_str().is_empty()).then(|| given.to_string())

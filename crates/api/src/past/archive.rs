@@ -95,7 +95,7 @@ impl Archive {
         Ok(self.record(revision).await.ok_or_else(|| gone(revision))?.record.at)
     }
 
-    async fn record(&self, revision: Revision) -> Option<Recorded> {
+    pub(super) async fn record(&self, revision: Revision) -> Option<Recorded> {
         self.core.records_after(Revision(revision.0.checked_sub(1)?), 1).await?.pop()
     }
 

@@ -5,6 +5,7 @@ mod sentences;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 
+use coordinator::access::caller::split_address;
 use coordinator::history::ended::{Ended, EndedSessions};
 use proto::v1;
 use state::State;
@@ -25,6 +26,8 @@ const SESSIONS_MAX: usize = 20_000;
 /// Of one sort, only so many within this time get a mark of their own.
 const BURST_MARKS: usize = 8;
 const BURST_MS: u64 = 10_000;
+/// A delete of so many keys is a warning.
+const MASS_DELETE_KEYS: u64 = 100;
 
 /// What is shown first where not all can be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,7 +69,11 @@ impl Marks {
             let text = text.or_else(|| told.first().map(|(_, it)| it.text.clone()));
             let text = text.unwrap_or_else(|| record.caused_by.to_string());
             if record.events.iter().all(is_of_etcd_write) {
-                told.push((first, Sentence { kind: "keys", rank: Rank::Deleted, text }));
+                let deleted: u64 = record.events.iter().map(deleted_keys).sum();
+                let rank = if deleted < MASS_DELETE_KEYS { Rank::Deleted } else { Rank::Warning };
+                if told.iter().all(|(_, it)| it.text != text) {
+                    told.push((first, Sentence { kind: "keys", rank, text }));
+                }
             } else {
                 told = vec![(first, Sentence { kind: "operator", rank: Rank::Asked, text })];
             }
@@ -99,14 +106,16 @@ impl Marks {
             Rank::Warning => "warning",
             Rank::Asked | Rank::Info | Rank::Deleted | Rank::Routine => "info",
         };
-        let has_caller = matches!(rank, Rank::Asked | Rank::Deleted);
+        let has_caller = rank == Rank::Asked || kind == "keys";
+        let (actor, address) = split_address(&record.actor);
+        let from = address.filter(|_| has_caller).map(|address| format!(", from {address}"));
         let shown = v1::TimelineMark {
             revision: record.revision.0,
             at_ms: record.at.0,
             kind: kind.into(),
             severity: severity.into(),
-            text,
-            actor: if has_caller { record.actor.to_string() } else { String::new() },
+            text: text + &from.unwrap_or_default(),
+            actor: if has_caller { actor.into() } else { String::new() },
             reason: record.events.iter().find_map(audit::reason).unwrap_or_default(),
             more: 0,
         };
@@ -155,10 +164,17 @@ impl Marks {
     }
 }
 
+const fn deleted_keys(event: &Event) -> u64 {
+    if let Event::Keys(KeysEvent::KeysDeleted { count, .. }) = event { *count } else { 0 }
+}
+
 const fn is_of_etcd_write(event: &Event) -> bool {
-    use KeysEvent::{HistoryCompacted, KeyPut, KeysDeleted, MilvusNoted};
+    use KeysEvent::{
+        HistoryCompacted, KeyPut, KeysDeleted, MilvusCollectionDropped, MilvusKeysLost, MilvusNoted,
+    };
     matches!(
         event,
         Event::Keys(KeyPut { .. } | KeysDeleted { .. } | MilvusNoted(_) | HistoryCompacted { .. })
+            | Event::Keys(MilvusKeysLost { .. } | MilvusCollectionDropped { .. })
     )
 }

@@ -4,10 +4,11 @@
 
 mod archive;
 mod cache;
-mod diff;
+pub(crate) mod diff;
 mod marks;
 mod service;
 mod timeline;
+mod undo;
 
 use std::sync::{Arc, OnceLock};
 

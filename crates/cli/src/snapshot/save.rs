@@ -1,19 +1,23 @@
 //! `snapshot save`: a backup gets its name only once it is whole, durable and read back, and only
-//! then are older ones deleted.
+//! then does it push out an older one.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
-use client::proto::BackupRequest;
+use client::proto::{BackupRequest, DescribeKeySpaceRequest, ImportPhase};
 use console::{Code, Consistency, Failure, Global, Output, Progress, connect, render, stop};
 use serde::Serialize;
-use server::backup_dir::{new_name, prune};
+use server::backup_dir::{new_name, prune, prune_surplus};
 use tempfile::PersistError;
 
 use crate::offline;
+
+/// For questions that the backup does not depend on.
+const ASIDE_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub(crate) struct Save {
@@ -44,7 +48,9 @@ struct Saved {
 pub(super) async fn run(arguments: Save, global: &Global, output: &Output) -> Result<(), Failure> {
     let Save { file, dir, keep, at } = arguments;
     if let Some(pipe) = file.as_ref().filter(|it| is_stdout(it) || super::source::is_stream(it)) {
-        return stream(pipe, at, global, output).await;
+        stream(pipe, at, global, output).await?;
+        warn_if_importing(at, global, output).await;
+        return Ok(());
     }
     if let Some(file) = file.as_ref().filter(|file| file.exists()) {
         let reason = format!("file {} exists: give a new name", file.display());
@@ -58,6 +64,7 @@ pub(super) async fn run(arguments: Save, global: &Global, output: &Output) -> Re
     let broken = |error| unwritable(&target, &error);
     dir.as_ref().map_or(Ok(()), fs::create_dir_all).map_err(broken)?;
     let dir = dir.unwrap_or_else(|| super::folder_of(&target));
+    let surplus = make_room(&dir, keep, global).await.unwrap_or_default();
     // Deleted when it is dropped, however this ends.
     let mut partial = tempfile::Builder::new();
     partial.prefix("quorate-").suffix(".partial");
@@ -80,12 +87,29 @@ pub(super) async fn run(arguments: Save, global: &Global, output: &Output) -> Re
     let deleted = deleted.transpose().map_err(|error| {
         Failure::failed(format!("saved {}, but older ones stay: {error}", file.display()))
     })?;
-    let (file, deleted) = (file.display().to_string(), deleted.unwrap_or_default());
+    let (file, deleted) =
+        (file.display().to_string(), [surplus, deleted.unwrap_or_default()].concat());
+    warn_if_importing(at, global, output).await;
     output.show(&Saved { file, index, bytes, deleted }, |Saved { file, deleted, .. }| {
         let reach = at.map_or_else(|| format!("index {index}"), |at| format!("revision {at}"));
         let deleted: String = deleted.iter().map(|old| format!("\ndeleted {old}")).collect();
         format!("saved {file} up to {reach}, {}{deleted}", render::bytes(bytes))
     })
+}
+
+/// Whatever keeps this from working is met again by the backup itself, which reports it.
+async fn make_room(dir: &Path, keep: Option<u16>, global: &Global) -> Option<Vec<String>> {
+    let (keep, operator) = (keep?, connect(global).ok()?.with_deadline(ASIDE_WAIT));
+    let described = operator.describe_key_space(DescribeKeySpaceRequest::default()).await.ok()?;
+    prune_surplus(dir, &described.header?.cluster_id, keep).ok()
+}
+
+async fn warn_if_importing(at: Option<u64>, global: &Global, output: &Output) -> Option<()> {
+    let operator = connect(global).ok().filter(|_| at.is_none())?.with_deadline(ASIDE_WAIT);
+    let asked = DescribeKeySpaceRequest { read: global.read(), hash_keys: false };
+    let phase = operator.describe_key_space(asked).await.ok()?.phase();
+    let is_importing = !matches!(phase, ImportPhase::Unspecified | ImportPhase::Open);
+    is_importing.then(|| output.note(offline::UNFINISHED_IMPORT))
 }
 
 fn is_stdout(path: &Path) -> bool {
@@ -127,7 +151,7 @@ fn rename(failed: PersistError, file: &Path) -> io::Result<File> {
 }
 
 /// Hands the whole file to `write`; returns its size.
-async fn download(
+pub(crate) async fn download(
     at: Option<u64>,
     mut write: impl FnMut(&[u8]) -> Result<(), Failure>,
     global: &Global,

@@ -12,6 +12,8 @@ tokio::task_local! {
 
 /// How a member's certificate is named in the history.
 pub(super) const MEMBER: &str = "member-certificate";
+/// Between an actor and its address.
+const FROM: &str = " from ";
 const ANONYMOUS: &str = "anonymous";
 /// Actors that the group or its commands name themselves: no user may be called so.
 pub const RESERVED: [&str; 4] = [MEMBER, ANONYMOUS, net::tls::MEMBER_NAME, "cli"];
@@ -90,6 +92,23 @@ impl Caller {
 /// The name of the current caller, if it has one.
 pub fn name() -> Option<String> {
     CALLER.try_with(|caller| caller.name().map(str::to_owned)).ok().flatten()
+}
+
+/// Where the current caller connects from.
+pub fn address() -> Option<IpAddr> {
+    CALLER.try_with(|caller| caller.address.to_canonical()).ok()
+}
+
+/// An actor with the current caller's address, for which log entries have no field of their own.
+pub fn with_address(actor: &str) -> String {
+    address().map_or_else(|| actor.into(), |address| format!("{actor}{FROM}{address}"))
+}
+
+/// The reverse of [`with_address`].
+pub fn split_address(actor: &Text) -> (&str, Option<IpAddr>) {
+    let parts = actor.as_str().rsplit_once(FROM);
+    let parts = parts.and_then(|(name, address)| Some((name, Some(address.parse().ok()?))));
+    parts.unwrap_or((actor.as_str(), None))
 }
 
 /// Lets work that is handed to another task stay that of the current caller.

@@ -8,6 +8,7 @@ use state::catalog::CatalogChange;
 use state::command::Command;
 use state::keys::command::{KeysCommand, Operation};
 use state::keys::import::Step;
+use state::keys::undo::UndoStep;
 use state::overrides::command::BalanceCommand;
 use state::overrides::reason::Deed;
 use state::serving::command::QueryCommand;
@@ -56,6 +57,7 @@ fn of_keys(command: &KeysCommand) -> bool {
             transaction.operations().any(|operation| matches!(operation, Operation::Put(_)))
         }
         KeysCommand::Grant { .. } => true,
+        KeysCommand::Undo { step, .. } => matches!(step, UndoStep::Stage(_)),
         KeysCommand::Import(it) => {
             matches!(&it.step, Step::Copy { changes, .. } if !changes.is_empty())
         }
@@ -67,6 +69,7 @@ fn of_keys(command: &KeysCommand) -> bool {
         | KeysCommand::GiveUp { .. }
         | KeysCommand::MilvusObserved { .. }
         | KeysCommand::AllowNewMilvus { .. }
+        | KeysCommand::AcceptLoss { .. }
         | KeysCommand::SetAlarm { .. } => false,
     }
 }

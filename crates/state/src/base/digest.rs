@@ -113,6 +113,8 @@ pub(crate) enum Table {
     Reservations,
     ItemLoads,
     Trends,
+    StagedKeys,
+    LostKeys,
 }
 
 impl Table {
@@ -160,6 +162,8 @@ impl Table {
             Self::Reservations => 39,
             Self::ItemLoads => 40,
             Self::Trends => 41,
+            Self::StagedKeys => 42,
+            Self::LostKeys => 43,
         }
     }
 }

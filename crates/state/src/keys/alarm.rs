@@ -10,6 +10,7 @@ use super::import::{ImportCommand, Step};
 use super::noting::Observation;
 use super::reject::KeysRejection;
 use super::tables::Keys;
+use super::undo::UndoStep;
 use crate::event::Event;
 use crate::level;
 use crate::outcome::limit_len;
@@ -66,8 +67,11 @@ pub(super) fn check(keys: &Keys, command: &KeysCommand) -> Result<(), KeysReject
             !transaction.only_reads(),
             transaction.operations().any(|it| matches!(it, Operation::Put(_))),
         ),
-        KeysCommand::Import(ImportCommand { step: Step::Abort, .. }) => (false, false),
-        KeysCommand::Grant { .. } | KeysCommand::Import(_) => (true, true),
+        KeysCommand::Import(ImportCommand { step: Step::Abort, .. })
+        | KeysCommand::Undo { step: UndoStep::Abort, .. } => (false, false),
+        KeysCommand::Grant { .. } | KeysCommand::Import(_) | KeysCommand::Undo { .. } => {
+            (true, true)
+        }
         KeysCommand::Revoke { .. }
         | KeysCommand::Compact { .. }
         | KeysCommand::ExpireLeases { .. }
@@ -78,6 +82,7 @@ pub(super) fn check(keys: &Keys, command: &KeysCommand) -> Result<(), KeysReject
         }
         KeysCommand::LeasesObserved { .. }
         | KeysCommand::SetAlarm { .. }
+        | KeysCommand::AcceptLoss { .. }
         | KeysCommand::AllowNewMilvus { .. } => (false, false),
     };
     let stops = |kind: &AlarmKind| match kind {

@@ -9,6 +9,7 @@ use super::alarm::Alarm;
 use super::import::ImportCommand;
 use super::noting::Observation;
 use super::record::{KeyRevision, LeaseId, LeaseRef};
+use super::undo::UndoStep;
 use crate::epoch::Term;
 use crate::octets::Octets;
 
@@ -66,6 +67,10 @@ pub enum KeysCommand {
     AllowNewMilvus { another: bool },
     /// What the leader of this term has found out about a Milvus.
     MilvusObserved { leader_term: Term, observation: Observation },
+    /// A step of the undo whose caller has drawn this number.
+    Undo { run: u64, step: UndoStep },
+    /// Milvus is to go on without its lost keys that begin so.
+    AcceptLoss { prefix: Octets },
 }
 
 /// Some compares, and what happens when all of them hold, or else. Transactions inside it are not

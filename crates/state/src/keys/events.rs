@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::alarm::Alarm;
 use super::diary::{Happening, Note};
 use super::import::{Copied, Import};
+use super::loss::Loss;
 use super::record::{ChangeId, KeyRevision, LeaseId, LeaseRef};
+use super::undo::{Commit, Reversal};
 use crate::epoch::{Revision, Term, Timestamp};
 use crate::octets::Octets;
 
@@ -98,6 +100,29 @@ pub enum KeysEvent {
     MilvusNoted(Arc<Note>),
     /// The client of a session closed its connection, or is back.
     LeaseConnectionChanged { lease: LeaseId, disconnected_at: Option<Timestamp> },
+    /// An undo has staged more changes.
+    UndoStaged {
+        run: u64,
+        /// Empty where the event is kept for readers.
+        changes: Vec<(Octets, Reversal)>,
+        /// Of all its steps so far.
+        bytes: u64,
+    },
+    /// What was staged is not written.
+    UndoDiscarded,
+    /// What was staged is written, from this change on.
+    KeysReverted { at: ChangeId, done: Commit },
+    /// A client has deleted keys that a living collection needs.
+    MilvusKeysLost {
+        /// Empty where the event is kept for readers.
+        keys: Vec<Octets>,
+        count: u64,
+        loss: Loss,
+    },
+    /// The operator gave up the lost keys that begin so.
+    MilvusLossAccepted { prefix: Octets },
+    /// Milvus began to drop a collection.
+    MilvusCollectionDropped { root: Octets, name: Octets },
 }
 
 impl KeysEvent {
@@ -121,6 +146,12 @@ impl KeysEvent {
             Self::MilvusBegan { .. } => "MilvusBegan",
             Self::MilvusNoted(_) => "MilvusNoted",
             Self::LeaseConnectionChanged { .. } => "LeaseConnectionChanged",
+            Self::UndoDiscarded => "UndoDiscarded",
+            Self::UndoStaged { .. } => "UndoStaged",
+            Self::KeysReverted { .. } => "KeysReverted",
+            Self::MilvusKeysLost { .. } => "MilvusKeysLost",
+            Self::MilvusLossAccepted { .. } => "MilvusLossAccepted",
+            Self::MilvusCollectionDropped { .. } => "MilvusCollectionDropped",
         }
     }
 
@@ -152,7 +183,17 @@ impl KeysEvent {
             | Self::MilvusAllowed { .. }
             | Self::LeaseConnectionChanged { .. }
             | Self::MilvusNoted(_)
+            | Self::UndoDiscarded
+            | Self::KeysReverted { .. }
+            | Self::MilvusLossAccepted { .. }
+            | Self::MilvusCollectionDropped { .. }
             | Self::MilvusBegan { .. } => self.clone(),
+            Self::UndoStaged { run, bytes, .. } => {
+                Self::UndoStaged { run: *run, changes: Vec::new(), bytes: *bytes }
+            }
+            Self::MilvusKeysLost { count, loss, .. } => {
+                Self::MilvusKeysLost { keys: Vec::new(), count: *count, loss: loss.clone() }
+            }
             Self::KeysCopied { count, revision, .. } => {
                 Self::KeysCopied { changes: Vec::new(), count: *count, revision: *revision }
             }
@@ -163,7 +204,7 @@ impl KeysEvent {
     pub(crate) fn held_about(&self) -> usize {
         match self {
             Self::KeyPut { key, value, .. } => key.len().saturating_add(value.len()),
-            Self::KeysDeleted { keys, .. } => {
+            Self::KeysDeleted { keys, .. } | Self::MilvusKeysLost { keys, .. } => {
                 keys.iter().map(|key| key.len().saturating_add(16)).fold(0, usize::saturating_add)
             }
             Self::LeaseSilenceChanged { leases } => leases.len().saturating_mul(16),
@@ -176,7 +217,17 @@ impl KeysEvent {
             | Self::ImportAdvanced(_)
             | Self::ImportOpened { .. }
             | Self::LeaseConnectionChanged { .. }
+            | Self::UndoDiscarded
             | Self::MilvusAllowed { .. } => 0,
+            Self::UndoStaged { changes, .. } => {
+                let bytes = changes.iter().map(|(key, reversal)| reversal.bytes(key));
+                usize::try_from(bytes.fold(0, u64::saturating_add)).unwrap_or(usize::MAX)
+            }
+            Self::KeysReverted { done, .. } => {
+                done.subject.as_str().len().saturating_add(done.reason.as_str().len())
+            }
+            Self::MilvusLossAccepted { prefix } => prefix.len(),
+            Self::MilvusCollectionDropped { root, name } => root.len().saturating_add(name.len()),
             Self::MilvusNoted(note) => {
                 let session = if let Happening::Ended { session, .. } = &note.what {
                     session.len()

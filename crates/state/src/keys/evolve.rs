@@ -12,27 +12,22 @@ use super::tables::{Counter, Keys};
 use super::transact::next_change;
 use crate::digest::Sum;
 use crate::epoch::{Revision, Timestamp};
+use crate::level;
+use crate::octets::Octets;
 
 /// The key space while an event changes it.
 pub(crate) struct Writer<'a> {
     pub(crate) keys: &'a mut Keys,
     pub(crate) sum: &'a mut Sum,
     pub(crate) retention: Retention,
+    pub(crate) level: u32,
 }
 
 impl Writer<'_> {
     pub(crate) fn evolve(&mut self, event: &KeysEvent) {
         match event {
             KeysEvent::KeyPut { at, key, value, lease, held, .. } => {
-                let change = self.keys.put_entry(self.sum, key, |before| Entry {
-                    value: value.clone().into(),
-                    created: before.map_or(at.revision, |before| before.created),
-                    modified: at.revision,
-                    version: before.map_or(1, |before| before.version.saturating_add(1)),
-                    owner: Owner::new(*lease, *held),
-                });
-                self.keys.history.push(self.sum, *at, change);
-                self.written(at.revision);
+                self.put(*at, key, value, Owner::new(*lease, *held));
             }
             KeysEvent::KeysDeleted { at, keys, .. } => {
                 let changes = self.keys.take_entries(self.sum, keys);
@@ -76,6 +71,14 @@ impl Writer<'_> {
                     self.keys.put_counter(self.sum, Counter::MilvusConsent, 1);
                 }
             }
+            KeysEvent::UndoStaged { run, changes, bytes } => self.stage(*run, changes, *bytes),
+            KeysEvent::UndoDiscarded => self.discard_staged(),
+            KeysEvent::KeysReverted { at, .. } => self.revert(*at),
+            KeysEvent::MilvusKeysLost { keys, loss, .. } => {
+                self.keys.put_lost(self.sum, keys, loss)
+            }
+            KeysEvent::MilvusLossAccepted { prefix } => self.keys.forget_lost(self.sum, prefix),
+            KeysEvent::MilvusCollectionDropped { .. } => {}
             KeysEvent::MilvusNoted(note) => self.keys.put_note(self.sum, note),
             KeysEvent::LeaseConnectionChanged { lease, disconnected_at } => {
                 self.set_time(Counter::Disconnected(*lease), *disconnected_at);
@@ -89,6 +92,19 @@ impl Writer<'_> {
         }
     }
 
+    fn put(&mut self, at: ChangeId, key: &Octets, value: &Octets, owner: Owner) {
+        let change = self.keys.put_entry(self.sum, key, |before| Entry {
+            value: value.clone().into(),
+            created: before.map_or(at.revision, |before| before.created),
+            modified: at.revision,
+            version: before.map_or(1, |before| before.version.saturating_add(1)),
+            owner,
+        });
+        self.keys.history.push(self.sum, at, change);
+        self.keys.note_found(self.sum, key, value);
+        self.written(at.revision);
+    }
+
     fn set_time(&mut self, counter: Counter, time: Option<Timestamp>) {
         match time {
             Some(Timestamp(at)) => self.keys.put_counter(self.sum, counter, at),
@@ -97,6 +113,8 @@ impl Writer<'_> {
     }
 
     fn empty(&mut self) {
+        self.discard_staged();
+        self.keys.forget_lost(self.sum, b"");
         let before = self.keys.clone();
         let keys: Vec<_> = before.entries().map(|(key, _)| key.clone()).collect();
         self.keys.take_entries(self.sum, &keys);
@@ -112,6 +130,9 @@ impl Writer<'_> {
                 | Counter::MilvusUnasked
                 | Counter::MilvusExpected
                 | Counter::Disconnected(_)
+                | Counter::UndoRun
+                | Counter::UndoBytes
+                | Counter::UndoUntil
                 | Counter::Import(_) => self.keys.take_counter(self.sum, *counter),
             }
         }
@@ -147,7 +168,7 @@ impl Writer<'_> {
             self.keys.put_lease(self.sum, *id, Lease { granted, silent_ms: 0, ..*lease });
         }
         if is_stale {
-            self.skip(STALE_GAP);
+            self.skip(STALE_GAP, self.level);
         }
     }
 
@@ -161,16 +182,19 @@ impl Writer<'_> {
                 self.empty();
                 self.advance(Import { source, ..Import::NEW });
             }
-            None => self.skip(revisions),
+            // One process computes this state for all members, so it needs no level.
+            None => self.skip(revisions, level::KNOWN),
         }
     }
 
     /// For keys that may be old: goes on so many revisions later, without a history; every lease
     /// has all its time again, and Milvus collects no garbage.
-    fn skip(&mut self, revisions: i64) {
+    fn skip(&mut self, revisions: i64, level: u32) {
+        self.discard_staged();
         let revision = KeyRevision(self.keys.revision().0.saturating_add(revisions));
         let first = next_change(self.keys);
-        for (order, (key, value)) in (0..=u32::MAX).zip(self.keys.cleanup_pause()) {
+        let pause = self.keys.cleanup_pause(self.keys.roots_at(level));
+        for (order, (key, value)) in (0..=u32::MAX).zip(pause) {
             let (at, value_bytes, lease, held) = (ChangeId { order, ..first }, 0, None, false);
             self.evolve(&KeysEvent::KeyPut { at, key, value, value_bytes, lease, held });
         }
@@ -193,6 +217,7 @@ impl Writer<'_> {
     }
 
     fn written(&mut self, revision: KeyRevision) {
+        self.discard_abandoned();
         if revision != self.keys.revision() {
             self.keys.put_revision(self.sum, Counter::Revision, revision);
         }

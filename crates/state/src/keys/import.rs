@@ -170,7 +170,9 @@ pub(super) fn check(keys: &Keys, command: &KeysCommand) -> Result<(), KeysReject
         | KeysCommand::Hold { .. }
         | KeysCommand::GiveUp { .. }
         | KeysCommand::MilvusObserved { .. }
-        | KeysCommand::AllowNewMilvus { .. } => true,
+        | KeysCommand::AllowNewMilvus { .. }
+        | KeysCommand::Undo { .. }
+        | KeysCommand::AcceptLoss { .. } => true,
         KeysCommand::LeasesObserved { .. }
         | KeysCommand::SetAlarm { .. }
         | KeysCommand::Import(_) => false,

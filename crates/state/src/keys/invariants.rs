@@ -30,6 +30,11 @@ fn key_numbers_are_in_order(state: &State, out: &mut Vec<String>) {
             out.push(format!("{key} has version {}", entry.version));
         }
     }
+    for (key, loss) in keys.lost(b"") {
+        if keys.get(key).is_some() || loss.revision > state.revision() {
+            out.push(format!("{key} was lost at {}, but exists or that is ahead", loss.revision));
+        }
+    }
     let kept = keys.kept_from();
     let mut last = None;
     for (at, _) in keys.changes().iter() {

@@ -7,7 +7,9 @@ use alloc::vec::Vec;
 
 use super::command::{Compare, KeyRange, Operand, Operation, Part, Put, Relation, Transaction};
 use super::events::KeysEvent;
+use super::record::{ChangeId, KeyRevision};
 use super::tables::{Counter, Keys};
+use super::transact::write;
 use crate::epoch::Timestamp;
 use crate::event::Event;
 use crate::level;
@@ -17,6 +19,7 @@ use crate::tx::{ALREADY, Handled, Tx, Verdict};
 /// Milvus reads settings below its root path and this; they take precedence over milvus.yaml.
 const CONFIG: &[u8] = b"config/";
 const SETTING: &[u8] = b"dataCoord.enableGarbageCollection";
+const COLLECTORS: [&[u8]; 2] = [b"/session/datacoord", b"/session/mixcoord"];
 const OFF: &[u8] = b"false";
 /// In place of [`CONFIG`], for what a setting was before: `=` and its value, or empty if it was not
 /// set. An ordinary key works at every level, and moves along to an etcd and back.
@@ -35,7 +38,20 @@ pub fn root_path(meta_root: &[u8]) -> &[u8] {
     meta_root.strip_suffix(last).unwrap_or_default()
 }
 
-/// A setting that a restore has switched off.
+/// The meta root, if this is the session of the active coordinator that collects garbage.
+#[must_use]
+pub fn collector_root(key: &[u8]) -> Option<&[u8]> {
+    COLLECTORS.iter().find_map(|session| key.strip_suffix(*session))
+}
+
+/// Whether a pause of this Milvus' garbage collection writes this key.
+#[must_use]
+pub fn is_cleanup_switch(meta_root: &[u8], key: &[u8]) -> bool {
+    let name = |folder| key.strip_prefix(root_path(meta_root))?.strip_prefix(folder);
+    name(CONFIG).or_else(|| name(FORMER)).is_some_and(|name| spelling(name).eq(spelling(SETTING)))
+}
+
+/// A setting that a restore, a loss or an undo has switched off.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PausedCleanup {
     /// The key that Milvus reads.
@@ -64,7 +80,50 @@ impl PausedCleanup {
 impl Keys {
     /// The meta root of every Milvus that has keys here.
     pub fn milvus_roots(&self) -> impl Iterator<Item = &[u8]> {
-        self.derived.milvus_ids.iter().filter_map(|key| meta_root(key))
+        self.roots_at(level::KNOWN)
+    }
+
+    /// Below level 8, apply knows a Milvus by its `session/id` alone.
+    pub(super) fn roots_at(&self, level: u32) -> impl Iterator<Item = &[u8]> {
+        let others = self.derived.catalogues.keys().map(|root| &**root);
+        let others = others.filter(move |root| level >= level::UNDO && !self.has_id(root));
+        self.derived.milvus_ids.iter().filter_map(|key| meta_root(key)).chain(others)
+    }
+
+    /// Whether this is one of [`Self::milvus_roots`].
+    #[must_use]
+    pub fn is_milvus(&self, root: &[u8]) -> bool {
+        self.has_catalogue(root) || self.has_id(root)
+    }
+
+    /// Whether a meta root has databases or collections.
+    #[must_use]
+    pub fn has_catalogue(&self, root: &[u8]) -> bool {
+        self.derived.catalogues.contains_key(root)
+    }
+
+    fn has_id(&self, root: &[u8]) -> bool {
+        self.derived.milvus_ids.contains(&*[root, b"/session/id"].concat())
+    }
+
+    /// Whether a process of this Milvus may be running.
+    #[must_use]
+    pub fn has_sessions(&self, root: &[u8]) -> bool {
+        self.with_prefix(&[root, b"/session/"].concat()).any(|(_, entry)| entry.lease().is_some())
+    }
+
+    /// When the coordinator that collects its garbage became active; none: it has no session.
+    #[must_use]
+    pub fn collector_since(&self, root: &[u8]) -> Option<KeyRevision> {
+        COLLECTORS.iter().find_map(|session| Some(self.get(&[root, session].concat())?.created))
+    }
+
+    /// When garbage collection was switched off under a root path, if it still is.
+    #[must_use]
+    pub fn cleanup_paused_at(&self, root_path: &[u8]) -> Option<KeyRevision> {
+        self.get(&[root_path, FORMER, SETTING].concat())?;
+        let switch = self.get(&[root_path, CONFIG, SETTING].concat())?;
+        (*switch.value == *OFF).then_some(switch.modified)
     }
 
     /// Whether the operator has allowed one new Milvus, which has not begun yet.
@@ -105,9 +164,12 @@ impl Keys {
     }
 
     /// The puts that switch garbage collection off, under every spelling that the user has set.
-    pub(super) fn cleanup_pause(&self) -> Vec<(Octets, Octets)> {
+    pub(super) fn cleanup_pause<'a>(
+        &self,
+        meta_roots: impl IntoIterator<Item = &'a [u8]>,
+    ) -> Vec<(Octets, Octets)> {
         let mut puts = Vec::new();
-        for root in self.root_paths() {
+        for root in BTreeSet::from_iter(meta_roots.into_iter().map(root_path)) {
             let prefix = [root, CONFIG].concat();
             let set = self.with_prefix(&prefix).filter_map(|(key, _)| key.get(prefix.len()..));
             let names = set.filter(|name| spelling(name).eq(spelling(SETTING))).chain([SETTING]);
@@ -135,8 +197,14 @@ fn spelling(name: &[u8]) -> impl Iterator<Item = u8> {
 pub(super) fn allow_new(tx: &mut Tx<'_>, another: bool) -> Handled {
     level::need(tx.state(), "consent for a new Milvus", level::WHOLE_ETCD)?;
     let keys = tx.state().keys();
-    let is_open = another || keys.allows_new_milvus() || keys.milvus_roots().next().is_none();
-    if is_open == keys.allows_new_milvus() && keys.milvus_began_unasked().is_none() {
+    let is_first = keys.roots_at(tx.state().level()).next().is_none();
+    let is_open = another || keys.allows_new_milvus() || is_first;
+    if is_open {
+        super::loss::accept_deleted_roots(tx);
+    }
+    let keys = tx.state().keys();
+    if tx.is_empty() && is_open == keys.allows_new_milvus() && keys.milvus_began_unasked().is_none()
+    {
         return ALREADY;
     }
     tx.emit(Event::Keys(KeysEvent::MilvusAllowed { is_open }));
@@ -146,7 +214,19 @@ pub(super) fn allow_new(tx: &mut Tx<'_>, another: bool) -> Handled {
 /// After a client has created this key.
 pub(super) fn note_created(tx: &mut Tx<'_>, key: &[u8]) {
     if let Some(root) = meta_root(key).filter(|_| tx.state().level() >= level::WHOLE_ETCD) {
+        if tx.state().level() >= level::UNDO && tx.state().keys().has_catalogue(root) {
+            return;
+        }
         let unasked_at = (!tx.state().keys().allows_new_milvus()).then_some(tx.now());
         tx.emit(Event::Keys(KeysEvent::MilvusBegan { root: root.into(), unasked_at }));
+    }
+}
+
+/// Switches garbage collection off within the write that this command has made.
+pub(super) fn pause_cleanup(tx: &mut Tx<'_>, root: &[u8]) {
+    let Some(&(last, _)) = tx.key_changes.last() else { return };
+    let mut at = ChangeId { order: last.order.saturating_add(1), ..last };
+    for (key, value) in tx.state().keys().cleanup_pause([root]) {
+        write(tx, &mut at, &key, value, (None, false));
     }
 }

@@ -1,9 +1,10 @@
 //! The key space: what etcd keeps for others. An ordered map from key to value with revisions of
-//! its own, leases, and a bounded history of changes. Values are opaque, except to the diary.
+//! its own, leases, and a bounded history of changes. Values are opaque, except a few of Milvus.
 //! Nothing of the query side is needed here, and it looks in only to read.
 
 mod alarm;
 mod answer;
+pub mod catalogue;
 mod changes;
 pub mod command;
 mod compare;
@@ -17,6 +18,7 @@ mod hold;
 pub mod import;
 mod invariants;
 mod lease;
+pub mod loss;
 pub mod milvus;
 mod noting;
 mod past;
@@ -29,7 +31,9 @@ mod retention;
 pub(crate) mod stored;
 pub(crate) mod tables;
 mod transact;
+pub mod undo;
 mod value;
+pub mod woodpecker;
 
 pub use alarm::{Alarm, AlarmKind};
 pub use answer::{Answer, KeysAnswer, Pair, RangeAnswer, TransactionAnswer};
@@ -73,6 +77,8 @@ pub(crate) fn handle(tx: &mut Tx<'_>, command: &KeysCommand) -> Handled {
         KeysCommand::SetAlarm { alarm, is_raised } => alarm::set(tx, *alarm, *is_raised),
         KeysCommand::Import(command) => import::handle(tx, command),
         KeysCommand::AllowNewMilvus { another } => milvus::allow_new(tx, *another),
+        KeysCommand::Undo { run, step } => undo::handle(tx, *run, step),
+        KeysCommand::AcceptLoss { prefix } => loss::accept(tx, prefix),
         KeysCommand::MilvusObserved { leader_term, observation } => {
             noting::observed(tx, *leader_term, *observation)
         }

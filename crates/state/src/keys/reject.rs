@@ -72,6 +72,32 @@ pub enum KeysRejection {
     /// A step of an import is not taken.
     #[error(transparent)]
     Import(ImportRejection),
+    /// An undo is not written.
+    #[error(transparent)]
+    Undo(UndoRejection),
+}
+
+/// Why an undo is not written.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum UndoRejection {
+    /// Not all of its changes are staged.
+    #[error("another undo has begun, or this one took too long: repeat the command")]
+    Superseded,
+    /// It would overwrite what its plan did not show.
+    #[error("{key} has changed since the undo was planned: repeat the command")]
+    Changed { key: Octets },
+    /// No plan has such a change.
+    #[error("this undo may not change {key}")]
+    Protected { key: Octets },
+    /// Milvus would write what it remembers over the result.
+    #[error("Milvus {root} has sessions: to overwrite its keys, stop it and wait until they end")]
+    MilvusRunning { root: Octets },
+}
+
+impl From<UndoRejection> for Rejection {
+    fn from(rejection: UndoRejection) -> Self {
+        KeysRejection::Undo(rejection).into()
+    }
 }
 
 /// Why a step of an import is not taken.
@@ -135,6 +161,7 @@ impl KeysRejection {
             Self::Importing => "IMPORTING",
             Self::Import(ImportRejection::Superseded) => "IMPORT_SUPERSEDED",
             Self::Import(_) => "IMPORT_REFUSED",
+            Self::Undo(_) => "UNDO_REFUSED",
         }
     }
 }

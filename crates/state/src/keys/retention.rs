@@ -28,7 +28,7 @@ const ROOM_BYTES: u64 = 16 * 1024;
 /// The rules at one moment.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Retention {
-    now_ms: u64,
+    pub(super) now_ms: u64,
     min_age_ms: u64,
     max_bytes: u64,
 }

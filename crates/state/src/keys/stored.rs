@@ -8,15 +8,17 @@ use alloc::vec::Vec;
 use super::changes::ChangeIndex;
 use super::diary::{Note, NoteId};
 use super::history::{History, LeanChange};
+use super::loss::Loss;
 use super::range::Found;
 use super::record::{Change, ChangeId, Entry, Lease, LeaseId};
 use super::tables::{Counter, Derived, Keys, Present};
+use super::undo::Reversal;
 use crate::codec::CodecError;
 use crate::digest::{Sum, Table};
 use crate::level;
 use crate::maps::FromSorted;
 use crate::octets::Octets;
-use crate::snapshot::{self, LEAN_CHANGES, NOTES, Out};
+use crate::snapshot::{self, LEAN_CHANGES, LOST_KEYS, NOTES, Out, STAGED_KEYS};
 
 /// Entries by key.
 const ENTRIES: u16 = 32;
@@ -36,6 +38,8 @@ pub struct Records {
     pub leases: Vec<(LeaseId, Lease)>,
     pub counters: Vec<(Counter, u64)>,
     pub notes: Vec<(NoteId, Arc<Note>)>,
+    pub staged: Vec<(Octets, Reversal)>,
+    pub lost: Vec<(Octets, Loss)>,
 }
 
 impl Keys {
@@ -52,6 +56,8 @@ impl Keys {
             leases: crate::maps::from_sorted(records.leases),
             counters: FromSorted::from_sorted(records.counters),
             notes: records.notes.into_iter().collect(),
+            staged: records.staged.into_iter().collect(),
+            lost: records.lost.into_iter().collect(),
             derived: Derived::default(),
         };
         keys.derived = keys.derived_of_records();
@@ -93,6 +99,8 @@ impl Keys {
         sum.add_all(Table::Leases, self.leases.iter());
         sum.add_all(Table::KeyCounters, self.counters());
         sum.add_all(Table::Notes, self.notes.iter());
+        sum.add_all(Table::StagedKeys, self.staged.iter());
+        sum.add_all(Table::LostKeys, self.lost.iter());
     }
 
     /// Every record with all its fields, behind the name of its table.
@@ -102,7 +110,9 @@ impl Keys {
         let leases = self.leases().map(|(lease, found)| format!("{lease}: {found:?}"));
         let counters = self.counters().map(|(name, it)| format!("key_counters {name:?}: {it}"));
         let notes = self.notes.iter().map(|(id, note)| format!("notes {id:?}: {note:?}"));
-        entries.chain(changes).chain(leases).chain(counters).chain(notes)
+        let staged = self.staged.iter().map(|(key, it)| format!("staged_keys {key:?}: {it:?}"));
+        let lost = self.lost.iter().map(|(key, it)| format!("lost_keys {key:?}: {it:?}"));
+        entries.chain(changes).chain(leases).chain(counters).chain(notes).chain(staged).chain(lost)
     }
 
     /// Hands out the tables in order, but for [`Self::write_last`].
@@ -116,7 +126,9 @@ impl Keys {
     /// Sections ascend by kind, and these are behind the users.
     pub(crate) fn write_last<E>(&self, out: &mut Out<'_, E>, sum: &mut Sum) -> Result<u64, E> {
         snapshot::table(out, LEAN_CHANGES, sum, Table::KeyChanges, self.history.lean_by_key())?;
-        snapshot::table(out, NOTES, sum, Table::Notes, self.notes.iter())
+        snapshot::table(out, NOTES, sum, Table::Notes, self.notes.iter())?;
+        snapshot::table(out, STAGED_KEYS, sum, Table::StagedKeys, self.staged.iter())?;
+        snapshot::table(out, LOST_KEYS, sum, Table::LostKeys, self.lost.iter())
     }
 
     /// All records, to build another state from.
@@ -129,6 +141,8 @@ impl Keys {
             leases: self.leases.iter().map(|(id, lease)| (*id, *lease)).collect(),
             counters: self.counters().collect(),
             notes: self.notes.clone().into_iter().collect(),
+            staged: self.staged.clone().into_iter().collect(),
+            lost: self.lost.clone().into_iter().collect(),
         }
     }
 }
@@ -150,6 +164,8 @@ impl Records {
                 snapshot::records(payload, sum, Table::KeyChanges, &mut self.lean_changes)?;
             }
             NOTES => snapshot::records(payload, sum, Table::Notes, &mut self.notes)?,
+            STAGED_KEYS => snapshot::records(payload, sum, Table::StagedKeys, &mut self.staged)?,
+            LOST_KEYS => snapshot::records(payload, sum, Table::LostKeys, &mut self.lost)?,
             _ => return Ok(false),
         }
         Ok(true)
@@ -157,6 +173,9 @@ impl Records {
 
     /// Whether the history has the format of this level, and the result of every put is there.
     pub(crate) fn fit(&self, level: u32) -> bool {
+        if level < level::UNDO && !(self.staged.is_empty() && self.lost.is_empty()) {
+            return false;
+        }
         if level < level::WHOLE_ETCD {
             return self.lean_changes.is_empty() && self.notes.is_empty();
         }

@@ -9,11 +9,14 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use super::alarm::Alarm;
+use super::catalogue::Path;
 use super::changes::ChangeLog;
 use super::diary::{Note, NoteId};
 use super::history::History;
 use super::import::Import;
+use super::loss::Loss;
 use super::record::{Change, ChangeId, Entry, KeyRevision, Lease, LeaseId};
+use super::undo::Reversal;
 use crate::DenseMap;
 use crate::digest::{Sum, Table};
 use crate::octets::Octets;
@@ -47,6 +50,12 @@ pub enum Counter {
     MilvusExpected,
     /// Log time at which the client of a session closed its connection.
     Disconnected(LeaseId),
+    /// The number of the undo that has staged changes.
+    UndoRun,
+    /// Their size.
+    UndoBytes,
+    /// Log time after which they are abandoned.
+    UndoUntil,
 }
 
 pub(super) type Entries = Tree<Present>;
@@ -87,6 +96,8 @@ pub struct Keys {
     pub(super) leases: OrdMap<LeaseId, Lease>,
     pub(super) counters: DenseMap<Counter, u64>,
     pub(super) notes: OrdMap<NoteId, Arc<Note>>,
+    pub(super) staged: OrdMap<Octets, Reversal>,
+    pub(super) lost: OrdMap<Octets, Loss>,
     pub(super) derived: Derived,
 }
 
@@ -96,6 +107,8 @@ pub(crate) struct Derived {
     leased: OrdSet<(LeaseId, Octets)>,
     /// The keys by which a Milvus is known.
     pub(super) milvus_ids: OrdSet<Octets>,
+    /// How many databases and collections each meta root has, if any.
+    pub(super) catalogues: OrdMap<Octets, u64>,
     /// So few that a put is spared a search among all keys.
     pub(super) held: OrdSet<Octets>,
     bytes: u64,
@@ -359,6 +372,12 @@ impl Derived {
                 (true, true) => drop(set.insert(key.clone())),
                 (true, false) => drop(set.remove(key)),
                 (false, _) => {}
+            }
+        }
+        if let Some(Path { root, .. }) = Path::of(key).filter(Path::is_in_catalogue) {
+            let count = self.catalogues.remove(root).unwrap_or(0);
+            if let count @ 1.. = count.saturating_add_signed(if there { 1 } else { -1 }) {
+                self.catalogues.insert(root.into(), count);
             }
         }
         let Some(lease) = entry.lease() else { return };

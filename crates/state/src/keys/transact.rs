@@ -44,6 +44,7 @@ pub(super) fn transact(tx: &mut Tx<'_>, transaction: &Transaction) -> Handled {
     let run = |tx: &mut Tx<'_>| Run { tx, transaction, taken, past, at }.part(0);
     quota::check(tx, written, |copy| drop(run(copy)))?;
     let answer = KeysAnswer::Transaction(run(tx));
+    super::loss::note(tx);
     if tx.is_empty() {
         return Ok(Verdict::NoChange(Facts::Keys(Arc::new(answer))));
     }

@@ -50,6 +50,10 @@ pub const RETURNS: u32 = 8;
 pub const REPORTS: u32 = 8;
 /// From here on replicas can be kept in different zones.
 pub const ZONES: u32 = 8;
+/// From here on a follower can ask its leader about the continuous backup.
+pub const BACKUP_STATUS: u32 = 8;
+/// From here on changes of keys can be undone, and Milvus' catalogue is watched for losses.
+pub const UNDO: u32 = 8;
 /// From here on witness and digest are computed with XXH3.
 pub(crate) const XXH3: u32 = 7;
 /// From here on an item that failed remembers every node that it failed on.

@@ -83,6 +83,8 @@ const fn of_keys(command: &KeysCommand) -> Need {
         | KeysCommand::ExpireLeases { .. }
         | KeysCommand::Hold { .. }
         | KeysCommand::GiveUp { .. } => ("the key space", level::KEYS),
+        KeysCommand::Undo { .. } => ("an undo", level::UNDO),
+        KeysCommand::AcceptLoss { .. } => ("accepting a loss", level::UNDO),
         KeysCommand::SetAlarm { .. } => ("an alarm", level::WHOLE_ETCD),
         KeysCommand::Import(_) => ("an import", level::WHOLE_ETCD),
         KeysCommand::MilvusObserved { .. } => ("observations of Milvus", level::WHOLE_ETCD),

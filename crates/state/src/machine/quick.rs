@@ -16,7 +16,9 @@ impl State {
     #[must_use]
     pub fn is_quick(&self, now: Timestamp, batch: &[Request]) -> bool {
         let mut work = Work { keys: self.keys(), changes: 0, bytes: 0 };
-        if !batch.iter().all(|request| work.request(request)) {
+        // Any write may have to discard an abandoned undo.
+        if self.keys().staged_undo().is_some() || !batch.iter().all(|request| work.request(request))
+        {
             return false;
         }
         work.changes == 0
@@ -50,6 +52,8 @@ impl Work<'_> {
                 | KeysCommand::SetAlarm { .. }
                 | KeysCommand::Import(_)
                 | KeysCommand::AllowNewMilvus { .. }
+                | KeysCommand::Undo { .. }
+                | KeysCommand::AcceptLoss { .. }
                 | KeysCommand::MilvusObserved { .. },
             )
             | Command::LeaderStart { .. }

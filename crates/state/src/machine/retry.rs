@@ -6,6 +6,8 @@ use crate::command::{Command, Request, Retry};
 use crate::epoch::Revision;
 use crate::event::Event;
 use crate::ids::RequestId;
+use crate::keys::command::KeysCommand;
+use crate::keys::undo::UndoStep;
 use crate::limits;
 use crate::outcome::{Rejection, limit};
 use crate::state::State;
@@ -18,6 +20,9 @@ pub(crate) fn applies(request: &Request) -> Option<Retry> {
         | Command::MarkDropped { claim: None, .. }
         | Command::DeregisterCleaner { .. }
         | Command::Access(_)
+        | Command::Keys(
+            KeysCommand::Undo { step: UndoStep::Commit(_), .. } | KeysCommand::AcceptLoss { .. },
+        )
         | Command::SetPolicy { .. } => request.retry,
         Command::Query(ref command) if command.must_be_once() => request.retry,
         Command::Balance(ref command) if command.must_be_once() => request.retry,

@@ -50,6 +50,10 @@ pub const USERS: u16 = 36;
 pub const LEAN_CHANGES: u16 = 37;
 /// The diary of Milvus.
 pub const NOTES: u16 = 38;
+/// The changes of an undo that is under way, by key.
+pub const STAGED_KEYS: u16 = 45;
+/// The keys that living collections of Milvus have lost.
+pub const LOST_KEYS: u16 = 46;
 /// Sections with this bit may be skipped by a program that does not know them.
 pub const OPTIONAL: u16 = 0x8000;
 
@@ -184,7 +188,7 @@ impl Restore {
         if kind & OPTIONAL != 0 {
             return Ok(());
         }
-        if !(HEAD..=TRENDS).contains(&kind) {
+        if !(HEAD..=LOST_KEYS).contains(&kind) {
             return Err(not_a_state(format!("section kind {kind} is not known")));
         }
         if let Some(last) = self.last_kind

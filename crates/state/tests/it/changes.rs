@@ -62,7 +62,7 @@ fn all(before: &State, after: &State) -> Vec<String> {
         troubles leaving views capacities exhausted switches pins pauses plans usages counters
         metadata published staged reservations item_loads trends;);
     compare!(out, KeysRecords, &before.keys, &after.keys;
-        entries changes leases counters notes; lean_changes);
+        entries changes leases counters notes staged lost; lean_changes);
     out
 }
 

@@ -43,6 +43,10 @@ pub(crate) fn is_asked(record: &EventRecord) -> bool {
         Event::Keys(
             KeysEvent::AlarmChanged { .. }
             | KeysEvent::KeySpaceEmptied
+            | KeysEvent::KeysReverted { .. }
+            | KeysEvent::MilvusKeysLost { .. }
+            | KeysEvent::MilvusLossAccepted { .. }
+            | KeysEvent::MilvusCollectionDropped { .. }
             | KeysEvent::ImportOpened { .. }
             | KeysEvent::MilvusAllowed { .. },
         ) => true,

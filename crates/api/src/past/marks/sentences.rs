@@ -38,6 +38,15 @@ impl Names<'_> {
             Event::Keys(KeysEvent::MilvusNoted(note)) => {
                 ("milvus", rank_of(&note.what)?, notes::text(&note.what))
             }
+            Event::Keys(KeysEvent::MilvusKeysLost { count, loss, .. }) => {
+                let (name, keys) = (&loss.collection, counted(*count, "key"));
+                ("keys", Rank::Error, format!("Milvus collection {name} lost {keys} to a delete"))
+            }
+            Event::Keys(KeysEvent::MilvusCollectionDropped { root, name }) => {
+                let advice = "if by mistake, stop Milvus now and copy its files";
+                let text = format!("Milvus {root}: collection {name} was dropped ({advice})");
+                ("keys", Rank::Warning, text)
+            }
             Event::Query(event) => return self.of_serving(event),
             Event::LeaderStarted { member, .. } => {
                 ("leader", Rank::Warning, format!("member {} became the leader", member.0))
@@ -87,6 +96,12 @@ impl Names<'_> {
             }
             Event::Keys(KeysEvent::KeysDeleted { count: count @ 2.., keys, .. }) => {
                 format!("{count} keys were deleted, among them {}", keys.first()?)
+            }
+            Event::Keys(KeysEvent::KeysReverted { done, .. }) => {
+                format!("an undo of {} changed {}", done.subject, counted(done.count, "key"))
+            }
+            Event::Keys(KeysEvent::MilvusLossAccepted { .. }) => {
+                String::from("the loss of Milvus' keys was accepted")
             }
             Event::NodeFroze { name } => format!("node {name} was frozen"),
             Event::NodeThawed { name } => format!("node {name} was thawed"),

@@ -9,6 +9,7 @@ use crate::keys::command::{
 };
 use crate::keys::import::{Import, Phase, Step};
 use crate::keys::record::ChangeId;
+use crate::keys::undo::UndoStep;
 use crate::keys::{Alarm, AlarmKind, KeysEvent, LeaseEnd};
 
 /// What a line names at most of a list.
@@ -164,6 +165,14 @@ impl fmt::Display for KeysCommand {
             Self::SetAlarm { alarm, is_raised } => {
                 write!(f, "SetAlarm {alarm} {}", raised(*is_raised))
             }
+            Self::Undo { step: UndoStep::Stage(changes), .. } => {
+                write!(f, "Undo stage {} keys", changes.len())
+            }
+            Self::Undo { step: UndoStep::Commit(commit), .. } => {
+                write!(f, "Undo {}", commit.subject)
+            }
+            Self::Undo { step: UndoStep::Abort, .. } => f.write_str("Undo abort"),
+            Self::AcceptLoss { prefix } => write!(f, "AcceptLoss {prefix}*"),
             Self::Import(command) => write!(f, "Import {}", command.step),
             Self::MilvusObserved { observation, .. } => write!(f, "MilvusObserved {observation}"),
             Self::AllowNewMilvus { another: false } => f.write_str("AllowNewMilvus"),
@@ -226,6 +235,12 @@ impl fmt::Display for KeysEvent {
             Self::ImportOpened { is_stale: true, .. } => f.write_str("as after a restore"),
             Self::MilvusAllowed { is_open: true } => f.write_str("to begin"),
             Self::MilvusAllowed { is_open: false } => f.write_str("afterwards"),
+            Self::UndoStaged { bytes, .. } => write!(f, "{bytes} bytes so far"),
+            Self::UndoDiscarded => f.write_str("unwritten"),
+            Self::KeysReverted { at, done } => write!(f, "{at} {}: {}", done.count, done.subject),
+            Self::MilvusKeysLost { count, loss, .. } => write!(f, "{count} of {}", loss.collection),
+            Self::MilvusLossAccepted { prefix } => write!(f, "{prefix}*"),
+            Self::MilvusCollectionDropped { root, name } => write!(f, "{name} of {root}"),
             Self::MilvusNoted(note) => note.what.fmt(f),
             Self::LeaseConnectionChanged { lease, disconnected_at } => {
                 write!(

@@ -80,8 +80,8 @@ impl State {
     }
 
     pub(super) fn keys_writer(&mut self) -> keys::Writer<'_> {
-        let retention = keys::Retention::of(self);
-        keys::Writer { keys: &mut self.keys, sum: &mut self.sum, retention }
+        let (retention, level) = (keys::Retention::of(self), self.level());
+        keys::Writer { keys: &mut self.keys, sum: &mut self.sum, retention, level }
     }
 
     fn evolve_query(&mut self, change: impl FnOnce(&mut Writer<'_>)) {

@@ -80,3 +80,17 @@ fn a_backup_of_a_frozen_group_is_restored_unfrozen() {
     accept(&mut state, 0, Command::Keys(KeysCommand::SetAlarm { alarm, is_raised: true }));
     assert_eq!(restored(&state).keys().alarms().count(), 0);
 }
+
+#[test]
+fn a_catalogue_without_sessions_is_paused_by_every_restore_and_by_imports_from_level_8() {
+    let mut old = group();
+    put(&mut old, "a/meta/root-coord/database/collection-info/1/7", "x");
+    assert_eq!(restored(&old).keys().paused_cleanups().len(), 1);
+    for (level, paused) in [(level::WHOLE_ETCD, 0), (level::UNDO, 1)] {
+        let mut imported = State::new(0);
+        accept(&mut imported, 0, Command::SetLevel { level });
+        steps(&old).into_iter().for_each(|step| take(&mut imported, step));
+        take(&mut imported, Step::Open { is_stale: true });
+        assert_eq!(imported.keys().paused_cleanups().len(), paused);
+    }
+}

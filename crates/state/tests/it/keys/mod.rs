@@ -9,3 +9,5 @@ mod milvus;
 mod model;
 pub(super) mod parse;
 pub(super) mod show;
+mod undo;
+mod woodpecker;

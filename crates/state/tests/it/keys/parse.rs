@@ -3,12 +3,14 @@
 use crate::parse::{Defaults, Words};
 use crate::query::parse::each;
 use state::epoch::{Revision, Timestamp};
+use state::ids::Text;
 use state::keys::command::{
     Compare, KeyRange, KeysCommand, Operand, Operation, Part, Put, PutLease, RangeQuery, Relation,
     Transaction,
 };
 use state::keys::import::{Copied, ImportCommand, Step};
 use state::keys::record::{ChangeId, Entry, KeyRevision, LeaseId, LeaseRef, Owner};
+use state::keys::undo::{Commit, Reversal, UndoStep};
 use state::keys::{Alarm, AlarmKind, Observation};
 use state::octets::Octets;
 
@@ -26,6 +28,11 @@ use state::octets::Octets;
 /// - `SetAlarm [corrupt] MEMBER [cleared]`
 /// - `Import NUMBER begin`, `copy KEY REVISION`, `listed`, `seal`, `open` or `abort`;
 ///   `AllowNewMilvus [another]`; `Disconnected LEASE`, `Dead LEASE`
+/// - `Undo RUN stage KEY VALUE [over REVISION]; ...`, where the value `-` deletes; `Undo RUN commit
+///   COUNT [overwrite]`, `Undo RUN abort`; `AcceptLoss PREFIX`
+///
+/// `@living` and `@dropping` are values of a Milvus collection, `@flushed` and `@dropped` of a
+/// segment.
 pub(crate) fn command(
     kind: &str,
     words: &mut Words<'_>,
@@ -77,9 +84,28 @@ pub(crate) fn command(
             leader_term,
             observation: Observation::Dead(lease(words)),
         },
+        "Undo" => KeysCommand::Undo { run: words.number(""), step: undo_step(words) },
+        "AcceptLoss" => KeysCommand::AcceptLoss { prefix: octets(words) },
         "GiveUp" => KeysCommand::GiveUp { key: octets(words) },
         _ => return None,
     })
+}
+
+fn undo_step(words: &mut Words<'_>) -> UndoStep {
+    match words.next() {
+        "stage" => UndoStep::Stage(each(words, |words| {
+            let (key, value) = (octets(words), Some(octets(words)).filter(|it| !it.is_empty()));
+            let replaces = words.skip("over").then(|| KeyRevision(signed(words)));
+            (key, Reversal { value, replaces })
+        })),
+        "commit" => UndoStep::Commit(Commit {
+            count: words.number(""),
+            overwrites: words.skip("overwrite"),
+            subject: Text::cut("a slip"),
+            reason: Text::default(),
+        }),
+        _ => UndoStep::Abort,
+    }
 }
 
 fn import_step(words: &mut Words<'_>) -> Step {
@@ -117,8 +143,15 @@ fn lease(words: &mut Words<'_>) -> LeaseRef {
 
 /// The word; `-` is nothing.
 fn octets(words: &mut Words<'_>) -> Octets {
-    let word = words.next();
-    Octets::from(if word == "-" { b"".as_slice() } else { word.as_bytes() })
+    let text = match words.next() {
+        "-" => "",
+        "@living" => "\x12\x07\x0a\x05books",
+        "@dropping" => "\x12\x07\x0a\x05books\x68\x02",
+        "@flushed" => "\x28\x09\x30\x04",
+        "@dropped" => "\x28\x09\x30\x06",
+        word => word,
+    };
+    Octets::from(text.as_bytes())
 }
 
 /// `[if KEY version N and ...] then OPERATION and ... [else OPERATION and ...]`

@@ -1,0 +1,79 @@
+//! Words for the keys that living collections have lost: for `health`, and for a refused Milvus.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use state::keys::Keys;
+use state::keys::catalogue::Path;
+use state::keys::loss::Loss;
+use state::octets::Octets;
+
+const NAMED_MAX: usize = 5;
+
+/// What one Milvus has lost.
+struct Lost<'a> {
+    first: &'a Loss,
+    keys: usize,
+    collections: BTreeSet<&'a Octets>,
+    has_later: bool,
+    has_catalogue: bool,
+}
+
+/// Text and remedy for each Milvus that has lost keys with this prefix.
+pub(super) async fn findings(keys: &Keys, prefix: &[u8]) -> Vec<(String, String)> {
+    if keys.lost(prefix).next().is_none() {
+        return Vec::new();
+    }
+    let (keys, prefix) = (keys.clone(), prefix.to_vec());
+    net::host::spawn_blocking(move || summed_up(&keys, &prefix)).await.unwrap_or_default()
+}
+
+fn summed_up(keys: &Keys, prefix: &[u8]) -> Vec<(String, String)> {
+    let mut roots = BTreeMap::new();
+    for (path, loss) in keys.lost(prefix).filter_map(|(key, loss)| Some((Path::of(key)?, loss))) {
+        let lost = roots.entry(path.root).or_insert_with(|| Lost {
+            first: loss,
+            keys: 0,
+            collections: BTreeSet::new(),
+            has_later: false,
+            has_catalogue: false,
+        });
+        lost.keys += 1;
+        lost.collections.insert(&loss.collection);
+        lost.has_later |= loss.revision != lost.first.revision;
+        lost.has_catalogue |= path.is_in_catalogue();
+        lost.first = std::cmp::min_by_key(lost.first, loss, |it| it.revision);
+    }
+    roots.into_iter().map(|(root, lost)| lost.words(root)).collect()
+}
+
+impl Lost<'_> {
+    fn words(&self, root: &[u8]) -> (String, String) {
+        let (name, keys, revision) = (Octets::from(root), self.keys, self.first.revision.0);
+        let mut names =
+            Vec::from_iter(self.collections.iter().take(NAMED_MAX).map(ToString::to_string));
+        if let more @ 1.. = self.collections.len() - names.len() {
+            names.push(format!("and {more} more"));
+        }
+        let text = format!(
+            "Milvus {name}: collections that were not dropped ({}) lost {keys} of their keys to a \
+             delete at revision {revision}{}, and lack those rows from Milvus' next start",
+            names.join(", "),
+            if self.has_later { " and later ones" } else { "" },
+        );
+        // A client chose the root, and this is pasted into a shell.
+        let is_plain =
+            name.to_string().chars().all(|it| it.is_alphanumeric() || "/-_.".contains(it));
+        let (scope, then) = match self.has_later {
+            true if is_plain && !self.has_catalogue => {
+                (format!("--prefix={name}/datacoord-meta/ --to {}", revision.saturating_sub(1)), "")
+            }
+            true => (revision.to_string(), ", then `quorate health` names the next one"),
+            false => (revision.to_string(), ""),
+        };
+        let remedy = format!(
+            "run `quorate undo {scope} --yes` (a dry run without --yes){then}; if the delete was \
+             meant, run `quorate milvus accept-loss`"
+        );
+        (text, remedy)
+    }
+}

@@ -1,0 +1,12 @@
+//! Plans an undo outside the group, for `quorate undo --backup`.
+
+use milvus_keys::undo::Plan;
+use proto::v1::UndoScope;
+
+use crate::restore::Backup;
+
+/// See [`Plan::new`].
+#[must_use]
+pub fn plan(scope: &UndoScope, then: &Backup, after: &Backup, present: &Backup) -> Plan {
+    Plan::new(scope, then.state().keys(), after.state().keys(), present.state())
+}

@@ -1,0 +1,82 @@
+//! Undo and lost keys: random histories and golden bytes. The rules are in the scripts.
+
+use std::collections::BTreeSet;
+
+use super::import::is_sound;
+use crate::build::{accept, apply, request, text};
+use crate::dice::Dice;
+use crate::golden::golden;
+use state::command::Command;
+use state::keys::Keys;
+use state::keys::command::{KeyRange, KeysCommand, Operation, Put, Transaction};
+use state::keys::record::KeyRevision;
+use state::keys::undo::{Commit, Reversal, UndoStep};
+use state::octets::Octets;
+use state::outcome::Outcome;
+use state::{State, codec, level};
+
+const RECORDS: [(&str, &str); 7] = [
+    ("m/meta/root-coord/collection/7", "\x12\x03\x0a\x01a"),
+    ("m/meta/root-coord/collection/7", "\x12\x03\x0a\x01a\x68\x02"),
+    ("m/meta/datacoord-meta/s/7/1/2", "\x28\x09\x30\x04"),
+    ("m/meta/datacoord-meta/s/7/1/2", "\x28\x09\x30\x06"),
+    ("m/meta/datacoord-meta/binlog/7/1/2/0", "files"),
+    ("m/meta/session/id", "1"),
+    ("m/config/dataCoord.enableGarbageCollection", "true"),
+];
+
+fn command(dice: &mut Dice, keys: &Keys) -> Command {
+    let (key, value) = RECORDS[usize::try_from(dice.below(7)).unwrap()];
+    let (key, value) = (Octets::from(key.as_bytes()), Some(value.as_bytes().into()));
+    let only = |operation| KeysCommand::Transact(Transaction::only(operation));
+    let (run, overwrites) = (dice.below(5) / 4, dice.below(2) == 0);
+    let undo = |step| KeysCommand::Undo { run, step };
+    Command::Keys(match dice.below(16) {
+        0 => only(Operation::Delete { keys: KeyRange::one(&key) }),
+        1 => only(Operation::Delete { keys: KeyRange { key, end: b"m/meta/s"[..].into() } }),
+        2..=4 => {
+            let replaces = keys.get(&key).map(|entry| entry.modified);
+            let value = value.filter(|_| dice.below(4) > 0);
+            undo(UndoStep::Stage(vec![(key, Reversal { value, replaces })]))
+        }
+        5..=7 => {
+            let (count, subject, reason) = (1 + dice.below(2), text("a slip"), text("why"));
+            undo(UndoStep::Commit(Commit { count, overwrites, subject, reason }))
+        }
+        8 => undo(UndoStep::Abort),
+        9 => KeysCommand::AcceptLoss { prefix: key },
+        10 => KeysCommand::Compact {
+            revision: KeyRevision(keys.revision().0 - i64::from(overwrites)),
+        },
+        _ => only(Operation::Put(Put { key, value, ..Put::default() })),
+    })
+}
+
+#[test]
+fn random_slips_and_undos_keep_the_state_sound_and_its_bytes() {
+    let (mut state, mut dice) = (State::new(0), Dice::new(1));
+    let (mut kinds, mut bytes) = (BTreeSet::new(), Vec::new());
+    accept(&mut state, 0, Command::SetLevel { level: level::UNDO });
+    let mut earlier = state.keys().clone();
+    for minute in 0..2_000 {
+        let (before, command) = (state.keys().clone(), command(&mut dice, state.keys()));
+        let outcome = apply(&mut state, minute * 60_000, command.clone());
+        let Outcome::Accepted(receipt) = outcome else { continue };
+        is_sound(&state);
+        let keys = state.keys();
+        assert_eq!(receipt.key_changes.len(), keys.changes_after(before.revision()).count());
+        match keys.rewound(earlier.revision()) {
+            Some(found) => assert!(found.with_prefix(b"").eq(earlier.with_prefix(b""))),
+            None => assert!(keys.kept_from() > earlier.revision()),
+        }
+        earlier = before;
+        if receipt.record.events.iter().filter(|it| kinds.insert(it.kind())).count() > 0 {
+            bytes.push(codec::encode_batch(&[request(command)]));
+            bytes.push(format!("{} {}", state.witness(), state.digest()).into_bytes());
+        }
+    }
+    for kind in ["KeysReverted", "UndoDiscarded", "MilvusLossAccepted", "MilvusCollectionDropped"] {
+        assert!(kinds.contains(kind), "{kind}");
+    }
+    assert_eq!(golden("undo-level-8", &bytes), bytes);
+}

@@ -1,0 +1,165 @@
+//! Undo, and the guards of a Milvus that is played through the etcd port. A real one is in
+//! `tests/milvus/lab/moving/slips.py`.
+
+use pb::compare::{CompareTarget, TargetUnion};
+use proto::etcdserverpb::lease_client::LeaseClient;
+use tests::members::others;
+
+use super::*;
+
+const ID: &str = "m/meta/session/id";
+const BOOKS: &str = "m/meta/root-coord/database/collection-info/1/7";
+const SEGMENTS: &str = "m/meta/datacoord-meta/s/7/1/";
+const LIVING: &str = "\x12\x07\x0a\x05books";
+const FLUSHED: &str = "\x28\x09\x30\x04";
+const DROPPED: &str = "\x28\x09\x30\x06";
+
+/// A group, and the member that etcd's calls go to.
+struct Play(Group, u8);
+
+fn under(prefix: &str) -> pb::RangeRequest {
+    let (key, range_end) = (prefix.to_owned().into(), format!("{prefix}~").into());
+    pb::RangeRequest { key, range_end, ..all() }
+}
+
+impl Play {
+    /// The collection `books` has the segments 1 and 2.
+    fn new(group: Group, member: u8) -> Self {
+        let mut play = Self(group, member);
+        play.0.must("milvus new");
+        play.put(ID, "1", 0);
+        play.put(BOOKS, LIVING, 0);
+        (1..=2).for_each(|id| play.put(&format!("{SEGMENTS}{id}"), FLUSHED, 0));
+        play
+    }
+
+    fn txn(&mut self, asked: pb::TxnRequest) -> Result<(), String> {
+        let mut kv = kv(&connect(&mut self.0, self.1));
+        self.0.runtime.block_on(kv.txn(asked)).map(drop).map_err(|it| it.message().into())
+    }
+
+    fn put(&mut self, key: &str, value: &str, lease: i64) {
+        let asked = pb::PutRequest { value: value.to_owned().into(), lease, ..put(key, 0) };
+        self.txn(txn([Op::RequestPut(asked)])).unwrap();
+    }
+
+    /// Its revision in the group.
+    fn delete(&mut self, prefix: &str) -> u64 {
+        let pb::RangeRequest { key, range_end, .. } = under(prefix);
+        let asked = pb::DeleteRangeRequest { key, range_end, prev_kv: false };
+        self.txn(txn([Op::RequestDeleteRange(asked)])).unwrap();
+        self.0.status(self.1).unwrap().header.unwrap().revision
+    }
+
+    fn read(&mut self, prefix: &str) -> pb::RangeResponse {
+        let mut kv = kv(&connect(&mut self.0, self.1));
+        self.0.runtime.block_on(kv.range(under(prefix))).unwrap().into_inner()
+    }
+
+    /// Takes a server id, as every process of Milvus does first.
+    fn start(&mut self) -> Result<(), String> {
+        let compare = vec![pb::Compare {
+            key: ID.into(),
+            target: CompareTarget::Value.into(),
+            target_union: Some(TargetUnion::Value("1".into())),
+            ..Default::default()
+        }];
+        self.txn(pb::TxnRequest { compare, ..txn([Op::RequestPut(put(ID, 1))]) })
+    }
+
+    /// The undo that `health` prints.
+    fn remedy(&self) -> Option<String> {
+        let health = self.0.must("health");
+        let mut findings = health["findings"].as_array().unwrap().iter();
+        let remedy = findings.find(|it| it["reason"] == "milvus_segments_lost")?["remedy"].as_str();
+        Some(remedy.unwrap().split('`').nth(1).unwrap().replace("quorate ", ""))
+    }
+
+    #[track_caller]
+    fn prints(&self, line: &str, text: &str) {
+        let printed = String::from_utf8(self.0.run(line).stdout).unwrap();
+        assert!(printed.contains(text), "{printed}");
+    }
+}
+
+#[test]
+fn lost_segments_hold_milvus_across_restarts_until_the_printed_undo_and_a_read_of_the_pause() {
+    let mut group = Group::found(None, |it| it.flags.push("--milvus-require-consent=true".into()));
+    let [follower, other] = others(group.agreed().0);
+    let mut play = Play::new(group, follower);
+    play.delete("m/meta/session/");
+    play.put(ID, "1", 0);
+    play.start().unwrap();
+    play.delete(SEGMENTS);
+    let revision = play.read("m").header.unwrap().revision;
+    let mut keys = kv(&connect(&mut play.0, follower));
+    let compacted = keys.compact(pb::CompactionRequest { revision, physical: true });
+    play.0.runtime.block_on(compacted).unwrap();
+    play.0.agreed();
+    play.prints("events --notable --actor etcd", "books lost 2 keys to a delete, from 127.");
+    (1..=3).for_each(|member| play.0.member(member).kill());
+    play.0.start(&[1, 2, 3]);
+    play.0.agreed();
+
+    let undo = play.remedy().unwrap();
+    play.0.says("health --milvus", 6, &undo);
+    assert!(play.start().unwrap_err().contains(&undo));
+    play.0.says("milvus allow-cleanup", 4, "accept-loss");
+    assert_eq!(play.0.must(&undo.replace(" --yes", ""))["put_back"], 2);
+    assert_eq!(play.read(SEGMENTS).count, 0);
+    play.0.must(&format!("{undo} --reason typo"));
+    assert_eq!((play.read(SEGMENTS).count, play.remedy()), (2, None));
+    play.prints("events --audit", "typo");
+
+    assert!(play.start().unwrap_err().contains("has not read that setting"));
+    play.read("m/config");
+    play.1 = other;
+    play.start().unwrap();
+}
+
+#[test]
+fn an_undo_leaves_out_what_milvus_has_compacted_since_and_warns_of_a_drop() {
+    let mut play = Play::new(Group::alone(), 1);
+    let [first, second, third] = [1, 2, 3].map(|id| format!("{SEGMENTS}{id}"));
+    play.put(&third, FLUSHED, 0);
+    let before = play.delete(&first) - 1;
+    play.delete(SEGMENTS);
+    play.put(&second, DROPPED, 0);
+    play.delete(&second);
+    let done = play.0.must(&play.remedy().unwrap());
+    assert!(done["put_back"] == 2 && done["retired"] == 1, "{done}");
+    assert_eq!((play.read(&second).count, play.remedy()), (0, None));
+    let back = format!("undo --prefix m/ --to {before} --overwrite");
+    play.prints(&back, "compacted or removed segments of collection books");
+
+    play.delete(&third);
+    assert_eq!(play.0.must("milvus accept-loss")["accepted"], true);
+    play.put(BOOKS, &format!("{LIVING}\x68\x02"), 0);
+    play.delete(SEGMENTS);
+    assert_eq!(play.remedy(), None);
+    play.prints("events --notable", "collection books was dropped");
+    play.prints(&back, "later dropped collection books");
+}
+
+#[test]
+fn overwriting_needs_a_stopped_milvus_and_spares_sessions_ids_and_woodpecker() {
+    let mut play = Play::new(Group::alone(), 1);
+    let mut leases = LeaseClient::new(connect(&mut play.0, 1));
+    play.0.runtime.block_on(leases.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 5 })).unwrap();
+    let spared = [ID, "m/kv/gid/idTimestamp", "m/kv/gid/timestamp", "m/wp/logidgen", "m/wp/logs/a"];
+    spared.iter().chain(&["m/changed", "x"]).for_each(|key| play.put(key, "old", 0));
+    play.put("m/meta/session/proxy-1", "{}", 5);
+    let back = format!("undo --prefix m/ --to {} --yes", play.delete("x"));
+    spared.iter().chain(&["m/changed", "m/added", "x"]).for_each(|key| play.put(key, "new", 0));
+    assert_eq!(play.0.must(&back)["existing"], 2);
+    play.0.says(&format!("{back} --overwrite"), 4, "stop it");
+    play.delete("m/meta/session/proxy-1");
+    let done = play.0.must(&format!("{back} --overwrite"));
+    assert!(done["overwritten"] == 1 && done["deleted"] == 1 && done["protected"] == 6, "{done}");
+    assert!(spared.iter().chain(&["x"]).all(|key| play.read(key).kvs[0].value == "new"));
+    assert_eq!(play.read("m/changed").kvs[0].value, "old");
+    play.0.must(&format!("undo {} --overwrite --yes", done["revision"]));
+    assert_eq!(play.read("m/added").count, 1);
+    play.prints("health", "milvus_cleanup_off");
+    play.0.says("undo 1000000", 2, "present revision");
+}
