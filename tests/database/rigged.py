@@ -8,6 +8,7 @@ import os
 import random
 import signal
 import sys
+import threading
 import time
 from pathlib import Path
 from typing import Any
@@ -58,6 +59,7 @@ class RiggedEngine(Engine):
         super().__init__(store)
         self.segments: dict[int, quorate.Segment] = {}
         self.peak_bytes, self.cpu_microseconds = 0, 0.0
+        self.lock = threading.Lock()
 
     def load(self, segment: quorate.Segment) -> Loaded:
         misbehave("load")
@@ -81,6 +83,10 @@ class RiggedEngine(Engine):
             raise RuntimeError("the query is rigged")
         if k == rig().get("slow_k"):
             time.sleep(5)
+        with self.lock:
+            if k == rig().get("blocking_k"):
+                time.sleep(9)
+                note("unblocked", k)
         if self.segments[id(loaded)].segment_id in rig().get("hot", ()):
             until = time.thread_time() + 0.002
             while time.thread_time() < until:

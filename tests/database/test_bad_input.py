@@ -3,6 +3,8 @@
 import asyncio
 import dataclasses
 import signal
+import time
+from functools import partialmethod
 from pathlib import Path
 
 import numpy as np
@@ -11,7 +13,7 @@ import quorate
 
 from cluster import CONFIG, EVEN, SHORT_SESSIONS, Cluster, until
 from vectordb import vectors
-from vectordb.database import COLLECTION
+from vectordb.database import COLLECTION, Database
 from vectordb.messages import Query
 from vectordb.store import Array
 
@@ -85,6 +87,41 @@ async def test_slow_and_poisonous_queries_cost_no_node(tmp_path: Path) -> None:
             await asyncio.sleep(0.2)
         assert not (await cluster.judge.search()).error
         assert not cluster.events("released")
+
+
+async def test_one_query_that_blocks_the_engine_costs_no_node(tmp_path: Path) -> None:
+    async with Cluster(tmp_path).group() as cluster:
+        cluster.rig(blocking_k=1)
+        await cluster.serve(1)
+        cluster.background[0].cancel()
+        assert not (await cluster.judge.search()).error
+        with pytest.raises(quorate.QuorateError, match="a search hangs"):
+            await cluster.judge.database.search(cluster.judge.data[0], 1, timeout=20)
+        cluster.rig(blocking_k=None)
+        await until("the query ends", lambda: cluster.events("unblocked"))
+        assert not (await cluster.judge.search()).error
+        assert "gives up" not in (tmp_path / "a1.log").read_text()
+
+
+@EITHER_WAY
+@pytest.mark.parametrize("has_answered", [True, False])
+@pytest.mark.parametrize("patience", [1, 10])
+async def test_health_says_why_within_5_s(
+    tmp_path: Path, how: str, has_answered: bool, patience: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Database, "search", partialmethod(Database.search, timeout=patience))
+    async with Cluster(tmp_path).group() as cluster:
+        cluster.rig("a1", search=None if has_answered else how)
+        serving = cluster.beside(cluster.serve(1))
+        if has_answered:
+            await serving
+            await cluster.answers(2)
+            cluster.rig("a1", search=how)
+        why = "search is rigged" if how == "raises" else "a search hangs"
+        await until("health says why", lambda: cluster.health_says(why))
+        seconds = time.monotonic() - cluster.judge.failures()[0].ended
+        print(f"health said why {seconds:.1f} s after the first failure")
+        assert seconds < 5
 
 
 async def test_a_broken_segment_costs_no_other_collection(tmp_path: Path) -> None:

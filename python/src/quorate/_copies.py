@@ -24,7 +24,10 @@ class Copy:
         self.searches: set[asyncio.Future[Any]] = set()
         self.cost = 0.0
         self.good_query: bytes | None = None  # the last that it answered in time
+        self.good_seconds = 0.0
         self.failures, self.failing_since = 0, 0.0  # in a row
+        self.unanswered = 0  # searches that have come since its last result
+        self.abandoned_at: float | None = None  # when the first of their callers stopped waiting
         self.is_on_trial = False
 
     def pin(self, until: asyncio.Future[Any]) -> None:

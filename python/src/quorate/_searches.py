@@ -21,6 +21,8 @@ Step = tuple[Copy, Callable[[bytes], float]]
 # A copy is in doubt when all its searches have failed for so long. If it has never answered, so
 # many failures count as proof.
 FAILING_SECONDS, FAILURES_MAX = 1.0, 5
+# A trial ends so long after a caller first went without an answer: `health` must know within 5 s.
+TRIAL_SECONDS, TRIAL_SECONDS_MIN = 3.5, 0.5
 
 
 class Searches(Generic[S]):
@@ -125,6 +127,8 @@ class Searches(Generic[S]):
         if not steps:
             return
         used, turns = [*(it for it, _ in steps), *also_read], self._turns[steps[0][0].collection_id]
+        for copy, _ in steps:
+            copy.unanswered += 1
         waiting = asyncio.get_running_loop().create_future()
         for copy in used:
             copy.pin(waiting)
@@ -136,13 +140,19 @@ class Searches(Generic[S]):
         judging.add_done_callback(lambda _: turns.release())
         for copy in used:
             copy.pin(judging)
-        if error := await asyncio.shield(judging):
-            raise error
+        try:
+            if error := await asyncio.shield(judging):
+                raise error
+        except asyncio.CancelledError:
+            for copy, _ in steps:
+                if copy.unanswered:
+                    copy.abandoned_at = copy.abandoned_at or now()
+            raise
 
     async def _judge(
         self, steps: Sequence[Step], query: bytes, used: Sequence[Copy]
     ) -> QuorateError | None:
-        done, error = await self._in_thread(steps, query, used)
+        done, error = await self._in_thread(steps, query, used, self._timeout)
         if error is None or isinstance(error, InvalidQuery):
             return error
         copy = steps[done][0]
@@ -150,49 +160,56 @@ class Searches(Generic[S]):
             log.error("%s", error, exc_info=error.__cause__)
             copy.failing_since = now()
         copy.failures += 1
-        if now() - copy.failing_since >= FAILING_SECONDS and not copy.is_on_trial:
+        hangs = error.__cause__ is None
+        if (hangs or now() - copy.failing_since >= FAILING_SECONDS) and not copy.is_on_trial:
             copy.is_on_trial = True
-            trial = self._holdings.tasks.start(self._try_copy(steps[done], used, str(error)))
+            trial = self._holdings.tasks.start(self._try_copy(steps[done], used, str(error), hangs))
             for it in used:
                 it.pin(trial)
         return error
 
-    async def _try_copy(self, step: Step, used: Sequence[Copy], why: str) -> None:
+    async def _try_copy(self, step: Step, used: Sequence[Copy], why: str, hangs: bool) -> None:
         """If it still answers what it answered before, the queries were to blame."""
         copy = step[0]
-        if copy.good_query is None:
-            is_broken = copy.failures >= FAILURES_MAX
+        left = (copy.abandoned_at or now()) + TRIAL_SECONDS - now()
+        seconds = min(self._timeout, max(left, TRIAL_SECONDS_MIN, 4 * copy.good_seconds))
+        if copy.good_query is not None:
+            _, error = await self._in_thread([step], copy.good_query, used, seconds)
+            has_failed = error is not None
         else:
-            _, error = await self._in_thread([step], copy.good_query, used)
-            is_broken = error is not None and copy.failures > 0
+            await asyncio.sleep(seconds if hangs else 0)
+            has_failed = hangs or copy.failures >= FAILURES_MAX
         copy.is_on_trial = False
-        if is_broken:
+        # One slow query may block the trial, but does no harm while nobody else waits.
+        if has_failed and copy.failures and copy.unanswered > 1:
             self._holdings.give_up(copy, why)
 
     async def _in_thread(
-        self, steps: Sequence[Step], query: bytes, used: Sequence[Copy]
+        self, steps: Sequence[Step], query: bytes, used: Sequence[Copy], seconds: float
     ) -> tuple[int, QuorateError | None]:
-        """How many steps succeeded, and what stopped the next. Each has the whole timeout."""
+        """How many steps succeeded, and what stopped the next. Each has all the seconds."""
         done, is_late = 0, False
 
         def work() -> None:
             nonlocal done
             for copy, call in steps:
+                began = now()
                 cost = call(query)
                 copy.cost += cost if cost > 0 else 0.0  # unlike max(), this drops NaN
-                copy.failures = 0  # even if it is late: what is slow is not broken
+                # Even if it is late: what is slow is not broken.
+                copy.failures, copy.unanswered, copy.abandoned_at = 0, 0, None
                 if is_late:
                     return
-                copy.good_query, done = query, done + 1
+                copy.good_query, copy.good_seconds, done = query, now() - began, done + 1
 
         running, seen = self._holdings.threads.start(work), -1
         for copy in used:
             copy.pin(running)
         while not running.done() and (seen < done or done == len(steps)):
             seen = done
-            await ends_within(running, self._timeout)
+            await ends_within(running, seconds)
         if is_late := not running.done():
-            why = f"a search hangs: no result in {self._timeout:g} s"
+            why = f"a search hangs: no result in {seconds:g} s"
             return seen, QuorateError(why, "SEARCH_FAILED")
         cause = running.exception()
         if cause is None or isinstance(cause, InvalidQuery):
