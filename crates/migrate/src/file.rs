@@ -1,12 +1,15 @@
 //! `etcd import --file`. The file is read to its end before the group is changed.
 
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
 use client::proto::ImportPhase;
 use console::{Code, Failure, Output};
 use etcd_file::{Error, Key, Store};
+use milvus_keys::woodpecker::advice_on;
 use proto::mvccpb::KeyValue;
 use state::keys::import::STALE_GAP;
+use state::keys::woodpecker::{Lag, Logs};
 
 use crate::import::{DRY_RUN, NO_USERS};
 use crate::report::Report;
@@ -31,9 +34,13 @@ pub(crate) async fn import(
     target: &mut Target,
     output: &Output,
 ) -> Result<(), Failure> {
-    let mut survey = Survey::default();
+    let (mut survey, mut logs) = (Survey::default(), Logs::default());
     survey.revision = store.revision();
-    pairs(store).try_for_each(|pair| pair.map(|pair| survey.add(&pair)))?;
+    for pair in pairs(store) {
+        let pair = pair?;
+        survey.add(&pair);
+        logs.add(&pair.key, &pair.value);
+    }
     let (leases, group) = (store.leases().into_iter().collect(), target.describe().await?);
     let mut report = Report::new(path.display().to_string(), &survey, &leases, &group);
     let source = u64::try_from(survey.keys.sum >> 64).unwrap_or_default();
@@ -42,12 +49,17 @@ pub(crate) async fn import(
         return report
             .show("Already imported: nothing was changed, and later writes stay.", output);
     }
+    let lag = lag(&logs);
+    let reservations = reserve(store, &logs, lag, &mut survey)?;
     check_quota(&target.check(source).await?, survey.keys)?;
     if store.has_login() {
         output.note(NO_USERS);
     }
     if !survey.milvus.is_empty() {
         output.note(STOP_MILVUS);
+    }
+    for sentence in advice_on(&logs, lag) {
+        output.note(&sentence);
     }
     if is_dry_run {
         return report.show(DRY_RUN, output);
@@ -59,6 +71,9 @@ pub(crate) async fn import(
         copied.keys.count += 1;
         copied.tell("copied", survey.keys.without(copied.keys).count.cast_signed(), output);
     }
+    for pair in reservations {
+        target.push(0, pair).await?;
+    }
     target.through = survey.revision;
     target.listed().await?;
     if !target.has(survey.keys).await? {
@@ -68,6 +83,38 @@ pub(crate) async fn import(
     target.open(true).await?;
     (report.open, report.revision) = (true, survey.revision.saturating_add(STALE_GAP));
     report.show("Copied and compared. The group serves these keys.", output)
+}
+
+/// A snapshot of etcd does not say when it was taken, and copying changes the time of its file.
+fn lag(logs: &Logs) -> Lag {
+    let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+    let age_ms = u64::try_from(now_ms).unwrap_or(u64::MAX).saturating_sub(logs.newest_ms());
+    Lag { age_ms, generations: 1 }
+}
+
+/// What Woodpecker needs, counted as if the snapshot had it: so a group of any version takes it.
+fn reserve(
+    store: &Store,
+    logs: &Logs,
+    lag: Lag,
+    survey: &mut Survey,
+) -> Result<Vec<KeyValue>, Failure> {
+    let puts = logs.reservations(lag);
+    for pair in pairs(store).take_while(|_| !puts.is_empty()) {
+        let pair = pair?;
+        if puts.contains_key(&*pair.key) {
+            survey.remove(&pair);
+        }
+    }
+    let new = puts.into_iter().map(|(key, value)| KeyValue {
+        key: key.into(),
+        value: value.into(),
+        create_revision: store.revision(),
+        mod_revision: store.revision(),
+        version: 1,
+        lease: 0,
+    });
+    Ok(new.inspect(|pair| survey.add(pair)).collect())
 }
 
 fn pairs(store: &Store) -> impl Iterator<Item = Result<KeyValue, Failure>> {

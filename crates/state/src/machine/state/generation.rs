@@ -8,6 +8,7 @@ use super::{State, keep_former};
 use crate::channel::{Channel, Phase};
 use crate::epoch::{ChannelTerm, Op, Revision, Term, Timestamp};
 use crate::items::ShardView;
+use crate::keys::woodpecker::Lag;
 use crate::node::Node;
 
 /// Revisions of the key space, and terms of leaders, that are left out for each generation.
@@ -23,6 +24,7 @@ impl State {
             return None;
         }
         let revision = self.revision().in_generation(generation);
+        let lag = Lag { age_ms: now.0.saturating_sub(self.now().0), generations: steps };
         self.begin(revision);
         self.advance(now);
         let least = Term(u64::from(generation).saturating_mul(GAP.into()));
@@ -43,6 +45,7 @@ impl State {
         // At every level: the lost group may have been raised since. Versions without keys cannot
         // read such a state, so none of them ever applies the log of a restored group.
         let revisions = i64::from(steps).saturating_mul(GAP.into());
+        self.keys_writer().reserve_for_woodpecker(lag);
         self.keys_writer().restore(revisions);
         Some(self)
     }

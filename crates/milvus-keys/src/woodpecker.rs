@@ -1,0 +1,85 @@
+//! What a restore says about Woodpecker. What it does is in `state::keys::woodpecker`.
+
+use state::keys::Keys;
+use state::keys::woodpecker::{Lag, Log, Logs};
+
+use crate::words::{counted, span};
+
+/// How long Woodpecker keeps the files of a truncated segment, by default.
+const RETENTION_MS: u64 = 72 * 3_600_000;
+const LISTED_MAX: usize = 64;
+
+/// What a restore of these keys does, and what to do first; nothing without Woodpecker.
+#[must_use]
+pub fn advice(keys: &Keys, written_ms: u64, now_ms: u64) -> Vec<String> {
+    advice_on(&Logs::of(keys), Lag { age_ms: now_ms.saturating_sub(written_ms), generations: 1 })
+}
+
+/// The same for keys that are in no state yet.
+#[must_use]
+pub fn advice_on(logs: &Logs, lag: Lag) -> Vec<String> {
+    let (replicated, embedded): (Vec<&Log>, Vec<&Log>) =
+        logs.all().partition(|log| log.is_replicated);
+    let count = |logs: &[&Log]| counted(logs.len().try_into().unwrap_or(u64::MAX), "log");
+    let (reserved, mut advice) = (logs.reserved(lag), Vec::new());
+    if !replicated.is_empty() {
+        advice.push(format!(
+            "Woodpecker keeps {} on servers of its own, which a restore cannot protect: messages \
+             newer than these keys can be lost or overwritten. Copy the data of those servers and \
+             the folder `wp` before you start Milvus",
+            count(&replicated)
+        ));
+    }
+    if embedded.is_empty() {
+        return advice;
+    }
+    advice.push(format!(
+        "Woodpecker has {}. At least {reserved} segment numbers are reserved in each, so that it \
+         reads its newer messages instead of overwriting them. Copy its folder `wp` before you \
+         start Milvus. If that is on a local disk, and Milvus has run on another restore since \
+         these keys were saved, first remove the empty segments: see docs/woodpecker.md",
+        count(&embedded)
+    ));
+    if reserved < lag.segments() {
+        let first_free = |log: &&Log| format!("{}/{}", log.log_id, log.next_segment + reserved);
+        let folders = Vec::from_iter(embedded.iter().take(LISTED_MAX).map(first_free)).join(", ");
+        let more = if embedded.len() > LISTED_MAX { ", and so on" } else { "" };
+        advice.push(format!(
+            "Woodpecker may have written more segments than that since. Before you start Milvus, \
+             check that none of these folders, or a higher one in the same log, exists below `wp`: \
+             {folders}{more}. If one does, reserve more: see docs/woodpecker.md"
+        ));
+    }
+    if lag.age_ms >= RETENTION_MS {
+        advice.push(format!(
+            "after {} Woodpecker may have deleted segments that these keys name, and its readers \
+             would wait for them for ever. If Milvus has run that long since, use a newer backup, \
+             or first put back the folder `wp` from the time of this one",
+            span(RETENTION_MS)
+        ));
+    }
+    advice
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn said(segment: &[u8], hours: u64) -> Vec<String> {
+        let mut logs = Logs::default();
+        logs.add(b"woodpecker/logidgen", b"7");
+        logs.add(b"woodpecker/logs/a", &[8, 7]);
+        logs.add(b"woodpecker/logs/a/segments/4", segment);
+        advice_on(&logs, Lag { age_ms: hours * 3_600_000, generations: 1 })
+    }
+
+    #[test]
+    fn what_cannot_be_made_safe_is_said() {
+        assert!(advice(&Keys::default(), 0, u64::MAX).is_empty());
+        assert_eq!([0, 1, 71, 72].map(|hours| said(&[8, 4], hours).len()), [1, 2, 2, 3]);
+        assert!(said(&[8, 4], 3)[1].contains("`wp`: 7/133."));
+        let on_three_servers = said(&[8, 4, 74, 2, 16, 3], 0).concat();
+        assert!(on_three_servers.contains("cannot protect"));
+        assert!(!on_three_servers.contains("reserved"));
+    }
+}
