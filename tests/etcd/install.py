@@ -4,20 +4,17 @@ Some tests need more, which is installed only when they are named. Debian's etcd
 installed; another version is built when LAB_ETCD names it.
 """
 
-import fcntl
-import re
-import shutil
 import sys
 from pathlib import Path
 
-from lab.network import LEFT_OUT, LeftOut
-from lab.tools import NotInstalled, Part, conda_forge, debian, install, make, pip, run
+from lab.go import go_build, sources
+from lab.network import LeftOut
+from lab.tools import NotInstalled, Part, conda_forge, debian, install, make_alone, pip, run
 from reference import FOLDER, PACKAGED, VERSION
 
 MODULE = Path(__file__).absolute().parent / "versions" / VERSION
 CHECKER = Path(__file__).absolute().parent / "robustness/checker"
 GO_PACKAGES = {"etcd": "server", "etcdctl": "etcdctl", "etcdutl": "etcdutl"}
-GO = "go-nocgo=1.26"
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 POSTGRESQL = "postgresql==18.6"
 KUBERNETES = "kubernetes-server==1.34.3"
@@ -60,31 +57,6 @@ def old_etcd(folder: Path) -> None:
     etcd(folder, "bookworm", "3.4.23")
 
 
-def go_release(text: str) -> list[int]:
-    """As `go version` or a go.mod names it."""
-    found = re.search(r"\bgo ?(\d+(?:\.\d+)+)", text)
-    return [int(part) for part in found[1].split(".")] if found else []
-
-
-def go(target: Path, module: Path) -> str | Path:
-    """The machine's own if it is new enough, or else that of conda-forge."""
-    needed = go_release((module / "go.mod").read_text())
-    if shutil.which("go") and go_release(run("go", "version")) >= needed:
-        return "go"
-    try:
-        make(target / "go", lambda folder: conda_forge(folder, GO), GO)
-    except (LeftOut, NotInstalled) as error:
-        release = ".".join(map(str, needed))
-        raise LeftOut(f"no Go {release} or later to build {module}: {error}") from error
-    return target / "go/usr/bin/go"
-
-
-def go_build(folder: Path, module: Path, program: str, package: str) -> None:
-    compiler = ("env", "-u", "GOROOT", "CGO_ENABLED=0", "GOWORK=off", go(folder.parent, module))
-    flags = ("-mod=readonly", "-buildvcs=false", "-o", folder / "usr/bin" / program)
-    run(*compiler, "build", *flags, package, cwd=module)
-
-
 def built_etcd(folder: Path) -> None:
     print(f"building etcd {VERSION}, which takes minutes the first time", file=sys.stderr)
     for program, package in GO_PACKAGES.items():
@@ -97,19 +69,8 @@ def checker(folder: Path) -> None:
 
 
 def build(name: str, part: Part, module: Path) -> None:
-    """Unlike the other parts, it is made again only when its module changed. It has its own lock,
-    so that tests beside Debian's etcd do not wait for it."""
-    target = Path(sys.argv[1]).absolute()
-    files = [module / "go.mod", module / "go.sum", *sorted(module.glob("*.go"))]
-    with (target / "go.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        try:
-            make(target / name, part, "".join(file.read_text() for file in files))
-        except NotInstalled as error:
-            sys.exit(f"error: {error}")
-        except LeftOut as reason:
-            print(f"LEFT OUT: {reason}", file=sys.stderr)
-            sys.exit(LEFT_OUT)
+    """Unlike the other parts, it is made again only when its module changed."""
+    make_alone(Path(sys.argv[1]).absolute() / name, part, sources(module))
 
 
 def patroni(folder: Path) -> None:

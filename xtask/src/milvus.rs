@@ -18,7 +18,7 @@ pub(crate) const PROGRAM: &str = "LAB_QUORATE";
 pub(crate) const GATE: [&[&str]; 3] = [
     &["etcdctl", "users", "story --coordinator milvus", "story --separate --tls"],
     &["stories --seeds 1-2 --steps 50 --jobs 4 --no-shrink"],
-    &["migrate --rounds 1"],
+    &["migrate --rounds 1", "wipes --times 1 --calm"],
 ];
 /// These also need the etcd 3.5 that tests/etcd installs.
 const FROM_ETCD: [&str; 5] = ["migrate", "standalone", "stall", "kills", "collections"];

@@ -5,14 +5,15 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from lab import alive
+from lab import alive, backup
+from lab.backup import programs
 from lab.command import conclude, positive, seeds
 from lab.compare import PARTS
 from lab.living import CASES
 from lab.processes import Failed, Processes
 
 COORDINATORS = ["quorate", "milvus"]
-MOVING = ["migrate", "standalone", "cleanup"]
+MOVING = ["migrate", "standalone", "cleanup", "slips", "early", "mass-delete"]
 FAULTS = ["renewal", "node", "stop", "leader", "coordinators", "database", "all"]
 
 
@@ -65,6 +66,10 @@ def moving_commands(plain: Callable[[str, str], argparse.ArgumentParser]) -> Non
     flag = plain("standalone", "takes over etcd's directory, restores it, and grows").add_argument
     flag("--embedded", action="store_true", help="the directory of Milvus' embedded etcd")
     plain("cleanup", "starts Milvus on empty and on old metadata, and counts its files")
+    plain("slips", "deletes keys under a Milvus, and undoes that")
+    plain("mass-delete", "deletes 100,000 keys, and undoes that")
+    flag = plain("early", "starts Milvus before a restored Quorate").add_argument
+    flag("--leads", type=float, nargs="+", default=[0, 7, 15], metavar="SECONDS", help="how early")
 
 
 def arguments() -> argparse.Namespace:
@@ -127,6 +132,7 @@ def arguments() -> argparse.Namespace:
     collections_flags(plain("collections", "times many creations and a restart, beside etcd"))
     moving_commands(plain)
     alive.add_commands(plain)
+    backup.add_commands(plain)
     return parser.parse_args()
 
 
@@ -139,8 +145,10 @@ def run_many(
     from lab.compare import metadata
     from lab.compare.rounds import Rounds
     from lab.living import cases
-    from lab.moving import migrate
+    from lab.moving import mass_delete, migrate
     from lab.moving.cleanup import Cleanup
+    from lab.moving.early import Early
+    from lab.moving.slips import Slips
     from lab.moving.standalone import OneMachine
     from lab.stories.series import Series
 
@@ -152,6 +160,12 @@ def run_many(
         OneMachine(processes, data, found).run(options.embedded)
     elif options.command == "cleanup":
         Cleanup(processes, data, found).run()
+    elif options.command == "slips":
+        Slips(processes, data, found).run()
+    elif options.command == "early":
+        Early(processes, data, found).try_leads(options.leads)
+    elif options.command == "mass-delete":
+        mass_delete.run(processes, data, found)
     elif options.command == "collections":
         metadata.run(options, data, found)
     elif options.command == "kills":
@@ -234,6 +248,9 @@ def run(
 
 def main() -> None:
     options = arguments()
+    if options.command in backup.COMMANDS:
+        programs.install(options)
+        conclude(lambda _, data, found: backup.run(options, data, found), options.keep)
     several = ("stories", "living", "compare", "fences", "stall", "collections")
     many = options.command in (*several, *MOVING, *alive.COMMANDS)
     conclude(partial(run_many if many else run, options), options.keep)

@@ -2,7 +2,7 @@
 
 import sys
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 import grpc
 
@@ -39,6 +39,13 @@ class Client:
         self.keys: Any = services.KVStub(self.channel)
         self.leases: Any = services.LeaseStub(self.channel)
         self.watches: Any = services.WatchStub(self.channel)
+
+    @classmethod
+    def connected(cls, endpoints: str) -> Self:
+        """To members that were restarted: gRPC shares its failed connections among clients."""
+        client = cls(endpoints)
+        client.keys.Range(rpc.RangeRequest(key=b"any"), timeout=30, wait_for_ready=True)
+        return client
 
     def prefix(self, key: bytes) -> dict[bytes, bytes]:
         """All that begins so."""

@@ -5,7 +5,8 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from lab.network import LEFT_OUT, LeftOut, way_in
@@ -69,6 +70,24 @@ def make(folder: Path, part: Part, wanted: str) -> None:
     stamp.write_text(wanted)
 
 
+def make_alone(folder: Path, part: Part, wanted: str) -> None:
+    """For a slow part that few tests need: the others do not wait for its lock."""
+    with exit_on_failure(), (folder.parent / "slow.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        make(folder, part, wanted)
+
+
+@contextmanager
+def exit_on_failure() -> Iterator[None]:
+    try:
+        yield
+    except LeftOut as reason:
+        print(f"LEFT OUT: {reason}", file=sys.stderr)
+        sys.exit(LEFT_OUT)
+    except NotInstalled as error:
+        sys.exit(f"error: {error}")
+
+
 def install(script: Path, *parts: Part) -> None:
     """Fills the folder that the command line names, and prints its interpreter. It gets a Python
     environment with the requirements beside `script`, and a folder for each part. All are made
@@ -82,16 +101,11 @@ def install(script: Path, *parts: Part) -> None:
 
     os.umask(0o022)
     target = Path(sys.argv[1]).absolute()
-    try:
+    with exit_on_failure():
         way_in()
         target.mkdir(parents=True, exist_ok=True)
         with (target / "lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             for part in (python, *parts):
                 make(target / part.__name__, part, script.read_text() + requirements.read_text())
-    except LeftOut as reason:
-        print(f"LEFT OUT: {reason}", file=sys.stderr)
-        sys.exit(LEFT_OUT)
-    except NotInstalled as error:
-        sys.exit(f"error: {error}")
     print(target / "python/bin/python")

@@ -26,12 +26,19 @@ pub(super) enum Load {
 
 #[rustfmt::skip]
 const TABLE: &[(&str, Load, &str)] = &[
+    ("backup/seeds", Heavy, "BACKUP_SEEDS=200 test tests::seeds::whatever_goes_wrong"),
+    ("backup/times", Light, "BACKUP_TIMES=20 test continuous::restores_to_drawn"),
     // Each runs several groups side by side.
     ("database/seeds", Heavy, "database test_seeds.py -n 3"),
     ("database/outages", Heavy, "database test_outages.py -n 4"),
     ("database/balance", Heavy, "database test_balance.py -n 4"),
     ("database/bad-input", Heavy, "database test_bad_input.py -n 4"),
     ("database/package", Light, "database test_package.py"),
+
+    ("backup/wipes-of-one", Light, "milvus wipes"),
+    ("backup/wipes-of-three", Light, "milvus wipes --members 3 --bucket --seed 2"),
+    ("backup/bucket", Light, "milvus bucket"),
+    ("backup/woodpecker", Light, "milvus woodpecker --old @a194edb"),
 
     ("deploy/slow", Light, "deploy --all -m slow"),
 
@@ -55,6 +62,9 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("moving/embedded", Light, "milvus standalone --embedded"),
     ("moving/restore", Light, "milvus restore"),
     ("moving/cleanup", Light, "milvus cleanup"),
+    ("moving/slips", Light, "milvus slips"),
+    ("moving/early", Light, "milvus early"),
+    ("moving/mass-delete", Heavy, "milvus mass-delete"),
     ("moving/replay", Light, "LAB_ETCD=3.5.36 etcd replay --seeds 1-2"),
     ("moving/takeover", Light, "LAB_ETCD=3.5.36 etcd takeover --seeds 1-3"),
     // Its memory is compared with that for a tenth of the keys, which must fill its buffers.
@@ -161,8 +171,13 @@ mod tests {
     use crate::{etcd, milvus};
 
     /// Tools and benchmarks, which judge nothing.
-    const NO_TESTS: [&str; 4] =
-        ["milvus tell", "example surface", "example balancers", "example query_speed"];
+    const NO_TESTS: [&str; 5] = [
+        "milvus tell",
+        "example surface",
+        "example balancers",
+        "example query_speed",
+        "example backup_speed",
+    ];
 
     #[test]
     fn every_suite_is_run_by_the_gate_or_by_ci_full() {

@@ -1,0 +1,106 @@
+"""MinIO, and groups that lose all their disks."""
+
+import secrets
+import shutil
+import socket
+from pathlib import Path
+
+import urllib3
+from minio import Minio, MinioAdmin
+from minio.credentials import StaticProvider
+
+from lab.backup.programs import MINIO
+from lab.groups import Quorate
+from lab.moving.servers import Single, Typed
+from lab.processes import Process, Processes, wait_for
+
+PORT, BUCKET, ADMIN, USER = 9000, "backups", "admin", "quorate"
+RIGHTS = ("ListBucket", "GetObject", "PutObject", "DeleteObject", "AbortMultipartUpload")
+
+
+def listens(process: Process, port: int) -> bool:
+    process.check()
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+class Store:
+    """A MinIO with one bucket. `certs` is a folder of `quorate cert`, for HTTPS."""
+
+    def __init__(self, processes: Processes, data: Path, certs: Path | None = None) -> None:
+        self.processes, self.data = processes, data
+        self.scheme, self.address = "https" if certs else "http", f"127.0.0.1:{PORT}"
+        self.secret = secrets.token_hex(16)
+        self.variables = {"AWS_ACCESS_KEY_ID": USER, "AWS_SECRET_ACCESS_KEY": self.secret}
+        (data / "certs").mkdir(parents=True)
+        if certs:
+            shutil.copy(certs / "member.pem", data / "certs/public.crt")
+            shutil.copy(certs / "member.key", data / "certs/private.key")
+            self.variables["SSL_CERT_FILE"] = str(certs / "ca.pem")
+        self.http = urllib3.PoolManager(ca_certs=self.variables.get("SSL_CERT_FILE"), timeout=60)
+        access = {"endpoint": self.address, "secure": bool(certs), "http_client": self.http}
+        access["credentials"] = StaticProvider(ADMIN, self.secret)
+        self.client, self.admin = Minio(**access), MinioAdmin(**access)
+        self.start()
+        self.client.make_bucket(BUCKET)
+        self.admin.user_add(USER, self.secret)
+        self.allow(*RIGHTS)
+        self.admin.policy_set(USER, user=USER)
+
+    def start(self) -> None:
+        env = {"MINIO_ROOT_USER": ADMIN, "MINIO_ROOT_PASSWORD": self.secret, "HOME": str(self.data)}
+        env |= {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
+        flags = [f"--address={self.address}", f"--certs-dir={self.data}/certs"]
+        self.process = self.processes.start(
+            "minio", [MINIO, "server", *flags, self.data / "d"], env
+        )
+        wait_for("MinIO to listen", 60, lambda: listens(self.process, PORT))
+        probe = f"{self.scheme}://{self.address}/minio/health/cluster"
+        wait_for("MinIO to serve", 60, lambda: self.http.request("GET", probe).status == 200)
+
+    def allow(self, *rights: str) -> None:
+        rule = {"Effect": "Allow", "Action": [f"s3:{it}" for it in rights]}
+        rule["Resource"] = [f"arn:aws:s3:::{BUCKET}", f"arn:aws:s3:::{BUCKET}/*"]
+        self.admin.policy_add(USER, policy={"Version": "2012-10-17", "Statement": [rule]})
+
+    def location(self, prefix: str, port: int = PORT) -> str:
+        return f"s3://{BUCKET}/{prefix}?endpoint={self.scheme}://127.0.0.1:{port}&region=us-east-1"
+
+
+class Three(Quorate):
+    """Its members get the `variables` of commands too, and `settings`."""
+
+    def __init__(self, processes: Processes, data: Path) -> None:
+        super().__init__(processes, data, False)
+        self.settings = dict[str, str]()
+
+    def environment(self, member: int) -> dict[str, str]:
+        return super().environment(member) | self.variables | self.settings
+
+    def wipe(self) -> None:
+        """Leaves members that wait for a restore."""
+        self.stop()
+        shutil.rmtree(self.data)
+        for member in self.numbers:
+            self.start_empty(member)
+
+    def restoring(self, source: str | Path, *flags: str) -> Typed:
+        members = map(self.addresses, self.numbers)
+        return Typed(self, "snapshot", "restore", source, *members, *flags)
+
+
+class One(Single):
+    def wipe(self) -> None:
+        self.stop()
+        shutil.rmtree(self.volume)
+
+    def restoring(self, source: str | Path, *flags: str) -> Typed:
+        return Typed(self, *self.arguments, "--restore", source, *flags)
+
+
+def lose_and_restore(group: One | Three, source: str | Path, *flags: str) -> Typed:
+    group.wipe()
+    typed = group.restoring(source, *flags)
+    typed.succeeds()
+    group.start()
+    return typed

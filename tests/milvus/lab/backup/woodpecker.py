@@ -1,0 +1,247 @@
+"""The real Woodpecker over keys that are older than its files."""
+
+import json
+import os
+import re
+import shutil
+import time
+import urllib.error
+import urllib.request
+from collections import defaultdict
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+from lab.backup import Case
+from lab.backup.programs import WOODPECKER, Clock
+from lab.backup.servers import ADMIN, BUCKET, PORT, One, Store, Three, listens, lose_and_restore
+from lab.groups import ETCDCTL
+from lab.moving.servers import Typed, save, tool
+from lab.processes import Failed, Processes, require, wait_for
+
+LOG, OWN_PORT = "dml_0", 9100
+
+
+class Scene:
+    """Woodpecker is always ended by kill -9. `written` has what it has acknowledged, by log."""
+
+    def __init__(self, processes: Processes, data: Path, storage: str) -> None:
+        self.processes, self.data, self.backup = processes, data, data / "backup.snap"
+        self.group: One | Three = One(processes, data / "group")
+        self.store = Store(processes, data / "minio") if storage == "minio" else None
+        self.written = defaultdict[str, list[str]](list)
+        self.retention_seconds = 72 * 3600
+
+    def start(self) -> None:
+        # Milvus' settings, except that segments are short and are looked after every second.
+        sync = {"maxInterval": "200ms", "maxIntervalForLocalStorage": "10ms", "maxEntries": 10_000}
+        own = {
+            "client": {"segmentRollingPolicy": {"maxBlocks": 2}, "auditor": {"maxInterval": "1s"}},
+            "logstore": {
+                "segmentSyncPolicy": sync,
+                "retentionPolicy": {"ttl": self.retention_seconds},
+            },
+            "storage": {"type": "minio" if self.store else "local", "rootPath": str(self.data)},
+        }
+        minio = {"address": "127.0.0.1", "port": PORT, "bucketName": BUCKET, "rootPath": "wp"}
+        minio |= {"accessKeyID": ADMIN, "secretAccessKey": self.store.secret if self.store else ""}
+        minio |= {"requestTimeoutMs": 10_000}
+        etcd, file = {"endpoints": self.group.endpoints.split(",")}, self.data / "woodpecker.yaml"
+        settings = {"woodpecker": own, "minio": minio, "etcd": etcd, "log": {"level": "error"}}
+        file.write_text(json.dumps(settings))
+        command = [str(WOODPECKER), str(file), f"127.0.0.1:{OWN_PORT}"]
+        self.process = self.processes.start("woodpecker", command, cwd=self.data)
+        wait_for("Woodpecker", 60, lambda: listens(self.process, OWN_PORT))
+
+    def call(self, name: str, log: str = LOG, **fields: object) -> Any:  # noqa: ANN401
+        body = json.dumps({"log": log, **fields}).encode()
+        try:
+            with urllib.request.urlopen(f"http://127.0.0.1:{OWN_PORT}/{name}", body, 300) as answer:
+                return json.load(answer)
+        except urllib.error.HTTPError as error:
+            raise Failed(f"Woodpecker cannot {name}: {error.read(400).decode()}") from error
+        except OSError as error:
+            raise Failed(f"Woodpecker does not answer: {error}\n{self.process.tail()}") from error
+
+    def write(self, log: str = LOG) -> int:
+        """The segment that took the message."""
+        text = f"{log}-{len(self.written[log])}"
+        segment = int(self.call("write", log, text=text)["SegmentId"])
+        self.written[log].append(text)
+        return segment
+
+    def write_up_to(self, segment: int) -> None:
+        wait_for(f"segment {segment}", 120, lambda: self.write() >= segment)
+
+    def read(self, log: str = LOG, seconds: int = 120) -> list[str]:
+        return list(self.call("read", log, text=self.written[log][-1], seconds=seconds))
+
+    def goes_on(self, log: str = LOG) -> str:
+        """One more message, after which all are read, once and in order."""
+        segment, read = self.write(log), self.read(log)
+        require(read == self.written[log], f"of {len(self.written[log])} messages it reads {read}")
+        return f"all {len(read)} messages; the last in segment {segment}"
+
+    def begin(self) -> None:
+        """Saves the backup in the middle of segment 1."""
+        self.group.start()
+        self.start()
+        self.write_up_to(1)
+        self.group.order("snapshot", "save", str(self.backup))
+
+    def restore(self, *flags: str) -> Typed:
+        self.process.kill()
+        typed = lose_and_restore(self.group, self.backup, *flags)
+        self.start()
+        return typed
+
+    def objects(self, folder: str) -> list[str]:
+        if self.store:
+            listed = self.store.client.list_objects(BUCKET, f"wp/{folder}/", recursive=True)
+            return [it.object_name.rpartition("/")[2] for it in listed]
+        return [it.name for it in self.data.glob(f"wp/{folder}/*")]
+
+
+def behind(scene: Scene) -> object:
+    """By three segments, a truncation, a new log and, on MinIO, a compaction. Then once more."""
+    scene.begin()
+    scene.write_up_to(4)
+    if scene.store:
+        wait_for("a compaction", 60, lambda: "0.blk" not in scene.objects("1/3"))
+    scene.call("truncate", segment=3)
+    forgotten = scene.call("open", "newer")
+    Typed(scene.group, "snapshot", "restore", scene.backup, "--dry-run").succeeds("`wp`")
+    scene.restore().names("Woodpecker has 1 log")
+    first = scene.goes_on()
+    require(scene.call("open", "another") > forgotten, "two logs share a folder")
+    if not scene.store:
+        remove_empty_segments(scene)
+    scene.restore().names("remove the empty segments")
+    return {"restored": first, "the same backup again": scene.goes_on()}
+
+
+def remove_empty_segments(scene: Scene) -> None:
+    """As the manual says. Woodpecker cannot reopen an empty file that it has closed itself."""
+    scene.restore()
+    try:
+        scene.call("open")
+    except Failed as error:
+        require("invalid footer record" in str(error), str(error))
+    else:
+        raise Failed("Woodpecker needs no help after a second restore: correct the manual")
+    scene.process.kill()
+    empty, since = ["-name", "data.log", "-size", "78c"], f"@{scene.backup.stat().st_mtime}"
+    tool("find", scene.data / "wp", *empty, "-newermt", since, "-delete")
+
+
+def control(old: Path, scene: Scene) -> object:
+    with patch.dict(os.environ, LAB_QUORATE=str(old)):
+        scene.begin()
+        scene.write_up_to(4)
+        scene.restore()
+    try:
+        scene.goes_on()
+    except Failed as error:
+        require(re.search("already locked|messages it reads", str(error)), str(error))
+        return f"as expected: {error}"
+    raise Failed("the old program does no harm, so the other cases show nothing")
+
+
+def other_ways(scene: Scene) -> object:
+    """An import of a file, a restore of three members, and a recovery from one that lags."""
+    scene.group = group = Three(scene.processes, scene.data / "group")
+    scene.begin()
+    file = save(group.endpoint(1), scene.data / "etcd.db", ETCDCTL.parent)
+    scene.write_up_to(4)
+    scene.process.kill()
+    group.wipe()
+    group.found()
+    group.start()
+    Typed(group, "etcd", "import", "--file", file).succeeds("Woodpecker has 1 log")
+    scene.start()
+    found = {"imported": scene.goes_on()}
+
+    scene.backup = scene.data / "later.snap"
+    group.order("snapshot", "save", str(scene.backup))
+    scene.write_up_to(scene.write() + 3)
+    scene.restore().names("Woodpecker has 1 log")
+    found["restored"] = scene.goes_on()
+
+    group.caught_up(1)
+    scene.process.kill()
+    group.terminate(1)
+    group.caught_up(2)
+    scene.start()
+    scene.write_up_to(scene.write() + 2)
+    scene.process.kill()
+    group.stop()
+    Typed(group, "member", "recover", "--data-dir", group.data / "1", "--yes").succeeds("`wp`")
+    group.numbers = (1,)
+    group.start()
+    scene.start()
+    return found | {"recovered": scene.goes_on()}
+
+
+def far_behind(scene: Scene) -> object:
+    """The manual's way to reserve more."""
+    scene.begin()
+    scene.write_up_to(50)
+    scene.restore("--generation=2")
+    return scene.goes_on()
+
+
+def expired(scene: Scene) -> object:
+    """The limit that a restore warns of, and its remedy."""
+    scene.retention_seconds = 1
+    scene.begin()
+    shutil.copytree(scene.data / "wp/1/0", scene.data / "copy")
+    scene.write_up_to(4)
+    scene.call("truncate", segment=1)
+    wait_for("the end of segment 0", 60, lambda: "data.log" not in scene.objects("1/0"))
+    scene.restore()
+    require(not scene.read(seconds=3), "readers pass a deleted segment: the warning is wrong")
+    shutil.copytree(scene.data / "copy", scene.data / "wp/1/0", dirs_exist_ok=True)
+    return scene.goes_on()
+
+
+def aged(scene: Scene) -> object:
+    """The most that age reserves, in Milvus' 16 logs, which it opens together. On MinIO there
+    are four: with 16, the timers of its segments starve it on a busy machine."""
+    clock = Clock(scene.data / "clock")
+    logs = [f"dml_{it}" for it in range(4 if scene.store else 16)]
+    clock.shift(-24)
+    scene.group.variables = clock.variables
+    scene.group.start()
+    scene.group.variables = {}
+    scene.start()
+    for log in logs:
+        scene.write(log)
+    scene.group.order("snapshot", "save", str(scene.backup))
+    scene.write_up_to(1)
+    scene.restore().names("none of these folders")
+    began = time.monotonic()
+    with ThreadPoolExecutor(len(logs)) as pool:
+        list(pool.map(partial(scene.call, "open"), logs))
+        found: dict[str, object] = {"seconds to open": round(time.monotonic() - began, 1)}
+        found[LOG], *_ = pool.map(scene.goes_on, logs)
+    process = Path(f"/proc/{scene.process.popen.pid}")
+    found["seconds until all were read"] = round(time.monotonic() - began, 1)
+    found["open files"] = len(list((process / "fd").iterdir()))
+    found["peak MiB"] = int((process / "status").read_text().split("VmHWM:")[1].split()[0]) >> 10
+    return found
+
+
+def cases(old: Path | None) -> dict[str, Case]:
+    def on(storage: str, play: Callable[[Scene], object]) -> Case:
+        return lambda processes, data: play(Scene(processes, data, storage))
+
+    both: dict[str, Callable[[Scene], object]] = {"behind": behind, "aged": aged}
+    if old:
+        both["control"] = partial(control, old)
+    made = {f"{name}-{it}": on(it, both[name]) for name in both for it in ("files", "minio")}
+    # On files Woodpecker waits 5 s at the end of each segment.
+    made |= {"other-ways": on("minio", other_ways), "far-behind": on("minio", far_behind)}
+    return made | {"expired": on("files", expired)}
