@@ -38,6 +38,14 @@ networkPolicy:
   # Other namespaces that may reach the etcd port, such as that of the Milvus Operator.
   namespaces: []
 
+# About a second behind the group: docs/continuous-backup.md.
+continuousBackup:
+  # Such as s3://BUCKET/PREFIX?endpoint=http://minio:9000. The bucket must exist. Empty: off.
+  to: ""
+  # Holds AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Default: RELEASE-bucket.
+  secret: ""
+
+# Snapshot files on a claim.
 backup:
   enabled: true
   schedule: "0 * * * *"
@@ -49,8 +57,10 @@ backup:
 
 # Only for `helm template --show-only templates/repair.yaml`: see docs/deploy.md.
 repair:
-  # The name of a backup file to restore.
+  # The name of a backup file to restore, or `continuous` for the bucket.
   restore: ""
+  # More flags for `quorate snapshot restore`, such as --dry-run or --timeline.
+  restoreArgs: []
   # The number of the member to recover from, and whether to do it or only show what may be lost.
   survivor: 0
   confirmed: false

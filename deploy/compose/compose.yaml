@@ -16,6 +16,8 @@ services:
       - --milvus-revoke-dead-nodes
       # No TLS and no login, so publish none of its ports.
       - --insecure
+    # The continuous backup goes to /backups. For a bucket instead, set these in the file .env.
+    environment: [QUORATE_BACKUP__TO, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY]
     volumes:
       - ${DOCKER_VOLUME_DIRECTORY:-.}/volumes/etcd:/etcd
       # Outside `volumes`, and best on another disk.

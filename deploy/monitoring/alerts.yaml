@@ -57,6 +57,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full."
+      - alert: QuorateBackupLate
+        expr: max by (job) (quorate_backup_lag_seconds > 30 or quorate_backup_failing == 1)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The continuous backup is behind or failing. `quorate health` says why.
       - alert: QuorateQuotaNearlyFull
         expr: max by (job) (quorate_key_bytes / quorate_key_quota_bytes) > 0.8
         for: 5m

@@ -162,3 +162,25 @@ tests:
       - expr: *firing
         eval_time: 16m
         exp_samples: [{labels: '{alertname="QuorateRefusedCalls"}', value: 1}]
+  - name: the bucket is too slow
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_backup_lag_seconds{instance="a"}', values: 1+60x9}
+      - {series: 'quorate_backup_failing{instance="a"}', values: 0+0x9}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 2m}
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: [{labels: '{alertname="QuorateBackupLate"}', value: 1}]
+  - name: the bucket fails under an idle group
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="a"}', values: 1x30}
+      - {series: 'quorate_backup_lag_seconds{instance="a"}', values: 0+0x9}
+      - {series: 'quorate_backup_failing{instance="a"}', values: 0 1x9}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 2m}
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: [{labels: '{alertname="QuorateBackupLate"}', value: 1}]

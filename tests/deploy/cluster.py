@@ -50,6 +50,8 @@ class Pod:
             if "secret" in volume:
                 folder = Path(tempfile.mkdtemp(dir=site.folder))
                 self.secrets[folder] = volume["secret"]
+            elif "emptyDir" in volume:
+                folder = Path(tempfile.mkdtemp(dir=site.folder))
             else:
                 folder = site.volume(volume["persistentVolumeClaim"]["claimName"])
             volumes[volume["name"]] = folder

@@ -12,16 +12,20 @@ from cluster import NAMESPACE, Cluster
 from etcd_client import EtcdClient
 from hosts import Site
 from lab.apiserver import ApiServer
+from lab.backed_up import until_backed_up
 from lab.groups import TOOLS, Quorate
 from programs import run
 from samples import FORMER_SAMPLES, SAMPLES, Tree, by_kind, documented, resources
 
 HELM, CHART = TOOLS / "helm/usr/bin/helm", SAMPLES / "chart"
 PLAIN = "--set=tls.enabled=false"
+BUCKET = "s3://backups/quorate?endpoint=http://127.0.0.1:9000&region=here"
+CONTINUOUS = f"--set=continuousBackup.to={BUCKET}"
 EVERY_OPTION = (
     "--set=imagePullSecrets[0].name=registry,tls.secret=other,storage.className=fast,spreadBy=,"
     "nodeSelector.disk=ssd,tolerations[0].operator=Exists,extraArgs={--insecure},"
-    "networkPolicy.namespaces={milvus-operator},backup.storage.className=far,backup.keep=7"
+    "networkPolicy.namespaces={milvus-operator},backup.storage.className=far,backup.keep=7,"
+    f"continuousBackup.to={BUCKET},continuousBackup.secret=keys"
 )
 
 pytestmark = pytest.mark.skipif(not HELM.exists(), reason="no `micromamba` to install Helm with")
@@ -54,6 +58,22 @@ def test_dead_nodes_are_revoked_and_the_policy_lets_the_leader_reach_them() -> N
     (container,) = chart["StatefulSet"]["spec"]["template"]["spec"]["containers"]
     assert "--milvus-revoke-dead-nodes" in container["args"]
     assert chart["NetworkPolicy"]["spec"]["policyTypes"] == ["Ingress"]
+
+
+def test_members_and_restore_get_the_bucket_and_its_secret() -> None:
+    restore = "--set=repair.restore=continuous,repair.restoreArgs={--at=1h}"
+    job = repair(CONTINUOUS, restore)
+    members = rendered(CONTINUOUS)["StatefulSet"]
+    for resource, words in ((members, {f"--backup-to={BUCKET}"}), (job, {BUCKET, "--at=1h"})):
+        (container,) = resource["spec"]["template"]["spec"]["containers"]
+        assert words <= set(container["args"])
+        assert container["envFrom"] == [{"secretRef": {"name": "quorate-bucket"}}]
+    assert "persistentVolumeClaim" not in json.dumps(job), "that claim may be lost too"
+    assert rendered("--set=continuousBackup=null") == rendered()
+    with pytest.raises(AssertionError, match="set continuousBackup.to"):
+        repair(restore)
+    with pytest.raises(AssertionError, match="does not match pattern"):
+        rendered("--set=continuousBackup.to=/var/lib/quorate/backups")
 
 
 def test_the_released_path_gives_the_same_chart() -> None:
@@ -102,6 +122,9 @@ def test_a_real_api_server_takes_install_upgrade_and_uninstall(site: Site) -> No
         assert members["updateStrategy"] == {"type": "OnDelete"}
         for job in ("--set=repair.restore=file", "--set=repair.survivor=1"):
             server.ask("POST", f"{jobs}?fieldValidation=Strict", repair(job, *flags), 201)
+        from_bucket = repair("--set=repair.restore=continuous", CONTINUOUS, *flags)
+        from_bucket["metadata"]["name"] = "from-bucket"
+        server.ask("POST", f"{jobs}?fieldValidation=Strict", from_bucket, 201)
         run(*helm, "uninstall", "meta")
         server.ask("GET", f"/api/v1/namespaces/{name}/persistentvolumeclaims/meta-backups")
 
@@ -159,5 +182,25 @@ def test_without_tls_a_group_is_updated_backed_up_and_restored(site: Site) -> No
     for ordinal in cluster.ordinals:
         cluster.wipe(ordinal)
     cluster.complete(repair(PLAIN, f"--set=repair.restore={file}"))
+    cluster.until_ready()
+    assert milvus.has_begun()
+
+
+@pytest.mark.slow
+def test_a_group_is_restored_from_its_continuous_backup(site: Site) -> None:
+    """A folder that every pod has stands in for the bucket."""
+    site.files["/bucket"] = site.volume("bucket")
+    both = [
+        rendered(PLAIN, CONTINUOUS),
+        repair(PLAIN, CONTINUOUS, "--set=repair.restore=continuous"),
+    ]
+    chart, job = json.loads(json.dumps(both).replace(BUCKET, "/bucket"))
+    cluster = installed(site, chart)
+    milvus = EtcdClient(site, milvus_settings("helm-values")["externalEtcd"]["endpoints"])
+    milvus.begins_only_after(lambda: cluster.ask("milvus", "new"))
+    until_backed_up(lambda: cluster.ask("status", "-o", "json"))
+    for ordinal in cluster.ordinals:
+        cluster.wipe(ordinal)
+    cluster.complete(job)
     cluster.until_ready()
     assert milvus.has_begun()

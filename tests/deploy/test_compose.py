@@ -10,6 +10,7 @@ import pytest
 
 from etcd_client import EtcdClient
 from hosts import Host, Site, get, succeeded
+from lab.backed_up import until_backed_up
 from lab.groups import TOOLS
 from lab.processes import Process, wait_for
 from programs import run
@@ -90,7 +91,28 @@ def test_the_volume_of_etcd_is_taken_over_and_restored_after_its_loss(site: Site
     shutil.rmtree(site.folder / "volumes")
     refused = service.start(service.spec["command"])
     assert refused.popen.wait(60) != 0 and "--restore" in refused.tail()
-    restore = documented("docker compose run --rm etcd")
-    succeeded(service.start([word.replace("FILE", file.name) for word in restore]))
+    *restore, source = documented("docker compose run --rm etcd")
+    succeeded(service.start([*restore, f"{source}/{file.name}"]))
     service.up()
     assert service.milvus.has_begun()
+
+
+def test_the_last_write_outlasts_the_loss_of_the_volume(site: Site) -> None:
+    service = Service(site)
+    process = service.up()
+    service.host.ask(["milvus", "new"], {}, service.mounts)
+    service.milvus.begin()
+    until_backed_up(lambda: service.host.ask(["status", "-o", "json"], {}, service.mounts))
+    process.kill()
+    shutil.rmtree(site.folder / "volumes")
+    succeeded(service.start(documented("docker compose run --rm etcd")))
+    service.up()
+    assert service.milvus.has_begun()
+
+
+def test_a_bucket_is_set_only_by_the_env_file(site: Site) -> None:
+    assert set(Service(site).spec["environment"].values()) == {None}
+    given = {"AWS_ACCESS_KEY_ID": "name", "AWS_SECRET_ACCESS_KEY": "secret"}
+    given["QUORATE_BACKUP__TO"] = "s3://backups/quorate?endpoint=http://127.0.0.1:9000&region=here"
+    site.file(".env", "".join(f"{name}={value}\n" for name, value in given.items()))
+    assert Service(site).spec["environment"] == given

@@ -53,6 +53,8 @@ def test_every_alert_fires_when_it_should() -> None:
 
 def test_every_metric_of_alerts_and_dashboard_exists(site: Site) -> None:
     cluster = Cluster(site)
+    site.files["/bucket"] = site.volume("bucket")
+    cluster.spec["template"]["spec"]["containers"][0]["args"].append("--backup-to=/bucket")
     cluster.reconcile()
     scrape(site, cluster)  # early, because Prometheus needs five seconds to find its targets
     cluster.found()

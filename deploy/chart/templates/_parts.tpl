@@ -56,6 +56,17 @@ storageClassName: {{ quote . }}
 {{- end }}
 {{- end }}
 
+{{/* `helm upgrade --reuse-values` of an older release has no continuousBackup. */}}
+{{- define "quorate.bucket" -}}
+{{ (.Values.continuousBackup).to | default "" }}
+{{- end }}
+
+{{- define "quorate.bucketEnv" -}}
+envFrom:
+  - secretRef:
+      name: {{ .Values.continuousBackup.secret | default (print .Release.Name "-bucket") | quote }}
+{{- end }}
+
 {{- define "quorate.tlsEnv" -}}
 {{- if .Values.tls.enabled -}}
 - {name: QUORATE_CA_FILE, value: /tls/ca.pem}

@@ -50,9 +50,15 @@ spec:
             {{- if .Values.revokeDeadNodes }}
             - --milvus-revoke-dead-nodes
             {{- end }}
+            {{- with include "quorate.bucket" . }}
+            - {{ print "--backup-to=" . | quote }}
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
+          {{- if include "quorate.bucket" . }}
+          {{- include "quorate.bucketEnv" . | nindent 10 }}
+          {{- end }}
           env:
             - name: QUORATE_MEMBER
               valueFrom:

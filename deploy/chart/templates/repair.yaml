@@ -1,4 +1,5 @@
 {{- if .Values.repair.restore }}
+{{- $continuous := eq .Values.repair.restore "continuous" }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -16,17 +17,35 @@ spec:
           args:
             - snapshot
             - restore
+            {{- if $continuous }}
+            - {{ include "quorate.bucket" . | required "set continuousBackup.to" | quote }}
+            {{- else }}
             - {{ print "/backups/" .Values.repair.restore | quote }}
+            {{- end }}
             {{- include "quorate.members" . | trim | nindent 12 }}
+            {{- range .Values.repair.restoreArgs }}
+            - {{ quote . }}
+            {{- end }}
+          {{- if $continuous }}
+          {{- include "quorate.bucketEnv" . | nindent 10 }}
+          {{- end }}
           env:
             {{- include "quorate.domain" . | nindent 12 }}
             {{- include "quorate.tlsEnv" . | nindent 12 }}
           volumeMounts:
+            {{- if $continuous }}
+            - {name: scratch, mountPath: /tmp}
+            {{- else }}
             - {name: backups, mountPath: /backups}
+            {{- end }}
             {{- include "quorate.tlsMount" . | nindent 12 }}
       volumes:
+        {{- if $continuous }}
+        - {name: scratch, emptyDir: {}}
+        {{- else }}
         - name: backups
           persistentVolumeClaim: {claimName: {{ .Release.Name }}-backups}
+        {{- end }}
         {{- include "quorate.tlsVolume" . | nindent 8 }}
 {{- else if .Values.repair.survivor }}
 ---
