@@ -251,7 +251,7 @@ async fn the_last_words_of_a_worker_count_and_are_answered() {
     let me = raw.register("brief").await.unwrap();
     let (node_id, node_epoch) = (me.node_id, me.node_epoch);
     raw.send(Up::Report(v1::Report { node_id, node_epoch, ..Default::default() })).await;
-    raw.send(Up::Goodbye(v1::Goodbye { node_id, node_epoch, restart_within_ms: 0 })).await;
+    raw.send(Up::Goodbye(v1::Goodbye { node_id, node_epoch })).await;
     let Raw { up, mut down, seq } = raw;
     drop(up);
     let mut answered = Vec::new();

@@ -240,10 +240,13 @@ class Session:
 
     async def _say_goodbye(self, stream: _Stream) -> None:
         goodbye = pb.Goodbye(node_id=self.granted.node_id, node_epoch=self.granted.node_epoch)
-        goodbye.restart_within_ms = self._restart_ms()
+        last = pb.Report(node_id=goodbye.node_id, node_epoch=goodbye.node_epoch)
+        last.restart_within_ms = self._restart_ms()
         if comes_back := self._leave_by == math.inf:
-            goodbye.restart_within_ms = min(self.granted.ttl_ms, self.granted.restart_wait_max_ms)
+            last.restart_within_ms = min(self.granted.ttl_ms, self.granted.restart_wait_max_ms)
         await self._end(keep=comes_back)
+        if last.restart_within_ms:
+            self._send(stream, pb.SessionRequest(report=last))
         self._send(stream, pb.SessionRequest(goodbye=goodbye))
         async with asyncio.timeout(ATTEMPT_SECONDS):
             while True:  # the fence comes once the goodbye is in the log

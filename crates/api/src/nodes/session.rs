@@ -79,6 +79,8 @@ struct Session<'a> {
     items: ItemOutbox,
     loads: LoadWindow,
     vigil: Vigil,
+    /// Of the last report; it counts once the node says goodbye.
+    restart_within_ms: u64,
     /// Told people that its figures cannot be.
     impossible_capacity_reports: bool,
     told: strays::Told,
@@ -116,6 +118,7 @@ impl<'a> Session<'a> {
             items,
             loads: LoadWindow::default(),
             vigil: Vigil::new(node),
+            restart_within_ms: 0,
             impossible_capacity_reports,
             told,
             out,
@@ -244,7 +247,8 @@ impl<'a> Session<'a> {
             }
             Some(Up::Goodbye(goodbye)) => {
                 self.must_be_mine(goodbye.node_id, goodbye.node_epoch)?;
-                let end = registration::end(&self.api.core.views.now().state, self.node, &goodbye);
+                let state = self.api.core.views.now().state;
+                let end = registration::end(&state, self.node, self.restart_within_ms);
                 self.submit(vec![end]).await?;
                 Ok(())
             }
@@ -284,6 +288,7 @@ impl<'a> Session<'a> {
             let allowed = format!("at most {} in one report", limits::REPORT_ACKS_MAX);
             return Err(status::bad_field("report.acks", report.acks.len(), &allowed));
         }
+        self.restart_within_ms = report.restart_within_ms;
         let state = self.api.core.views.now().state;
         let verdicts = self.record_acks(&state, &report).await?;
         let items = match self.role {

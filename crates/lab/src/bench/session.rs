@@ -155,12 +155,8 @@ impl Session {
         self.seq += 1;
         let Registered { node_id, node_epoch, .. } = self.registered;
         // Without it the session ends by silence.
-        let _left = send(
-            &self.sender,
-            self.seq,
-            Ask::Goodbye(Goodbye { node_id, node_epoch, restart_within_ms: 0 }),
-        )
-        .await;
+        let _left =
+            send(&self.sender, self.seq, Ask::Goodbye(Goodbye { node_id, node_epoch })).await;
         // Dropping the stream before the server has ended it could cancel the goodbye.
         let ended = async { while let Ok(Some(_)) = self.answers.message().await {} };
         let _ended = timeout(PATIENCE, ended).await;

@@ -365,13 +365,16 @@ impl<D: Duties> Engine<D> {
     async fn leave(&mut self, drained: bool) {
         self.guard.close();
         self.duties.end().await;
-        let (seq, restart_within_ms) = (self.next_seq(), self.restart_within_ms);
-        if let (Some((node_id, node_epoch)), Some(mut link)) = (self.node, self.link.take())
-            && link.send(seq, Body::Goodbye(Goodbye { node_id, node_epoch, restart_within_ms }))
-        {
-            // The coordinator ends the stream once the goodbye is in the log.
-            let end = async { while link.next().await.is_ok() {} };
-            let _ = timeout(self.options.calls.attempt_timeout, end).await;
+        if let (Some((node_id, node_epoch)), Some(mut link)) = (self.node, self.link.take()) {
+            let restart_within_ms = self.restart_within_ms;
+            let last = Report { node_id, node_epoch, restart_within_ms, ..Report::default() };
+            if (restart_within_ms == 0 || link.send(self.next_seq(), Body::Report(last)))
+                && link.send(self.next_seq(), Body::Goodbye(Goodbye { node_id, node_epoch }))
+            {
+                // The coordinator ends the stream once the goodbye is in the log.
+                let end = async { while link.next().await.is_ok() {} };
+                let _ = timeout(self.options.calls.attempt_timeout, end).await;
+            }
         }
         self.tell(&AgentEvent::Left { drained });
     }

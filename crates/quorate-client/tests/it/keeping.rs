@@ -133,7 +133,10 @@ async fn a_restart_takes_the_place_of_the_drain_only_if_the_group_waits() {
         node.agent.stop.cancel();
         match (restart_wait_max_ms, node.session.next().await) {
             (0, Some((_, Up::Report(report)))) => assert!(report.stopping),
-            (1.., Some((_, Up::Goodbye(goodbye)))) => assert_eq!(goodbye.restart_within_ms, 20_000),
+            (1.., Some((_, Up::Report(report)))) => {
+                assert_eq!((report.stopping, report.restart_within_ms), (false, 20_000));
+                assert!(matches!(node.session.next().await, Some((_, Up::Goodbye(_)))));
+            }
             other => panic!("{other:?}"),
         }
     }

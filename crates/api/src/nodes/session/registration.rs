@@ -40,8 +40,8 @@ pub(super) async fn record(
     registered(outcome)
 }
 
-pub(super) fn end(state: &State, node: NodeRef, goodbye: &v1::Goodbye) -> Command {
-    match goodbye.restart_within_ms.min(state.restart_wait_max_ms()) {
+pub(super) fn end(state: &State, node: NodeRef, restart_within_ms: u64) -> Command {
+    match restart_within_ms.min(state.restart_wait_max_ms()) {
         0 => Command::Revoke { node },
         within_ms => Command::Query(QueryCommand::Restart { node, within_ms }),
     }
