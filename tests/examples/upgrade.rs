@@ -65,6 +65,18 @@ async fn use_etcd(channels: Vec<AuthorizedChannel>, step: usize) {
         kv.put(pb::PutRequest { key, ..Default::default() }).await.unwrap();
         let key = format!("0/1/meta/session/querynode-{step}{at}").into();
         kv.put(pb::PutRequest { key, lease: LEASE, ..Default::default() }).await.unwrap();
+        // From level 8 on, apply takes note of a catalogue, and of segments that it loses.
+        let [collection, segment] =
+            ["root-coord/database/collection-info/1/5", "datacoord-meta/s/5/6/7"]
+                .map(|key| bytes::Bytes::from(format!("other/meta/{key}")));
+        for key in [collection, segment.clone()] {
+            kv.put(pb::PutRequest { key, value: "\x08\x05".into(), ..Default::default() })
+                .await
+                .unwrap();
+        }
+        kv.delete_range(pb::DeleteRangeRequest { key: segment, ..Default::default() })
+            .await
+            .unwrap();
         // Old members take a new Milvus, and new ones must apply that alike.
         // The first is the root of these sessions: at level 7, only one gets the consent.
         let key = format!("{step}/{}/meta/session/id", if step == 0 { 1 } else { at }).into();
@@ -128,6 +140,20 @@ fn use_level_7(group: &Group, level: u64) {
     assert!(level >= 7 || !group.run("etcd import --abort").status.success());
 }
 
+/// An undo waits for the level; the backup goes on while any member is new, whoever leads.
+fn use_level_8(group: &Group, level: u64, new: &Path) {
+    let status = json(&group.run("status"));
+    let undone = group.run(&format!("undo --prefix h --to {} --yes", status["revision"]));
+    assert_eq!(undone.status.success(), level >= 8, "{undone:?}");
+    if group.members.iter().any(|member| member.binary.as_deref() == Some(new)) {
+        wait_for("the backup", || {
+            let listed = serde_json::from_slice::<Value>(&group.run("backup list backups").stdout);
+            let spans = listed.ok().and_then(|it| it["timelines"][0]["spans"].as_array().cloned());
+            spans.and_then(|it| it.last()?["to_index"].as_u64()) >= status["applied_index"].as_u64()
+        });
+    }
+}
+
 /// With these a leader proposes commands by itself, which older members may not know.
 fn every_port(member: &Member) -> Vec<String> {
     let etcd = format!("--etcd-listen={}", member.addresses.etcd);
@@ -178,7 +204,9 @@ fn flags(member: &Member, binary: &Path) -> Vec<String> {
     let ports = every_port(member).into_iter().filter(|_| has_ports);
     let has_users = member.flags.iter().any(|flag| flag.starts_with("--tls-"));
     let login = (has_users && is_strict).then(|| String::from("--auth-require-login=true"));
+    let backup = format!("--backup-to={}", member.data.with_file_name("backups").display());
     tls.chain(login)
+        .chain(has_flag(binary, "--backup-to").then_some(backup))
         .chain(ports)
         .chain(STRICT.map(String::from).into_iter().filter(|_| is_strict))
         .collect()
@@ -217,6 +245,7 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
                     group.must(&format!("member transfer-leader --to {leader}"));
                 }
                 use_level_7(&group, level);
+                use_level_8(&group, level, new);
                 if old_has_ports {
                     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
                 }
@@ -233,6 +262,7 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
         group.must(&format!("member raise-level {}", state::level::KNOWN));
     }
     use_level_7(&group, state::level::KNOWN.into());
+    use_level_8(&group, state::level::KNOWN.into(), new);
     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
     replace(&mut group, 1, new, |member| member.flags.clone());
     let processes = group.must("milvus processes").to_string();
@@ -244,5 +274,6 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
     let written = written.load(Ordering::Relaxed);
     assert_eq!(sessions(), sessions_before, "no worker has lost its session");
     assert_eq!(channels(&group) - channels_before, written, "every acknowledged write is there");
+    group.must("backup verify backups");
     println!("{written} writes, none failed or lost; the longest took {longest:?}");
 }

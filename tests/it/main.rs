@@ -12,6 +12,7 @@ mod cleaners;
 mod cleanup;
 mod clocks;
 mod cluster;
+mod continuous;
 mod damaged;
 mod descriptors;
 mod directories;

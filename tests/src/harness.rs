@@ -52,6 +52,7 @@ pub fn config(member: u64, dir: &Path) -> Config {
         insecure: false,
         tls: None,
         access: server::config::Layers::default().access().expect("the defaults"),
+        backup: server::config::Layers::default().backup().expect("the defaults"),
         port_file: None,
         milvus: MilvusConfig {
             require_consent: false,

@@ -11,7 +11,7 @@ use anyhow::{Context, anyhow, ensure};
 use crate::workspace::{Workspace, run as run_command};
 
 /// As in `tests/fuzz/src/lib.rs`.
-pub(crate) const TARGETS: [&str; 9] = [
+pub(crate) const TARGETS: [&str; 10] = [
     "log-record",
     "entry",
     "snapshot",
@@ -21,6 +21,7 @@ pub(crate) const TARGETS: [&str; 9] = [
     "etcd-files",
     "authority",
     "gateway",
+    "backup",
 ];
 
 const FLAGS: [&str; 7] = [

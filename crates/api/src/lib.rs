@@ -40,6 +40,7 @@ pub mod why;
 pub mod write;
 
 pub use health::{READ_SERVICE, WRITE_SERVICE};
+pub use past::diff::between as differences;
 pub use placement::postponed::ApiDoor;
 pub use port::serve;
 

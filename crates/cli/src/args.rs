@@ -93,6 +93,8 @@ pub(crate) enum Command {
     Events(events::Events),
     /// Show what changed between two moments.
     Diff(past::diff::Diff),
+    /// Put deleted keys back, or revert other changes of keys.
+    Undo(past::undo::Undo),
     /// Manage the members of the coordinator group.
     #[command(subcommand)]
     Member(member::Member),
@@ -104,6 +106,9 @@ pub(crate) enum Command {
     /// Take, save and verify snapshots.
     #[command(subcommand)]
     Snapshot(snapshot::Snapshot),
+    /// List and verify the continuous backup.
+    #[command(subcommand)]
+    Backup(crate::backup::Continuous),
     /// Move the keys of an etcd into the group, and back.
     #[command(subcommand)]
     Etcd(migrate::Etcd),

@@ -5,9 +5,10 @@ use clap::Args;
 use console::{Code, Failure, Output, pairs, render};
 use server::restore::{Backup, Contents, GENERATION_MAX, Reach};
 
-pub(crate) const MILVUS_WARNING: &str = "if a Milvus uses this group: stop it first, or it deletes \
+const MILVUS_WARNING: &str = "if a Milvus uses this group: stop it first, or it deletes \
     every file that is newer than this state. From its next start its garbage collection is off \
-    (dataCoord.enableGarbageCollection), until `quorate milvus allow-cleanup`";
+    (dataCoord.enableGarbageCollection), until `quorate milvus allow-cleanup`; to be sure, \
+    also give it DATACOORD_ENABLEGARBAGECOLLECTION=false until then";
 
 #[derive(Debug, Args)]
 pub(crate) struct Generation {
@@ -76,9 +77,16 @@ pub(crate) fn contents_text(contents: &Contents) -> String {
     ])
 }
 
-/// Names each damage of a directory, and where the state ends for it.
+pub(crate) fn warn_about_milvus(warnings: &[String], output: &Output) {
+    output.note(MILVUS_WARNING);
+    warnings.iter().for_each(|it| output.note(&format!("warning: {}", render::moments(it))));
+}
+
+/// Names each damage of a backup, and where the state ends for it.
 pub(crate) fn warn_of_damage(reach: &Reach, contents: &Contents, output: &Output) {
-    reach.damage.iter().for_each(|line| output.note(&format!("warning: damaged: {line}")));
+    for line in &reach.damage {
+        output.note(&format!("warning: damaged: {}", render::moments(line)));
+    }
     let Reach { last_index, entries_lost, entries_behind_damage, .. } = reach;
     let behind = match entries_behind_damage {
         0 => String::new(),

@@ -64,6 +64,18 @@ pub(crate) struct KeyFlags {
     /// Revoke the lease of a dead query node at once.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     milvus_revoke_dead_nodes: Option<String>,
+    /// Keep a continuous backup in this directory, or in s3://BUCKET/PREFIX?endpoint=URL; or off.
+    #[arg(long, value_name = "LOCATION")]
+    backup_to: Option<String>,
+    /// Least time between two uploads of the log.
+    #[arg(long, value_name = "MS")]
+    backup_interval_ms: Option<String>,
+    /// How far back the continuous backup reaches.
+    #[arg(long, value_name = "HOURS")]
+    backup_keep_hours: Option<String>,
+    /// Size from which the oldest part of the continuous backup is deleted.
+    #[arg(long, value_name = "BYTES")]
+    backup_keep_bytes: Option<String>,
     /// File of the authorities that are trusted (PEM).
     #[arg(long, value_name = "FILE")]
     tls_ca: Option<String>,
@@ -183,6 +195,10 @@ impl KeyFlags {
             ("milvus.allow", &self.milvus_allow),
             ("milvus.require_consent", &self.milvus_require_consent),
             ("milvus.revoke_dead_nodes", &self.milvus_revoke_dead_nodes),
+            ("backup.to", &self.backup_to),
+            ("backup.interval_ms", &self.backup_interval_ms),
+            ("backup.keep_hours", &self.backup_keep_hours),
+            ("backup.keep_bytes", &self.backup_keep_bytes),
             ("tls.ca", &self.tls_ca),
             ("tls.cert", &self.tls_cert),
             ("tls.key", &self.tls_key),

@@ -3,6 +3,7 @@
 
 mod allocator;
 mod args;
+mod backup;
 mod cert;
 mod change;
 mod channel;
@@ -93,8 +94,10 @@ async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         Command::Explain(explain) => explain::run(explain, &global, &output).await,
         Command::Events(events) => events::run(events, &global, &output).await,
         Command::Diff(diff) => past::diff::run(diff, &global, &output).await,
+        Command::Undo(undo) => past::undo::run(undo, &global, &output).await,
         Command::Member(member) => member::run(member, &global, &output).await,
         Command::Snapshot(snapshot) => snapshot::run(snapshot, &global, &output).await,
+        Command::Backup(command) => backup::run(command, &output).await,
         Command::User(user) => user::run(user, &global, &output).await,
         Command::Keys(keys) => keys.run(&global, &output).await,
         Command::Etcd(etcd) => etcd.run(&global, &output).await,

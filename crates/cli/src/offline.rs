@@ -7,6 +7,9 @@ use server::offline::{Error, LogReport, SnapshotReport};
 
 use crate::snapshot::source;
 
+pub(crate) const UNFINISHED_IMPORT: &str = "warning: this backup was saved during an import, so a \
+    restore of it gives no keys; save another after `quorate etcd switch`";
+
 /// Prints every record of a snapshot.
 pub(crate) fn snapshot_inspect(file: &Path, output: &Output) -> Result<(), Failure> {
     let report = report(file, server::offline::snapshot_inspect)?;
@@ -21,6 +24,9 @@ pub(crate) fn snapshot_inspect(file: &Path, output: &Output) -> Result<(), Failu
 /// Checks a snapshot, and says what it holds.
 pub(crate) fn snapshot_verify(file: &Path, output: &Output) -> Result<(), Failure> {
     let report = report(file, server::offline::snapshot_verify)?;
+    if report.unfinished_import {
+        output.note(UNFINISHED_IMPORT);
+    }
     output.show(&report, head)?;
     judge(&report)
 }

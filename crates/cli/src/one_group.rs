@@ -23,6 +23,7 @@ pub(crate) async fn check(
             | Command::Worker(_)
             | Command::Cert(_)
             | Command::Log(_)
+            | Command::Backup(_)
             | Command::Config(_)
             | Command::Completions(_)
             | Command::Version(_)
@@ -32,7 +33,7 @@ pub(crate) async fn check(
                 Snapshot::Inspect { .. } | Snapshot::Verify { .. } | Snapshot::Restore(_)
             )
     );
-    if is_exempt {
+    if is_exempt || matches!(command, Command::Diff(diff) if diff.stored.is_given()) {
         return Ok(());
     }
     let Err(mixed) = connect(global)?.survey(&global.coordinators).await else { return Ok(()) };

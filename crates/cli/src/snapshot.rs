@@ -1,7 +1,9 @@
 //! `snapshot ...`: take, save and restore one online; look into one offline, which only reads.
 
-pub(crate) mod restore;
-mod save;
+pub(crate) mod point;
+pub(crate) mod record;
+mod restore;
+pub(crate) mod save;
 pub(crate) mod source;
 
 use std::path::{Path, PathBuf};

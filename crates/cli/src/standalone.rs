@@ -7,46 +7,49 @@ use clap::Args;
 use console::{Failure, Output, Progress, parse};
 use serde::Serialize;
 use server::config::Config;
-use server::restore::{Backup, Contents};
 use server::standalone::{DEFAULTS, Options, Refusal, Restore};
 
-use crate::generation::{Generation, MILVUS_WARNING, contents_text};
 use crate::key_flags;
 use crate::serve::{self, Serve};
-use crate::snapshot::restore::{LAST_GENERATION, last_generation, note_generation};
-use crate::snapshot::source;
+use crate::snapshot::point::{Outlook, Point};
+use crate::snapshot::record::Record;
 
 /// Arguments of `standalone`.
 #[derive(Debug, Args)]
+#[command(mut_arg("dry_run", |flag| flag.requires("restore")))]
+#[command(mut_arg("at", |flag| flag.requires("restore")))]
+#[command(mut_arg("timeline", |flag| flag.requires("restore")))]
+#[command(mut_arg("accept_loss", |flag| flag.requires("restore")))]
 #[command(mut_arg("generation", |flag| flag.requires("restore")))]
 #[command(mut_arg("data_dir", |flag| flag.help("The volume; a stopped etcd's is taken over")))]
 pub(crate) struct Standalone {
     /// Where backups are saved: outside the data directory, best on another disk.
     #[arg(long, value_name = "DIR")]
     backup_dir: PathBuf,
-    /// Time between two backups.
+    /// Time between two backup files.
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse::span)]
     backup_every: u64,
-    /// How many backups of this group are kept.
+    /// How many backup files of this group are kept.
     #[arg(long, value_name = "N", default_value = "48")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     backup_keep: u16,
     /// The setting etcd_quota_bytes, if an etcd is taken over; default: 4GiB.
     #[arg(long, value_name = "SIZE", value_parser = quota)]
     take_over_quota: Option<u64>,
-    /// Restore this backup into a volume without data, and exit; `-` is standard input.
-    #[arg(long, value_name = "FILE")]
+    /// Restore this continuous backup or file into a volume without data, and exit; `-` is standard
+    /// input.
+    #[arg(long, value_name = "BACKUP")]
     restore: Option<PathBuf>,
     #[command(flatten)]
-    generation: Generation,
+    point: Point,
     #[command(flatten)]
     serve: Serve,
 }
 
 #[derive(Serialize)]
 struct Restored {
-    backup: Contents,
-    generation: u16,
+    #[serde(flatten)]
+    outlook: Outlook,
     cluster_id: String,
 }
 
@@ -59,7 +62,7 @@ pub(crate) async fn run(mut arguments: Standalone, output: &Output) -> Result<()
         quota_bytes: arguments.take_over_quota,
     };
     match &arguments.restore {
-        Some(file) => restore(file, &arguments, &options, output),
+        Some(file) => restore(file, &arguments, &options, output).await,
         None => serve::run(arguments.serve, Some(options)).await,
     }
 }
@@ -69,31 +72,36 @@ fn quota(text: &str) -> Result<u64, String> {
     bytes.ok_or_else(|| "must be from 1MiB to 1TiB".to_owned())
 }
 
-fn restore(
+async fn restore(
     file: &Path,
     arguments: &Standalone,
     options: &Options,
     output: &Output,
 ) -> Result<(), Failure> {
-    if file.is_dir() {
+    if crate::backup::locate(file)?.is_none() && file.is_dir() {
         return Err(Failure::usage(format!("{} is a directory: name one backup", file.display())));
     }
     let refused = |refusal: Refusal| serve::ended(refusal.into());
     let config =
         Config::from_layers(&arguments.serve.keys.layers()?).map_err(key_flags::refused)?;
-    let restore = Restore::prepare(&config, options, file).map_err(refused)?;
+    let point = &arguments.point;
+    let restore = match point.dry_run {
+        true => None,
+        false => Some(Restore::prepare(&config, options, file).await.map_err(refused)?),
+    };
+    let mut chosen = point.read(file, output).await?;
+    if chosen.is_newest {
+        chosen.backup.compare_with_files(&options.backup_dir);
+    }
+    chosen.record = Record::Folder(options.backup_dir.clone());
+    point.read_record(&mut chosen).await?;
+    let outlook = point.announce(&chosen, file, output)?;
+    let Some(restore) = restore else { return output.show(&outlook, Outlook::text) };
+    chosen.record.note(outlook.generation, output).await;
     let progress = Progress::spinner(output, "restoring the backup");
-    let backup = source::read(file, |path| Backup::read(path, None))?;
-    let record = options.backup_dir.join(LAST_GENERATION);
-    let used = last_generation(&record);
-    let used = if arguments.generation.is_given() { used.unwrap_or(0) } else { used? };
-    let (contents, generation) = (backup.contents(), arguments.generation.choose(&backup, used)?);
-    note_generation(Some(&record), generation, output);
-    let cluster_id = restore.finish(backup, generation).map_err(refused)?;
+    let cluster_id = restore.finish(chosen.backup, outlook.generation).map_err(refused)?;
     drop(progress);
-    output.note(MILVUS_WARNING);
-    output.show(&Restored { backup: contents, generation, cluster_id }, |it| {
-        let (contents, group) = (contents_text(&it.backup), &it.cluster_id);
-        format!("{contents}\n\nrestored as group {group}: now start it without --restore")
+    output.show(&Restored { outlook, cluster_id }, |Restored { outlook, cluster_id }| {
+        outlook.above(&format!("restored as group {cluster_id}: now start it without --restore"))
     })
 }

@@ -206,6 +206,7 @@ fn text(shown: &Shown, clusters: &[MilvusOverview], is_past: bool) -> String {
         ("log", present(render::bytes(shown.log_bytes))),
         ("snapshot", render::number(shown.snapshot_index)),
         ("restored from", render::number(shown.restored_from_index)),
+        ("backup", shown.verdict.backup.as_ref().map(|it| it.text()).unwrap_or_default()),
         ("nodes", format!("{} up, {} stopping, {} down", nodes.up, nodes.stopping, nodes.down)),
         (
             "channels",

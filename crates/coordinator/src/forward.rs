@@ -39,6 +39,13 @@ pub const USUAL: Timeouts = Timeouts {
     applied: Duration::from_secs(2),
 };
 
+/// For an addition to an answer that needs no leader, and should not wait for an election.
+pub const BRIEF: Timeouts = Timeouts {
+    leader: Duration::from_millis(200),
+    answer: Duration::from_millis(500),
+    applied: Duration::ZERO,
+};
+
 /// Why a member has no answer for its client.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

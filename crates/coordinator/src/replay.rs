@@ -38,19 +38,32 @@ impl Replay for Past {
     }
 
     fn apply(&mut self, meta: &EntryMeta, body: &[u8]) -> Result<(), Fault> {
-        let (context, batch) = decode(meta, body)?;
-        for request in &batch {
-            if self.state.revision() >= self.until {
-                break;
-            }
-            self.state.apply(&context, request);
-        }
-        Ok(())
+        apply_until(&mut self.state, meta, body, self.until)
     }
 
     fn witness(&self) -> Option<[u8; 16]> {
         (self.state.revision() < self.until).then(|| self.state.witness().0)
     }
+}
+
+/// Applies the commands of an entry until the state has that revision.
+///
+/// # Errors
+/// When the body cannot be decoded.
+pub fn apply_until(
+    state: &mut State,
+    meta: &EntryMeta,
+    body: &[u8],
+    until: Revision,
+) -> Result<(), Fault> {
+    let (context, batch) = decode(meta, body)?;
+    for request in &batch {
+        if state.revision() >= until {
+            break;
+        }
+        state.apply(&context, request);
+    }
+    Ok(())
 }
 
 /// What a group of this generation begins with; none if the state is not of an earlier one.

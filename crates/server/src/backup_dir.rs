@@ -5,6 +5,7 @@ use std::{fs, io};
 
 use coordinator::clock::wall_ms;
 use jiff::Timestamp;
+use raft::offline::{SnapshotHeader, open_snapshot, read_snapshot};
 
 /// How a name begins, with 0 for each digit.
 const TIME_SHAPE: &str = "quorate-00000000T000000.000Z";
@@ -33,6 +34,31 @@ pub fn prune(dir: &Path, newest: &Path, cluster_id: &str, keep: u16) -> io::Resu
     older.retain(|path| path.file_name() != newest.file_name());
     older.truncate((older.len() + 1).saturating_sub(keep.into()));
     older.iter().map(|old| fs::remove_file(old).map(|()| old.display().to_string())).collect()
+}
+
+/// The same before a backup is saved, which may need the room; the newest sound one stays.
+///
+/// # Errors
+/// When the directory cannot be read or written.
+pub fn prune_surplus(dir: &Path, cluster_id: &str, keep: u16) -> io::Result<Vec<String>> {
+    let files = list(dir, Some(cluster_id))?;
+    let newest = files.iter().rfind(|file| files.len() > keep.into() && is_sound(file));
+    newest.map_or(Ok(Vec::new()), |newest| prune(dir, newest, cluster_id, keep))
+}
+
+/// Reads all of it.
+pub(crate) fn is_sound(file: &Path) -> bool {
+    file.is_file() && open_snapshot(file).is_ok()
+}
+
+/// Reads only its beginning. Opening a pipe would wait for a writer.
+pub(crate) fn header(file: &Path) -> Option<SnapshotHeader> {
+    Some(read_snapshot(file.is_file().then(|| fs::File::open(file))?.ok()?).ok()?.header)
+}
+
+/// Whether a name is that of a backup of this group, compressed or not.
+pub(crate) fn is_of(name: &str, cluster_id: &str) -> bool {
+    name.get(TIME_SHAPE.len()..).is_some_and(|rest| rest.starts_with(&ending(cluster_id)))
 }
 
 /// Those of one group, or all, compressed ones too; oldest first.

@@ -3,6 +3,7 @@
 //! environment and flags through `Layers`.
 
 mod access;
+mod backup;
 mod error;
 mod keys;
 mod layers;
@@ -13,6 +14,7 @@ mod written;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+pub use self::backup::BackupConfig;
 pub use access::TlsConfig;
 pub use coordinator::access::config::{AccessConfig, CallerLimits};
 pub use error::ConfigError;
@@ -122,6 +124,8 @@ pub struct Config {
     pub port_file: Option<PathBuf>,
     /// The place of a Milvus query coordinator.
     pub milvus: MilvusConfig,
+    /// The continuous backup.
+    pub backup: BackupConfig,
     /// Logging.
     pub log: LogConfig,
     /// Raft.
@@ -171,6 +175,7 @@ impl Config {
                 require_consent: layers.switch("milvus.require_consent")?,
                 revoke_dead_nodes: layers.switch("milvus.revoke_dead_nodes")?,
             },
+            backup: layers.backup()?,
             log: LogConfig {
                 format: match layers.text("log.format")?.as_str() {
                     "json" => LogFormat::Json,

@@ -39,7 +39,9 @@ impl Receiver {
             | Call::Unattended(_)
             | Call::TimeToLive(_)
             | Call::Attempts(_)
+            | Call::Backup(_)
             | Call::Postponed(_)
+            | Call::ConfigRead(_)
             | Call::Alarm(_) => {
                 return true;
             }

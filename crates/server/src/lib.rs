@@ -9,6 +9,7 @@ use tracing::{error, warn};
 
 pub mod backup_dir;
 pub mod config;
+mod continuous;
 mod descriptors;
 mod error;
 #[doc(hidden)]
@@ -22,8 +23,9 @@ pub mod restore;
 pub mod shutdown;
 pub mod standalone;
 mod telemetry;
+pub mod undo;
 
-pub use api::{READ_SERVICE, WRITE_SERVICE};
+pub use api::{READ_SERVICE, WRITE_SERVICE, differences};
 pub use coordinator::clock;
 pub use coordinator::history::ended;
 pub use descriptors::raise as raise_open_files;

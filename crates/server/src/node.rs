@@ -31,6 +31,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::config::{AccessConfig, Backend, Config};
+use crate::continuous::Continuous;
 use crate::error::Error;
 use crate::standalone::{self, Duties};
 use crate::telemetry::etcd_names;
@@ -65,6 +66,8 @@ pub struct Coordinator {
     events: (Arc<History>, Arc<HistoryFiles>),
     stop: CancellationToken,
     tasks: JoinSet<()>,
+    /// With its task, which outlives the others so that it gets their last writes.
+    backup: (Arc<Continuous>, JoinSet<()>),
 }
 
 pub(crate) fn backend(config: &Config) -> BackendKind {
@@ -198,6 +201,7 @@ impl Coordinator {
             etcd,
             milvus: milvus.map(Taken::listen).transpose()?,
         };
+        let mut backup = (Arc::new(Continuous::new(&config.backup)), JoinSet::new());
         let setup = Setup {
             member: MemberId(config.member),
             raft: raft.clone(),
@@ -207,17 +211,19 @@ impl Coordinator {
             files: Arc::new(files),
             gate: Arc::clone(&gate),
             quorum_fresh: Duration::from_millis(config.raft.election_max_ms),
-            doors: [doors(config, bound), standalone.iter().map(Duties::door).collect()].concat(),
+            doors: doors(config, bound, &backup.0, standalone.as_ref()),
         };
         let events = (Arc::clone(&setup.history), Arc::clone(&setup.files));
         let (stop, mut tasks) = (CancellationToken::new(), JoinSet::new());
         let core = Core::start(setup, &stop, &mut tasks);
         listeners.serve(config, &core, standalone.is_some(), &mut tasks);
+        let rolled_back = standalone.as_ref().map(|duties| duties.rolled_back.clone());
+        backup.1.spawn(aside::run(Arc::clone(&backup.0).run(Arc::clone(&core), rolled_back)));
         if let Some(duties) = standalone {
             duties.start(config, bound, core, &mut tasks);
         }
         log_start(config, bound);
-        Ok(Self { bound, raft, log, gate, events, stop, tasks })
+        Ok(Self { bound, raft, log, gate, events, stop, tasks, backup })
     }
 
     /// Where it listens.
@@ -267,6 +273,8 @@ impl Coordinator {
             warn!("tasks did not end in time; ending them");
             self.tasks.abort_all();
         }
+        self.backup.0.flush().await;
+        self.backup.1.shutdown().await;
         self.raft.shutdown().await;
         file_the_rest(&self.events.0, &self.events.1).await;
         self.raft.fault().borrow().clone().filter(|fault| matches!(fault, Fault::Log(_)))
@@ -321,7 +329,12 @@ impl Listeners {
 }
 
 /// The native API is not among them: it sends its clients to the leader, and has no duty there.
-fn doors(config: &Config, bound: Bound) -> Vec<Arc<dyn Door>> {
+fn doors(
+    config: &Config,
+    bound: Bound,
+    backup: &Arc<Continuous>,
+    standalone: Option<&Duties>,
+) -> Vec<Arc<dyn Door>> {
     let told = |at: SocketAddr| config.milvus.advertise.clone().unwrap_or_else(|| at.to_string());
     let milvus = DoorConfig {
         root: config.milvus.root.clone(),
@@ -329,7 +342,13 @@ fn doors(config: &Config, bound: Bound) -> Vec<Arc<dyn Door>> {
         ends_dead_leases: config.milvus.revoke_dead_nodes,
     };
     let etcd = bound.etcd.map(|_| etcd_port(config));
-    vec![Arc::new(EtcdDoor::new(etcd)), Arc::new(MilvusDoor::new(milvus)), Arc::new(api::ApiDoor)]
+    let always: [Arc<dyn Door>; 4] = [
+        Arc::new(EtcdDoor::new(etcd)),
+        Arc::new(MilvusDoor::new(milvus)),
+        Arc::new(api::ApiDoor),
+        backup.clone(),
+    ];
+    always.into_iter().chain(standalone.map(Duties::door)).collect()
 }
 
 const fn etcd_port(config: &Config) -> etcd::PortConfig {

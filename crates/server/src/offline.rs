@@ -84,6 +84,8 @@ pub struct SnapshotReport {
     pub nodes: usize,
     /// Number of channels.
     pub channels: usize,
+    /// Its keys are then not restored.
+    pub unfinished_import: bool,
     /// Whether the digest of the records is the one in the header.
     pub digest_equal: bool,
     /// Broken invariants, one line each.
@@ -198,6 +200,7 @@ fn snapshot_report(
         level: state.level(),
         nodes: state.nodes().count(),
         channels: state.channel_count(),
+        unfinished_import: state.keys().is_importing(),
         digest_equal: state.recompute_digest().0 == header.digest
             && state.witness().0 == header.witness,
         violations: state::check(&state).iter().map(ToString::to_string).collect(),

@@ -1,11 +1,14 @@
 //! What a new group is made of: the state in a backup, or in the directory of a stopped member.
 //! Called by `snapshot restore` and `member recover`.
 
+pub mod continuous;
+
 use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use coordinator::ancestry;
+use coordinator::clock::wall_ms;
 use coordinator::replay::{Past, seed};
 use raft::offline::{Beginning, inspect_log, is_data_dir, open_snapshot, replay};
 use raft::{Lineage, OfflineError, Seed, Successor, Survivor};
@@ -15,6 +18,7 @@ use state::epoch::Revision;
 use state::node::NodeStatus;
 use state::snapshot::DigestMismatch;
 
+use crate::backup_dir;
 use crate::offline::Error;
 
 /// The last generation that a group can have.
@@ -43,7 +47,7 @@ pub struct Contents {
     pub unfinished_import: bool,
 }
 
-/// How far the directory of a member can be read.
+/// How far a continuous backup or the directory of a member can be read.
 #[derive(Debug, Clone, Serialize)]
 pub struct Reach {
     /// Its last entry before any damage.
@@ -54,6 +58,17 @@ pub struct Reach {
     pub entries_behind_damage: u64,
     /// One line for each damage.
     pub damage: Vec<String>,
+    /// Whether the damage casts doubt on the state itself.
+    #[serde(skip)]
+    pub is_disputed: bool,
+}
+
+impl Reach {
+    /// Whether a restore needs the user's consent.
+    #[must_use]
+    pub const fn is_lossy(&self) -> bool {
+        self.entries_lost > 0 || self.is_disputed
+    }
 }
 
 impl From<&Beginning> for Reach {
@@ -63,6 +78,7 @@ impl From<&Beginning> for Reach {
             entries_lost: beginning.entries_lost,
             entries_behind_damage: beginning.entries_behind,
             damage: beginning.damage.clone(),
+            is_disputed: false,
         }
     }
 }
@@ -70,7 +86,7 @@ impl From<&Beginning> for Reach {
 /// A state that its group once had.
 #[derive(Debug)]
 pub struct Backup {
-    /// If it is the last state that can be made of a directory.
+    /// If it is of a continuous backup, or the last state that can be made of a directory.
     pub reach: Option<Reach>,
     /// If it is the directory of a fenced member.
     pub successor: Option<Successor>,
@@ -168,6 +184,65 @@ impl Backup {
             leases: if keys.is_importing() { 0 } else { keys.lease_count() },
             unfinished_import: keys.is_importing(),
             key_revision: keys.revision().0,
+        }
+    }
+
+    #[must_use]
+    pub const fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// Whether the other is of this group, or of one that this group was restored from.
+    #[must_use]
+    pub fn descends_from(&self, other: &Self) -> bool {
+        self.replaced().contains(&other.cluster_id)
+    }
+
+    /// What is wrong with this state for Milvus or for the users, as far as a `later` one shows.
+    #[must_use]
+    pub fn warnings(&self, later: Option<&Self>) -> Vec<String> {
+        let keys = self.state.keys();
+        let since = later.map(|later| milvus_keys::since::warnings(keys, later.state.keys()));
+        let mut warnings = since.unwrap_or_default();
+        if let Some(revision) = keys.lost(b"").map(|(_, loss)| loss.revision.0).min() {
+            warnings.push(format!(
+                "in this state, collections of Milvus lack the keys that revision {revision} \
+                 deleted: `--at {}` is the state before that",
+                revision.saturating_sub(1)
+            ));
+        }
+        for (name, user) in self.state.users() {
+            if later.is_some_and(|later| later.state.user(name) != Some(user)) {
+                warnings.push(format!(
+                    "user {name} was changed or removed later: its old role and credentials are \
+                     valid again"
+                ));
+            }
+        }
+        if keys.milvus_roots().next().is_some() {
+            let known_ms = later.unwrap_or(self).state.now().0;
+            warnings.push(format!(
+                "the backup does not show what Milvus did after {known_ms} ms: a collection that \
+                 it compacted since may not load, and one that it dropped is dropped again"
+            ));
+        }
+        warnings.extend(milvus_keys::woodpecker::advice(keys, self.state.now().0, wall_ms()));
+        warnings
+    }
+
+    /// Counts it as a loss if a backup file in this directory has more, as after the continuous
+    /// backup has failed or was turned off.
+    pub fn compare_with_files(&mut self, dir: &Path) {
+        let Some(reach) = &mut self.reach else { return };
+        let written = dir.join(backup_dir::name_at(self.state.now().0, &self.cluster_id));
+        for file in backup_dir::list(dir, None).unwrap_or_default().iter().rev() {
+            let Some(header) = backup_dir::header(file) else { continue };
+            let is_own = header.cluster_id == self.cluster_id;
+            if if is_own { header.index > reach.last_index } else { *file > written } {
+                reach.is_disputed = true;
+                reach.damage.push(format!("{} has later writes", file.display()));
+                return reach.damage.dedup();
+            }
         }
     }
 

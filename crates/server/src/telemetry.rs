@@ -85,6 +85,12 @@ fn health(page: &mut Page, verdict: &Verdict) {
     });
     let findings = Series(MetricType::Gauge, findings.collect());
     page.add("quorate_health_findings", "What the command health finds, by reason", findings);
+    if let Some(backup) = &verdict.backup {
+        let lag = ConstGauge::new(std::time::Duration::from_millis(backup.lag_ms).as_secs_f64());
+        page.add("quorate_backup_lag_seconds", "Age of the oldest write not yet backed up", lag);
+        let is_failing = u64::from(!backup.error.is_empty());
+        page.gauge("quorate_backup_failing", "1 while the continuous backup fails", is_failing);
+    }
 }
 
 fn access(page: &mut Page, gate: &Gate) {

@@ -4,6 +4,7 @@
 
 mod authority;
 mod catalogue;
+mod continuous;
 mod entry;
 mod etcd_files;
 mod event_file;
@@ -23,7 +24,7 @@ use std::sync::LazyLock;
 pub use widen::widen;
 
 /// All targets; `xtask/src/fuzz.rs` repeats their names.
-pub static TARGETS: [Target; 9] = [
+pub static TARGETS: [Target; 10] = [
     Target { name: "log-record", seeds: log_record::seeds, body: log_record::run },
     Target { name: "entry", seeds: entry::seeds, body: entry::run },
     Target { name: "snapshot", seeds: snapshot::seeds, body: snapshot::run },
@@ -33,6 +34,7 @@ pub static TARGETS: [Target; 9] = [
     Target { name: "etcd-files", seeds: etcd_files::seeds, body: etcd_files::run },
     Target { name: "authority", seeds: authority::seeds, body: authority::run },
     Target { name: "gateway", seeds: gateway::seeds, body: gateway::run },
+    Target { name: "backup", seeds: continuous::seeds, body: continuous::run },
 ];
 
 /// A decoder, or several that work together.

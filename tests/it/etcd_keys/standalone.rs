@@ -2,11 +2,14 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use etcd_file::forge;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use tests::processes::{json, quorate};
 
 use super::*;
 
@@ -79,6 +82,25 @@ impl Machine {
     fn backup_of(&mut self, keys: usize) -> String {
         wait_for("a backup", || self.0.member(1).log().contains(&format!(".snap keys={keys}\n")));
         self.backups().into_iter().max().unwrap()
+    }
+
+    fn copy(&self, from: &str, to: &str) -> [PathBuf; 2] {
+        let paths = [from, to].map(|name| self.path(name));
+        assert!(Command::new("cp").arg("-a").args(&paths).status().unwrap().success());
+        paths
+    }
+
+    /// What the restore would give that the last refusal names.
+    fn keys_by_its_advice(&mut self) -> u64 {
+        let log = self.0.member(1).log();
+        let mut quoted = log.lines().last().unwrap().split('`').skip(1).step_by(2);
+        let (restore, input) = (quoted.next().unwrap(), quoted.next().unwrap_or("true"));
+        let flags = "-o json --dry-run --data-dir new --backup-dir backups";
+        let line = format!("{input} | {} standalone {flags} {restore}", quorate().display());
+        let done =
+            Command::new("sh").args(["-c", &line]).current_dir(self.path("")).output().unwrap();
+        assert!(done.status.success(), "{line}: {done:?}");
+        json(&done)["backup"]["keys"].as_u64().unwrap()
     }
 
     fn reports(&self, reason: &str) -> bool {
@@ -190,15 +212,7 @@ fn of_two_sets_of_keys_the_older_is_never_chosen() {
     machine.put_etcd("1", 3, &[]);
     machine.start();
     machine.0.member(1).kill();
-    let [volume, copy] = ["1", "copy"].map(|name| machine.path(name));
-    assert!(
-        std::process::Command::new("cp")
-            .arg("-a")
-            .args([&volume, &copy])
-            .status()
-            .unwrap()
-            .success()
-    );
+    let [volume, copy] = machine.copy("1", "copy");
     machine.start();
     assert!(machine.put("later"));
     let backup = machine.backup_of(4);
@@ -209,15 +223,106 @@ fn of_two_sets_of_keys_the_older_is_never_chosen() {
     machine.restore(&backup, 0, "Milvus");
     machine.start();
     assert!(machine.put("after the restore"));
-    let newest = machine.backup_of(5);
+    machine.backup_of(5);
     machine.0.member(1).wipe();
     fs::rename(copy, volume).unwrap();
-    // Its group, which the old volume does not know.
-    machine.refuses(newest.rsplit('-').next().unwrap());
+    // Of a group that the old volume does not know.
+    machine.refuses("last backup");
+    assert_eq!(machine.keys_by_its_advice(), 5);
     fs::remove_dir_all(machine.path("1")).unwrap();
     machine.put_etcd("1", 9, &[]);
     machine.refuses("never taken over");
     machine.restore(&backup, 4, "never taken over");
+}
+
+#[test]
+fn nothing_among_the_backups_hides_a_rollback_or_stops_a_current_volume() {
+    let mut machine = Machine::new(Group::default());
+    for (keys, name) in [(1, "old"), (2, "current")] {
+        machine.start();
+        assert!(machine.put(name));
+        machine.backup_of(keys);
+        machine.0.member(1).stop();
+        machine.copy("1", name);
+    }
+    machine.copy("backups", "untouched");
+    for change in [
+        "rm -r continuous; gzip $LAST",
+        "rm -r continuous; gzip *.snap",
+        "rm -r continuous; sha256sum $LAST > $LAST.sha256",
+        "rm -r continuous; touch continuous; mkfifo quorate-29990101T000000.000Z-0.snap",
+        "rm -r continuous; cp $FIRST quorate-2999${FIRST#quorate-????}",
+        "truncate -s 10 $LAST",
+        "rm *.snap",
+    ] {
+        let names = "FIRST=$(ls *.snap | head -n 1); LAST=$(ls *.snap | tail -n 1)";
+        let line =
+            format!("rm -r 1 backups; cp -a untouched backups; cd backups; {names}; {change}");
+        assert!(
+            Command::new("sh")
+                .args(["-ec", &line])
+                .current_dir(machine.path(""))
+                .status()
+                .unwrap()
+                .success()
+        );
+        let [_, volume] = machine.copy("old", "1");
+        machine.refuses("last backup");
+        assert_eq!(machine.keys_by_its_advice(), 2, "{change}");
+        fs::remove_dir_all(volume).unwrap();
+        machine.copy("current", "1");
+        assert_eq!(machine.start().count, 2, "{change}");
+        machine.0.member(1).kill();
+    }
+}
+
+#[test]
+fn a_continuous_backup_that_was_away_still_stops_an_old_volume_and_yields_to_newer_files() {
+    let mut machine = Machine::new(Group::default());
+    let (far, away) = (machine.path("far"), machine.path("away"));
+    machine.0.member(1).flags.push(format!("--backup-to={}", far.display()));
+    for name in ["old", "current"] {
+        machine.start();
+        assert!(machine.put(name));
+        machine.0.member(1).stop();
+        machine.copy("1", name);
+    }
+    for name in ["old", "current"] {
+        fs::rename(&far, &away).and_then(|()| fs::write(&far, "no directory")).unwrap();
+        ["1", "backups"].iter().for_each(|dir| fs::remove_dir_all(machine.path(dir)).unwrap());
+        machine.copy(name, "1");
+        machine.start();
+        assert!((0..9).all(|number| machine.put(&number.to_string())));
+        if name == "current" {
+            machine.backup_of(11);
+            machine.0.member(1).wipe();
+        }
+        // In one step, or the member would find no backup and begin one.
+        renameat_with(CWD, &away, CWD, &far, RenameFlags::EXCHANGE).unwrap();
+        fs::remove_file(&away).unwrap();
+        if name == "old" {
+            wait_for("the member to exit", || machine.0.member(1).ended().is_some());
+            machine.refuses("last backup");
+        }
+    }
+    machine.restore("far", 7, "has later writes");
+}
+
+#[test]
+fn surplus_backups_go_although_no_new_one_fits_but_not_the_newest_sound_one() {
+    let mut machine = Machine::new(Group::default());
+    machine.start();
+    assert!(machine.put("first"));
+    let sound = machine.backup_of(1);
+    let group = machine.0.must("status")["cluster_id"].as_str().unwrap().to_owned();
+    fs::create_dir(machine.path(&format!("backups/quorate-{group}.partial"))).unwrap();
+    for year in ["2001", "2998", "2999"] {
+        let name = format!("backups/quorate-{year}0101T000000.000Z-{}.snap", &group[..8]);
+        fs::write(machine.path(&name), "cut").unwrap();
+    }
+    assert!(machine.put("second"));
+    wait_for("the backup to fail", || machine.reports("backup_failing"));
+    assert!(machine.backups().len() == 2 && machine.backups().contains(&sound));
 }
 
 #[test]

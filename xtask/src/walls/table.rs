@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::tidy::tree;
 
 /// Our crates, each with those of ours that it may name; both without `quorate-` before the name.
-const OURS: [(&str, &str); 19] = [
+const OURS: [(&str, &str); 20] = [
     ("state", ""),
     ("planner", "state"),
     ("proto", ""),
@@ -16,17 +16,21 @@ const OURS: [(&str, &str); 19] = [
     ("milvus-keys", "state proto"),
     ("net", "input"),
     ("raft", "proto net"),
+    ("backup", "raft net"),
     ("coordinator", "state planner proto net raft"),
     ("api", "coordinator milvus-keys state planner proto input net raft"),
     ("etcd", "coordinator state etcd-file proto net raft"),
     ("milvus", "coordinator milvus-keys state proto net"),
     ("page", "api coordinator proto net"),
-    ("server", "api page etcd etcd-file milvus milvus-keys coordinator state proto input net raft"),
+    (
+        "server",
+        "api page backup etcd etcd-file milvus milvus-keys coordinator state proto input net raft",
+    ),
     ("client", "proto net"),
     ("console", "client input net"),
     ("lab", "client console proto net"),
-    ("migrate", "client console etcd-file state proto input net"),
-    ("quorate", "client server console migrate lab etcd-file input net"),
+    ("migrate", "client console etcd-file milvus-keys state proto input net"),
+    ("quorate", "client server backup console migrate lab etcd-file input net"),
 ];
 
 /// Our packages that no crate of the program names, with the same.
@@ -58,7 +62,8 @@ const ALLOWED: [(&str, &[&str]); 3] = [
 ];
 
 /// Packages that only some crates may name.
-const RESERVED: [(&str, &[&str]); 6] = [
+const RESERVED: [(&str, &[&str]); 7] = [
+    ("object_store", &["quorate-backup"]),
     ("openraft", &["quorate-raft"]),
     ("sled", &["quorate-raft"]),
     ("bincode", &["quorate-state", "quorate-raft"]),

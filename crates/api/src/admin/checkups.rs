@@ -23,11 +23,16 @@ pub async fn findings(
     api: &ApiContext,
     read: Option<v1::ReadOptions>,
 ) -> Result<v1::ListFindingsResponse, Status> {
-    let (header, verdict) = judge(api, read.unwrap_or_default()).await?;
+    let (header, mut verdict) = judge(api, read.unwrap_or_default()).await?;
+    let backup = verdict.backup.take().map(|backup| {
+        let proto::members::Backup { location, timeline, lag_ms, through_ms, error, forks } =
+            backup;
+        v1::BackupStatus { location, timeline, lag_ms, through_ms, error, forks }
+    });
     let findings =
         verdict.into_findings().map(wire).chain(past::asked().map(|_| caveat())).collect();
     let links = if past::asked().is_none() { links(api) } else { Vec::new() };
-    Ok(v1::ListFindingsResponse { header: Some(header), findings, links })
+    Ok(v1::ListFindingsResponse { header: Some(header), findings, links, backup })
 }
 
 fn links(api: &ApiContext) -> Vec<v1::MemberLink> {

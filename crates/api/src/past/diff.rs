@@ -17,7 +17,8 @@ use state::overrides::switch::CHECKERS;
 type Facts = BTreeMap<String, String>;
 
 /// The sections in which something differs, each with at most `rows` rows.
-pub(super) fn between(was: &State, now: &State, rows: usize) -> Vec<DiffSection> {
+#[must_use]
+pub fn between(was: &State, now: &State, rows: usize) -> Vec<DiffSection> {
     let pair = Pair { was, now, rows };
     let facts = |name, of: fn(&State) -> Facts| {
         pair.section(name, |state| of(state).into_iter(), String::eq, |_, what, how| (what, how))

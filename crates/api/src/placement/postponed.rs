@@ -1,9 +1,7 @@
 //! What the planner has postponed. Only the leader plans, so the other members ask it.
 
-use std::time::Duration;
-
 use coordinator::door::Door;
-use coordinator::forward::{self, Forwarded, Reply, Timeouts};
+use coordinator::forward::{self, BRIEF, Forwarded, Reply};
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
 use proto::members::{ListPostponed, Postponed, PostponedLine};
@@ -13,13 +11,6 @@ use state::{State, level};
 
 use super::checkers;
 use crate::{ApiContext, past};
-
-/// The rest of the answer needs no leader, and should not wait for an election.
-const BRIEF: Timeouts = Timeouts {
-    leader: Duration::from_millis(200),
-    answer: Duration::from_millis(500),
-    applied: Duration::ZERO,
-};
 
 /// What this API adds to the core.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use serde::Serialize;
 use server::restore::{Contents, Loss, Recovery};
 
 use super::numbers;
-use crate::generation::{Generation, MILVUS_WARNING, contents_text, warn_of_damage};
+use crate::generation::{Generation, contents_text, warn_about_milvus, warn_of_damage};
 use crate::offline::refused;
 
 #[derive(Debug, Args)]
@@ -74,7 +74,7 @@ pub(super) async fn run(
     if !shown.loss.voter {
         output.note("warning: this member had no vote or was removed, so it may be far behind");
     }
-    output.note(MILVUS_WARNING);
+    warn_about_milvus(&recovery.backup.warnings(None), output);
     if !arguments.yes {
         let reason = "nothing was changed: if the lost members cannot come back, repeat with --yes";
         return Err(Failure::new(Code::Conflict, reason));

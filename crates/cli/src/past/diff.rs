@@ -1,11 +1,12 @@
 //! `diff`: what changed between two moments.
 
 use clap::Args;
-use client::proto::{CompareMomentsRequest, DiffRow, DiffSection};
+use client::proto::{self, CompareMomentsRequest, CompareMomentsResponse, DiffRow, DiffSection};
 use console::{Failure, Global, Moment, Output, connect, render, table};
 use serde_json::{Value, json};
 
 use super::{failure, find, shown, words};
+use crate::backup::Stored;
 
 /// Arguments of `diff`.
 #[derive(Debug, Args)]
@@ -17,17 +18,15 @@ pub(crate) struct Diff {
     /// Show at most this many rows in each section; the totals count all.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     limit: u32,
+    #[command(flatten)]
+    pub(crate) stored: Stored,
 }
 
 pub(crate) async fn run(arguments: Diff, global: &Global, output: &Output) -> Result<(), Failure> {
-    let operator = connect(global)?;
-    let from_revision = find(&operator, arguments.from).await?.revision;
-    let to_revision = match arguments.to {
-        Some(to) => find(&operator, to).await?.revision,
-        None => 0,
+    let answer = match arguments.stored.is_given() {
+        true => from_backup(&arguments, output).await?,
+        false => from_group(&arguments, global).await?,
     };
-    let request = CompareMomentsRequest { from_revision, to_revision, max_rows: arguments.limit };
-    let answer = operator.compare_moments(request).await.map_err(failure)?;
     let (from, to) = (answer.from.unwrap_or_default(), answer.to.unwrap_or_default());
     let sections = Vec::from_iter(answer.sections.iter().map(section));
     output.show(&json!({ "from": shown(from), "to": shown(to), "sections": sections }), |_| {
@@ -35,6 +34,30 @@ pub(crate) async fn run(arguments: Diff, global: &Global, output: &Output) -> Re
         let mut parts = vec![format!("{what} between {} and {}", words(from), words(to))];
         parts.extend(answer.sections.iter().map(text));
         parts.join("\n\n")
+    })
+}
+
+async fn from_group(arguments: &Diff, global: &Global) -> Result<CompareMomentsResponse, Failure> {
+    let operator = connect(global)?;
+    let from_revision = find(&operator, arguments.from).await?.revision;
+    let to_revision = match arguments.to {
+        Some(to) => find(&operator, to).await?.revision,
+        None => 0,
+    };
+    let request = CompareMomentsRequest { from_revision, to_revision, max_rows: arguments.limit };
+    operator.compare_moments(request).await.map_err(failure)
+}
+
+async fn from_backup(arguments: &Diff, output: &Output) -> Result<CompareMomentsResponse, Failure> {
+    let was = arguments.stored.read(Some(arguments.from), output).await?;
+    let now = arguments.stored.read(arguments.to, output).await?;
+    let [from, to] = [was.contents(), now.contents()]
+        .map(|it| Some(proto::Moment { revision: it.revision, at_ms: it.now_ms }));
+    let rows = usize::try_from(arguments.limit).unwrap_or(usize::MAX);
+    Ok(CompareMomentsResponse {
+        from,
+        to,
+        sections: server::differences(was.state(), now.state(), rows),
     })
 }
 

@@ -1,10 +1,8 @@
 //! `snapshot restore`: reads and checks a backup here, and has the listed members found a group
 //! with it.
 
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
-use std::{fs, io};
 
 use clap::Args;
 use client::ErrorKind;
@@ -12,15 +10,9 @@ use client::proto::MemberAddress;
 use console::{Code, Failure, Global, Output, Progress, connect_to};
 use futures::future::select_ok;
 use serde::Serialize;
-use server::restore::{Backup, Contents, Reach};
 
-use super::source;
-use crate::generation::{Generation, MILVUS_WARNING, contents_text, warn_of_damage};
+use super::point::{Chosen, Outlook, Point};
 use crate::member::{found, member_address};
-
-/// Beside the backups: the last generation that one of them was restored as. A backup itself cannot
-/// know, and the group that did may be gone.
-pub(crate) const LAST_GENERATION: &str = "quorate-generation";
 
 /// The addresses may include machines that are gone.
 const ORIGIN_WAIT: Duration = Duration::from_secs(3);
@@ -29,35 +21,23 @@ const DONE_BEFORE: &str = "these members were already restored from this backup:
 
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
-    /// A file of `snapshot save`, `-` for standard input, or a stopped member's data directory.
+    /// The directory or s3:// address of a continuous backup, a file of `snapshot save`, `-` for
+    /// standard input, or a stopped member's data directory.
     backup: PathBuf,
     /// All members of the new group, each as NUMBER=PEER_ADDRESS,CLIENT_ADDRESS.
     #[arg(required_unless_present = "dry_run", value_parser = member_address)]
     #[arg(value_name = "N=PEER,CLIENT")]
     members: Vec<MemberAddress>,
-    /// Only check the backup and say what is in it; no member is asked.
-    #[arg(long)]
-    dry_run: bool,
-    /// Go back to this revision, as far as the history in a data directory reaches.
-    #[arg(long, value_name = "REVISION")]
-    at: Option<u64>,
-    /// Restore a damaged data directory as far as it can be read, although later writes are lost.
-    #[arg(long)]
-    accept_loss: bool,
     #[command(flatten)]
-    generation: Generation,
+    point: Point,
 }
 
 #[derive(Serialize)]
 struct Restored {
-    backup: Contents,
-    generation: u16,
-    /// Of a data directory that is restored to its end.
     #[serde(flatten)]
-    reach: Option<Reach>,
-    /// None in a dry run.
+    outlook: Outlook,
     #[serde(flatten)]
-    group: Option<NewGroup>,
+    group: NewGroup,
 }
 
 #[derive(Serialize)]
@@ -74,58 +54,43 @@ pub(super) async fn run(
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
-    let progress = Progress::spinner(output, "reading the backup");
-    let backup = source::read(&arguments.backup, |path| Backup::read(path, arguments.at))?;
-    drop(progress);
-    let record = super::folder_of(&arguments.backup).join(LAST_GENERATION);
-    let record = Some(record).filter(|_| !source::is_stream(&arguments.backup));
-    let used = record.as_deref().map_or(Ok(0), last_generation);
-    let used = if arguments.generation.is_given() { used.unwrap_or(0) } else { used? };
-    let contents = backup.contents();
-    if let Some(shown) = done_before(&arguments, &backup, global).await {
+    let point = &arguments.point;
+    let mut chosen = point.read(&arguments.backup, output).await?;
+    point.read_record(&mut chosen).await?;
+    if let Some(shown) = done_before(&arguments, &chosen, global).await {
         output.note(DONE_BEFORE);
         return output.show(&shown, text);
     }
-    let generation = arguments.generation.choose(&backup, used)?;
-    let reach = backup.reach.clone();
-    reach.iter().for_each(|reach| warn_of_damage(reach, &contents, output));
-    let is_refused = reach.as_ref().is_some_and(|it| it.entries_lost > 0) && !arguments.accept_loss;
-    let mut shown = Restored { backup: contents, generation, reach, group: None };
-    if is_refused {
-        output.show(&shown, text)?;
-        let remedy = "if no other member or backup has more, repeat with --accept-loss";
-        let reason = format!("{} is damaged: {remedy}", arguments.backup.display());
-        return Err(Failure::new(Code::Integrity, reason));
+    let outlook = point.announce(&chosen, &arguments.backup, output)?;
+    if point.dry_run {
+        return output.show(&outlook, Outlook::text);
     }
-    output.note(MILVUS_WARNING);
-    if arguments.dry_run {
-        return output.show(&shown, text);
-    }
+    let (Chosen { backup, record, used, .. }, generation) = (chosen, outlook.generation);
     let (members, voters) = (arguments.members.clone(), arguments.members.len());
     let operator =
         console::waiting::aloud(connect_to(&found::addresses(&members, global), global)?);
     let sections = backup.sections();
     let sections = sections.map_err(|error| Failure::new(Code::Integrity, error.to_string()))?;
     // Noted first: the group may come to be although this command never hears of it.
-    note_generation(record.as_deref(), generation, output);
+    record.note(generation, output).await;
     let progress = Progress::spinner(output, "forming the group");
     let answer = operator.restore(members, generation, sections).await;
     if answer.as_ref().is_err_and(had_no_effect) {
         // A generation that is left out does no harm.
-        let _skipped = try_note_generation(record.as_deref(), used);
+        let _skipped = record.write(used).await;
     }
     let answer = answer.map_err(not_restored)?;
     drop(progress);
     found::warn_if_fragile(voters, output);
     let client::proto::RestoreResponse { cluster_id, revision, key_revision } = answer;
-    shown.group = Some(NewGroup { cluster_id, revision, key_revision, created: true });
-    output.show(&shown, text)
+    let group = NewGroup { cluster_id, revision, key_revision, created: true };
+    output.show(&Restored { outlook, group }, text)
 }
 
 /// The group that exactly this restore has made, as when a job is run again. Whatever keeps it from
 /// being found is met again by the restore itself, which reports it.
-async fn done_before(arguments: &Restore, backup: &Backup, global: &Global) -> Option<Restored> {
-    let members = Some(&arguments.members).filter(|_| !arguments.dry_run)?;
+async fn done_before(arguments: &Restore, chosen: &Chosen, global: &Global) -> Option<Restored> {
+    let members = Some(&arguments.members).filter(|_| !arguments.point.dry_run)?;
     let addresses = found::addresses(members, global);
     let operator = connect_to(&addresses, global).ok()?;
     let asked = addresses.iter().filter_map(|address| operator.pinned(address).ok());
@@ -136,53 +101,17 @@ async fn done_before(arguments: &Restore, backup: &Backup, global: &Global) -> O
     };
     let asked: Vec<_> = asked.map(|one| Box::pin(ask(one))).collect();
     let ((member, origin), _) = select_ok(Some(asked).filter(|it| !it.is_empty())?).await.ok()?;
-    let (contents, generation) = (backup.contents(), u16::try_from(origin.generation).ok()?);
+    let (contents, generation) = (chosen.backup.contents(), u16::try_from(origin.generation).ok()?);
     let client::proto::RestoreResponse { cluster_id, revision, key_revision } = origin.group?;
-    let is_same = origin.backup_cluster_id == contents.cluster_id
-        && *origin.backup_witness == backup.witness()
-        && arguments.generation.allows(generation)
+    let began_with_it = origin.backup_cluster_id == contents.cluster_id
+        && *origin.backup_witness == chosen.backup.witness();
+    let is_same = (began_with_it || (chosen.is_newest && cluster_id == contents.cluster_id))
+        && arguments.point.generation.allows(generation)
         && found::existing(&member, members).await.ok()?.is_some()
         // It is not finished before a majority has the state.
         && member.list_members(client::proto::ListMembersRequest::default()).await.is_ok();
-    let group = Some(NewGroup { cluster_id, revision, key_revision, created: false });
-    is_same.then(|| Restored { backup: contents, generation, reach: backup.reach.clone(), group })
-}
-
-pub(crate) fn note_generation(record: Option<&Path>, generation: u16, output: &Output) {
-    if let Err(why) = try_note_generation(record, generation) {
-        let next = generation + 1;
-        output.note(&format!("warning: {why}: give the next restore `--generation {next}`"));
-    }
-}
-
-fn try_note_generation(record: Option<&Path>, generation: u16) -> Result<(), String> {
-    let record = record.ok_or("no generation can be noted beside a pipe")?;
-    write_generation(record, generation)
-        .map_err(|error| format!("{} cannot be written ({error})", record.display()))
-}
-
-/// Whole or not at all, and readable by whoever restores next.
-fn write_generation(record: &Path, generation: u16) -> io::Result<()> {
-    let folder = super::folder_of(record);
-    let mut file = tempfile::Builder::new().make_in(folder, |path| fs::File::create_new(path))?;
-    writeln!(file, "{generation}")?;
-    file.as_file().sync_all()?;
-    file.persist(record).map(drop).map_err(|failed| failed.error)
-}
-
-pub(crate) fn last_generation(record: &Path) -> Result<u16, Failure> {
-    let unreadable = |why: &dyn std::fmt::Display| {
-        let remedy = "correct it, or give --generation";
-        Failure::new(Code::Conflict, format!("{}: {why}; {remedy}", record.display()))
-    };
-    match fs::read_to_string(record) {
-        Ok(text) => {
-            let number = text.trim_start_matches('\u{feff}').trim().parse();
-            number.map_err(|_| unreadable(&"it must hold the last generation, as a number"))
-        }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
-        Err(error) => Err(unreadable(&error)),
-    }
+    let group = NewGroup { cluster_id, revision, key_revision, created: false };
+    is_same.then(|| Restored { outlook: chosen.outlook(generation), group })
 }
 
 fn had_no_effect(error: &client::Error) -> bool {
@@ -199,21 +128,11 @@ fn not_restored(error: client::Error) -> Failure {
     Failure::new(Code::Conflict, format!("{error}: {remedy}"))
 }
 
-fn text(Restored { backup, generation, reach, group }: &Restored) -> String {
-    let verdict = match reach {
-        Some(Reach { last_index, entries_lost, damage, .. })
-            if *entries_lost > 0 || !damage.is_empty() =>
-        {
-            format!("the directory is damaged, and can be read up to entry {last_index}")
-        }
-        Some(_) | None => String::from("the backup is sound"),
-    };
-    let end = match group {
-        Some(NewGroup { cluster_id, key_revision, .. }) => format!(
-            "group {cluster_id} exists, generation {generation}; keys go on at revision \
-             {key_revision}"
-        ),
-        None => format!("{verdict}; a group from it would have generation {generation}"),
-    };
-    format!("{}\n\n{end}", contents_text(backup))
+fn text(
+    Restored { outlook, group: NewGroup { cluster_id, key_revision, .. } }: &Restored,
+) -> String {
+    let generation = outlook.generation;
+    outlook.above(&format!(
+        "group {cluster_id} exists, generation {generation}; keys go on at revision {key_revision}"
+    ))
 }

@@ -85,9 +85,12 @@ reasons! {
     LinkSlow "link_slow" Warning,
     MemberLags "member_lags" Warning,
     BackupFailing "backup_failing" Warning,
+    BackupForked "backup_forked" Warning,
+    BackupLate "backup_late" Warning,
     QuotaLow "quota_low" Warning,
     MemoryLow "memory_low" Warning,
     Importing "importing" Warning,
+    MilvusSegmentsLost "milvus_segments_lost" Warning,
     MilvusCleanupOff "milvus_cleanup_off" Warning,
     ClockSkew "clock_skew" Warning,
     Learner "learner" Warning,
@@ -128,6 +131,8 @@ pub struct Finding {
 #[derive(Debug, Default)]
 pub struct Verdict {
     found: BTreeMap<Reason, Found>,
+    /// How far the continuous backup is, if there is one.
+    pub backup: Option<proto::members::Backup>,
 }
 
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
 // Is all well? What `quorate status` and `quorate health` say, and the rates of this member.
 
 import { h } from "../core/dom.js";
-import { bytes, count, plural, share, variant } from "../core/format.js";
+import { bytes, count, duration, plural, share, variant } from "../core/format.js";
 import { isLater, shownMs, timeline } from "../core/moment.js";
 import { digits, to } from "../core/route.js";
 import { ask, askNow, askOnce, isOld, isPast, read } from "../core/store.js";
@@ -27,7 +27,8 @@ import { event } from "./history.js";
 /** For each reason, so that a hundred symptoms do not bury their cause. */
 const FINDINGS_MAX = 3;
 /** The notes on which `quorate health --milvus` fails. */
-const OF_MILVUS = /^milvus_(role_missing|process_down|channel_orphaned|checkpoint_stalled)$/;
+const OF_MILVUS =
+  /^milvus_(segments_lost|role_missing|process_down|channel_orphaned|checkpoint_stalled)$/;
 
 /** @type {(finding: v1.Finding) => {tone: Tone, word: string, title: string}} */
 const grade = ({ severity, reason }) => {
@@ -86,7 +87,14 @@ const verdict = () => {
   ];
 };
 
+/** @type {(status: v1.BackupStatus) => Child} */
+const backupLag = ({ lag_ms, error, timeline }) => {
+  const state = timeline || lag_ms !== "0" ? "continuous backup" : "nothing to back up yet";
+  return figure("Backup lag", duration(Number(lag_ms)), error ? "uploads are failing" : state);
+};
+
 const figures = () => {
+  const backup = ask("ListFindings").data?.backup;
   const space = ask("DescribeKeySpace", { read }).data;
   return when(ask("GetStatus", { read }), (it) =>
     h(
@@ -107,6 +115,7 @@ const figures = () => {
       figure("Segments", count(it.segments), plural(it.query_nodes, "query node")),
       space &&
         figure("Keys", count(space.keys), `${bytes(space.bytes)} of ${bytes(space.quota_bytes)}`),
+      backup && backupLag(backup),
     ),
   );
 };

@@ -4,7 +4,7 @@ pub struct Asked {
     /// The user for whom it asks; empty: none is known.
     #[prost(string, tag = "10")]
     pub actor: ::prost::alloc::string::String,
-    #[prost(oneof = "asked::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 13")]
+    #[prost(oneof = "asked::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 13, 14, 15")]
     pub call: ::core::option::Option<asked::Call>,
 }
 /// Nested message and enum types in `Asked`.
@@ -39,6 +39,12 @@ pub mod asked {
         /// From level 7 on.
         #[prost(message, tag = "13")]
         Postponed(super::ListPostponed),
+        /// From level 8 on.
+        #[prost(message, tag = "14")]
+        Backup(super::GetBackup),
+        /// From level 8 on.
+        #[prost(message, tag = "15")]
+        ConfigRead(super::ConfigRead),
     }
 }
 /// Calls for the audit.
@@ -65,7 +71,7 @@ pub struct Answered {
     /// The member has applied the log up to here before it answers its client.
     #[prost(uint64, tag = "1")]
     pub index: u64,
-    #[prost(oneof = "answered::Answer", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "answered::Answer", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     pub answer: ::core::option::Option<answered::Answer>,
 }
 /// Nested message and enum types in `Answered`.
@@ -94,6 +100,11 @@ pub mod answered {
         Position(super::Position),
         #[prost(message, tag = "12")]
         Postponed(super::Postponed),
+        #[prost(message, tag = "13")]
+        Backup(super::Backup),
+        /// Whether there has just been such a read.
+        #[prost(bool, tag = "14")]
+        ConfigRead(bool),
     }
 }
 /// Where a command stands in the log. Its answer is large, and the member that asks gets the same by
@@ -110,6 +121,36 @@ pub struct Position {
 pub struct Renewed {
     #[prost(int64, repeated, tag = "1")]
     pub ttls: ::prost::alloc::vec::Vec<i64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetBackup {}
+/// The leader's continuous backup; the fields are those of quorate.v1.BackupStatus.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Backup {
+    /// Empty: it makes none.
+    #[prost(string, tag = "1")]
+    pub location: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub timeline: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub lag_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub through_ms: u64,
+    #[prost(string, tag = "5")]
+    pub error: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "6")]
+    pub forks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A client's read of the setting that pauses Milvus' garbage collection.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConfigRead {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub root_path: ::prost::bytes::Bytes,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// False: the member only asks about it.
+    #[prost(bool, tag = "3")]
+    pub has_happened: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListPostponed {}

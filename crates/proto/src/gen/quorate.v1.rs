@@ -1484,6 +1484,10 @@ pub struct Report {
     /// Of query nodes: how busy its items are. Unset: not said in this report.
     #[prost(message, optional, tag = "13")]
     pub item_loads: ::core::option::Option<ItemLoads>,
+    /// In the last report before the goodbye of a query node that is not `stopping`: it will register again under its name within
+    /// this time, and its items wait for it, at most for the setting restart_wait_max_ms. 0: it leaves for good.
+    #[prost(uint64, tag = "14")]
+    pub restart_within_ms: u64,
 }
 /// An item that is not named has the load 0.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1550,10 +1554,6 @@ pub struct Goodbye {
     pub node_id: u64,
     #[prost(uint64, tag = "2")]
     pub node_epoch: u64,
-    /// Of a query node that has not reported `stopping`: it will register again under its name within this time, and its items wait
-    /// for it, at most for the setting restart_wait_max_ms. 0: it leaves for good.
-    #[prost(uint64, tag = "3")]
-    pub restart_within_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Running {
@@ -7345,6 +7345,31 @@ pub struct ListFindingsResponse {
     /// Those of the asked member; from level 8 also those of the members that it reaches.
     #[prost(message, repeated, tag = "3")]
     pub links: ::prost::alloc::vec::Vec<MemberLink>,
+    /// Absent: the asked member has no `backup.to`, or cannot learn of it from the leader.
+    #[prost(message, optional, tag = "4")]
+    pub backup: ::core::option::Option<BackupStatus>,
+}
+/// The continuous backup, which the leader makes.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupStatus {
+    /// A directory or a bucket.
+    #[prost(string, tag = "1")]
+    pub location: ::prost::alloc::string::String,
+    /// Empty: nothing has been uploaded.
+    #[prost(string, tag = "2")]
+    pub timeline: ::prost::alloc::string::String,
+    /// The age of the oldest write that the backup lacks; 0: it has all.
+    #[prost(uint64, tag = "3")]
+    pub lag_ms: u64,
+    /// Log time of the newest write in it.
+    #[prost(uint64, tag = "4")]
+    pub through_ms: u64,
+    /// Why the last attempt failed; empty: it did not.
+    #[prost(string, tag = "5")]
+    pub error: ::prost::alloc::string::String,
+    /// Other timelines of this very group: a copy of its disks has run, or it runs on an old copy.
+    #[prost(string, repeated, tag = "6")]
+    pub forks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// How one member of the group reaches another.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10771,6 +10796,135 @@ pub struct AllowCleanupRequest {
     #[prost(bytes = "bytes", tag = "2")]
     pub key: ::prost::bytes::Bytes,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcceptLossRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    /// Only lost keys that begin so.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub prefix: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndoScope {
+    /// Of the group, not of etcd.
+    #[prost(uint64, tag = "1")]
+    pub revision: u64,
+    /// False: what that revision changed is reverted. True: everything after it is.
+    #[prost(bool, tag = "2")]
+    pub back_to: bool,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub prefix: ::prost::bytes::Bytes,
+    /// False: only absent keys are put back.
+    #[prost(bool, tag = "4")]
+    pub overwrite: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndoRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(message, optional, tag = "2")]
+    pub scope: ::core::option::Option<UndoScope>,
+    /// At most 256 bytes.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UndoResponse {
+    #[prost(message, optional, tag = "1")]
+    pub plan: ::core::option::Option<UndoPlan>,
+    /// Absent if nothing was written.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UndoPlan {
+    /// The scope in words.
+    #[prost(string, tag = "1")]
+    pub subject: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub put_back: u64,
+    #[prost(uint64, tag = "3")]
+    pub overwritten: u64,
+    #[prost(uint64, tag = "4")]
+    pub deleted: u64,
+    #[prost(uint64, tag = "5")]
+    pub bytes: u64,
+    /// Left alone without `overwrite`: keys that exist, and those of segments that are not recorded as lost.
+    #[prost(uint64, tag = "6")]
+    pub existing: u64,
+    #[prost(uint64, tag = "7")]
+    pub retired: u64,
+    /// Always left alone.
+    #[prost(uint64, tag = "8")]
+    pub protected: u64,
+    #[prost(uint64, tag = "9")]
+    pub unchanged: u64,
+    /// The first 20 changes.
+    #[prost(message, repeated, tag = "10")]
+    pub rows: ::prost::alloc::vec::Vec<UndoRow>,
+    #[prost(string, repeated, tag = "11")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Why it would be refused now, if that is known.
+    #[prost(string, tag = "12")]
+    pub obstacle: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndoRow {
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// "put back", "overwrite" or "delete".
+    #[prost(string, tag = "2")]
+    pub action: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StageUndoRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    /// Drawn by the caller. Its changes discard those of any other run.
+    #[prost(uint64, tag = "2")]
+    pub run: u64,
+    #[prost(oneof = "stage_undo_request::Step", tags = "3, 4")]
+    pub step: ::core::option::Option<stage_undo_request::Step>,
+}
+/// Nested message and enum types in `StageUndoRequest`.
+pub mod stage_undo_request {
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Changes {
+        /// At most 10,000.
+        #[prost(message, repeated, tag = "1")]
+        pub changes: ::prost::alloc::vec::Vec<super::UndoChange>,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Commit {
+        /// Of all keys that this run has staged.
+        #[prost(uint64, tag = "1")]
+        pub count: u64,
+        #[prost(bool, tag = "2")]
+        pub overwrite: bool,
+        #[prost(string, tag = "3")]
+        pub subject: ::prost::alloc::string::String,
+        #[prost(string, tag = "4")]
+        pub reason: ::prost::alloc::string::String,
+    }
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Step {
+        #[prost(message, tag = "3")]
+        Changes(Changes),
+        #[prost(message, tag = "4")]
+        Commit(Commit),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndoChange {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    /// Absent: the key is deleted.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub value: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Its present mod revision; absent if the key is.
+    #[prost(int64, optional, tag = "3")]
+    pub replaces: ::core::option::Option<i64>,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum ImportPhase {
@@ -10982,6 +11136,51 @@ pub mod key_space_service_client {
                 .insert(GrpcMethod::new("quorate.v1.KeySpaceService", "AllowCleanup"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
+        /// Reverts changes of keys in one write; with `validate_only` it only plans. Needs behaviour level 8, as do the next two.
+        pub async fn undo(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UndoRequest>,
+        ) -> std::result::Result<tonic::Response<super::UndoResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.KeySpaceService/Undo");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.KeySpaceService", "Undo"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// One step of an undo that the caller has planned from a backup.
+        pub async fn stage_undo(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StageUndoRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.KeySpaceService/StageUndo");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.KeySpaceService", "StageUndo"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Lets Milvus start without the keys that its living collections have lost.
+        pub async fn accept_loss(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AcceptLossRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.KeySpaceService/AcceptLoss");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.KeySpaceService", "AcceptLoss"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -11020,6 +11219,21 @@ pub mod key_space_service_server {
         async fn allow_cleanup(
             &self,
             request: tonic::Request<super::AllowCleanupRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status>;
+        /// Reverts changes of keys in one write; with `validate_only` it only plans. Needs behaviour level 8, as do the next two.
+        async fn undo(
+            &self,
+            request: tonic::Request<super::UndoRequest>,
+        ) -> std::result::Result<tonic::Response<super::UndoResponse>, tonic::Status>;
+        /// One step of an undo that the caller has planned from a backup.
+        async fn stage_undo(
+            &self,
+            request: tonic::Request<super::StageUndoRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status>;
+        /// Lets Milvus start without the keys that its living collections have lost.
+        async fn accept_loss(
+            &self,
+            request: tonic::Request<super::AcceptLossRequest>,
         ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status>;
     }
     /// Moves the keys of an etcd in and out, and guards the files of a Milvus. The keys themselves are served on the etcd port.
@@ -11288,6 +11502,124 @@ pub mod key_space_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AllowCleanupSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.KeySpaceService/Undo" => {
+                    #[allow(non_camel_case_types)]
+                    struct UndoSvc<T: KeySpaceService>(pub Arc<T>);
+                    impl<T: KeySpaceService> tonic::server::UnaryService<super::UndoRequest> for UndoSvc<T> {
+                        type Response = super::UndoResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UndoRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut =
+                                async move { <T as KeySpaceService>::undo(&inner, request).await };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UndoSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.KeySpaceService/StageUndo" => {
+                    #[allow(non_camel_case_types)]
+                    struct StageUndoSvc<T: KeySpaceService>(pub Arc<T>);
+                    impl<T: KeySpaceService> tonic::server::UnaryService<super::StageUndoRequest> for StageUndoSvc<T> {
+                        type Response = super::KeySpaceChanged;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StageUndoRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as KeySpaceService>::stage_undo(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StageUndoSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.KeySpaceService/AcceptLoss" => {
+                    #[allow(non_camel_case_types)]
+                    struct AcceptLossSvc<T: KeySpaceService>(pub Arc<T>);
+                    impl<T: KeySpaceService> tonic::server::UnaryService<super::AcceptLossRequest>
+                        for AcceptLossSvc<T>
+                    {
+                        type Response = super::KeySpaceChanged;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AcceptLossRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as KeySpaceService>::accept_loss(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AcceptLossSvc(inner);
                         let (method, codec) = crate::erased::serve(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

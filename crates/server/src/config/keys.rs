@@ -46,6 +46,7 @@ const fn optional(name: &'static str, kind: Kind, about: &'static str) -> Key {
 
 const MEMBER_MAX: u64 = 4_294_967_295;
 const LIMIT: Kind = Kind::Number { min: 1, max: 1 << 40 };
+const HOURS: Kind = Kind::Number { min: 1, max: 87_600 };
 const MS: Kind = Kind::Number { min: 10, max: 60_000 };
 
 /// All keys, in the order in which they are shown.
@@ -70,6 +71,10 @@ pub const KEYS: &[Key] = &[
     key("milvus.allow", Kind::Networks, "127.0.0.0/8,::1", "networks that may call milvus.listen"),
     key("milvus.require_consent", Kind::Switch, "false", "a new Milvus needs `quorate milvus new`"),
     key("milvus.revoke_dead_nodes", Kind::Switch, "false", "end a dead query node's lease at once"),
+    optional("backup.to", Kind::Path, "directory or s3://BUCKET/PREFIX of the continuous backup"),
+    key("backup.interval_ms", MS, "750", "least time between two uploads of the log"),
+    key("backup.keep_hours", HOURS, "72", "how far back the continuous backup reaches"),
+    key("backup.keep_bytes", LIMIT, "4294967296", "size from which its oldest part is deleted"),
     optional("tls.ca", Kind::Path, "file of the authorities that are trusted (PEM)"),
     optional("tls.cert", Kind::Path, "file of this member's certificate (PEM)"),
     optional("tls.key", Kind::Path, "file of this member's private key (PEM)"),

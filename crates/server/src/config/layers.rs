@@ -210,9 +210,8 @@ impl Layers {
                 hint: hint(&name.to_lowercase(), &origin),
             });
         };
-        if key.name.starts_with("tls.") && net::tls::is_secret(&value) {
-            let [key, value, allowed] =
-                [key.name, "(not shown)", "the name of a file, not a secret"].map(str::to_owned);
+        if let Some(allowed) = refusal_of_secret(key, &value) {
+            let [key, value, allowed] = [key.name, "(not shown)", allowed].map(str::to_owned);
             return Err(ConfigError::BadValue { place: place(&origin), key, value, allowed });
         }
         let meant = written::value(key, &value);
@@ -241,6 +240,15 @@ impl Layers {
 #[must_use]
 pub fn is_quoted(value: &str) -> bool {
     matches!(value.as_bytes(), [b'"', .., b'"'] | [b'\'', .., b'\''])
+}
+
+/// What is allowed, if the value is wrong in a way that may put a secret into the message.
+fn refusal_of_secret(key: &Key, value: &str) -> Option<&'static str> {
+    if key.name == super::backup::TO {
+        return input::trim(value).trim_matches(['"', '\'']).parse::<backup::Location>().err();
+    }
+    let is_secret = key.name.starts_with("tls.") && net::tls::is_secret(value);
+    is_secret.then_some("the name of a file, not a secret")
 }
 
 fn place(origin: &Origin) -> String {

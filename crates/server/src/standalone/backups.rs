@@ -7,11 +7,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
+use coordinator::Core;
 use coordinator::clock::wall_ms;
 use coordinator::door::{Door, Loads};
 use coordinator::forward::{Forwarded, Reply};
 use coordinator::verdict::findings::{Reason, Verdict};
-use coordinator::{Core, ancestry, limits};
 use net::background;
 use proto::members::asked::Call;
 use raft::Member;
@@ -20,10 +20,13 @@ use state::State;
 use state::epoch::Revision;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use super::Options;
+use super::evidence::LAST_BACKUP;
+use super::volume;
 use crate::backup_dir;
+use crate::continuous::source::{confirmed_view, export, has_data};
 
 const LOOK: Duration = Duration::from_millis(250);
 const TRY_AGAIN: Duration = Duration::from_secs(60);
@@ -35,13 +38,15 @@ const REMEDY: &str = "check the mount, the free space and the owner of --backup-
 #[derive(Debug)]
 pub(super) struct Backups {
     options: Options,
+    /// The data directory of the member.
+    own: PathBuf,
     /// Of the last attempt.
     failure: watch::Sender<Option<String>>,
 }
 
 impl Backups {
-    pub(super) fn new(options: Options) -> Self {
-        Self { options, failure: watch::Sender::default() }
+    pub(super) fn new(options: Options, own: PathBuf) -> Self {
+        Self { options, own, failure: watch::Sender::default() }
     }
 
     /// Never returns.
@@ -92,22 +97,18 @@ impl Backups {
     ) -> io::Result<Duration> {
         let every = self.options.backup_every;
         let group = core.raft.place().cluster_id.map(|id| id.to_string()).unwrap_or_default();
-        let shelf = Shelf { options: self.options.clone(), group };
+        let shelf = Shelf { options: self.options.clone(), own: self.own.clone(), group };
         let (age, shelf) = background::run("backup", move || (shelf.age(), shelf)).await?;
         match age?.filter(|_| !is_urgent) {
             Some(age) if age < every => return Ok(every - age),
             Some(_) if *saved == Some(core.views.now().state.revision()) => return Ok(every),
             Some(_) | None => {}
         }
-        let index = core.raft.read_index().await.map_err(io::Error::other)?;
-        let view = core.views.at_index(index, limits::READ_WAIT_MAX).await;
-        let view = view.map_err(io::Error::other)?;
+        let view = confirmed_view(core).await.map_err(io::Error::other)?;
         if !has_data(&view.state) {
             return Ok(Duration::ZERO);
         }
-        let job = ancestry::backup(State::clone(&view.state), core.raft.lineage());
-        let bytes =
-            core.raft.export((view.index, view.term), job).await.map_err(io::Error::other)?;
+        let bytes = export(core, &view).await.map_err(io::Error::other)?;
         let file = background::run("backup", move || shelf.store(&bytes)).await??;
         info!(file = %file.display(), keys = view.state.keys().len(), "saved a backup");
         *saved = Some(view.state.revision());
@@ -129,12 +130,6 @@ impl Door for Backups {
     }
 }
 
-fn has_data(state: &State) -> bool {
-    let has_keys = state.keys().with_prefix(&[]).any(|(_, entry)| !entry.is_held());
-    let has_more = state.channel_count() > 0 || state.collection_count() > 0;
-    (has_keys || has_more) && !state.keys().is_importing()
-}
-
 fn voters(core: &Core) -> Vec<Member> {
     core.raft.status().members.into_iter().filter(|it| it.voter).map(|it| it.member).collect()
 }
@@ -142,6 +137,7 @@ fn voters(core: &Core) -> Vec<Member> {
 /// The backups of one group. Its methods block.
 struct Shelf {
     options: Options,
+    own: PathBuf,
     group: String,
 }
 
@@ -155,12 +151,14 @@ impl Shelf {
         Ok(files.iter().filter_map(age).min())
     }
 
-    /// It gets its name once it is durable and was read back; only then are older ones deleted.
+    /// It gets its name once it is durable and was read back; only then does it push out another.
     fn store(&self, bytes: &[u8]) -> io::Result<PathBuf> {
         let dir = &self.options.backup_dir;
         // Always the same name, so that crashes leave one such file at most.
         let partial = dir.join(format!("quorate-{}.partial", self.group));
-        let whole = dir.join(backup_dir::new_name(&self.group));
+        let name = backup_dir::new_name(&self.group);
+        let whole = dir.join(&name);
+        let _reported_below = backup_dir::prune_surplus(dir, &self.group, self.options.backup_keep);
         let write = || {
             let mut file = File::options()
                 .write(true)
@@ -171,6 +169,10 @@ impl Shelf {
             file.write_all(bytes)?;
             file.sync_all()?;
             open_snapshot(&partial).map_err(io::Error::other)?;
+            // A full volume is no reason to save no backup.
+            if let Err(error) = volume::write(&self.own, LAST_BACKUP, &name) {
+                warn!(%error, "cannot note the backup on the volume");
+            }
             fs::rename(&partial, &whole)?;
             File::open(dir)?.sync_all()
         };

@@ -2,6 +2,7 @@
 //! saves backups. Otherwise it is an ordinary member, so its group can grow.
 
 mod backups;
+mod evidence;
 mod refusal;
 mod seat;
 mod take_over;
@@ -11,10 +12,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use backup::Location;
 use coordinator::Core;
 use coordinator::door::Door;
 use futures::{FutureExt, Stream};
 use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
 
 use self::backups::Backups;
 pub use self::refusal::Refusal;
@@ -49,7 +52,7 @@ pub async fn run(
     reloads: impl Stream<Item = AccessConfig>,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), Error> {
-    let volume = Arc::new(Volume::lock(config, options)?);
+    let volume = Arc::new(Volume::lock(config, options).await?);
     // Whoever sees this fail starts etcd again, so its files must not have been taken over yet.
     crate::node::check_ports(config).or_else(|taken| {
         // A running etcd is the likely cause, and the better message.
@@ -66,9 +69,22 @@ pub async fn run(
         () = &mut shutdown => return Ok(()),
     };
     let may_bootstrap = prepared.map_err(Refusal::io(&config.data_dir))??;
-    let duties = Duties { backups: Arc::new(Backups::new(options.clone())), may_bootstrap };
-    let config = Config { data_dir: volume.own.clone(), ..config.clone() };
-    crate::run_with(&config, Some(duties), reloads, shutdown).await
+    let backups = Arc::new(Backups::new(options.clone(), volume.own.clone()));
+    let rolled_back = CancellationToken::new();
+    let duties = Duties { backups, may_bootstrap, rolled_back: rolled_back.clone() };
+    let mut config = Config { data_dir: volume.own.clone(), ..config.clone() };
+    if !config.backup.is_off {
+        config.backup.to.get_or_insert(Location::Directory(options.backup_dir.clone()));
+    }
+    let stop = rolled_back.run_until_cancelled(shutdown).map(drop);
+    crate::run_with(&config, Some(duties), reloads, stop).await?;
+    match config.backup.to.filter(|_| rolled_back.is_cancelled()) {
+        Some(location) => {
+            let restore = evidence::restore_flag(location);
+            Err(Refusal::RolledBack { own: config.data_dir, restore }.into())
+        }
+        None => Ok(()),
+    }
 }
 
 /// A locked volume into which a backup may be restored.
@@ -77,8 +93,12 @@ pub struct Restore(Volume);
 impl Restore {
     /// # Errors
     /// When the volume has a group or is in use, or the group of `backup` still runs elsewhere.
-    pub fn prepare(config: &Config, options: &Options, backup: &Path) -> Result<Self, Refusal> {
-        let volume = Volume::lock(config, options)?;
+    pub async fn prepare(
+        config: &Config,
+        options: &Options,
+        backup: &Path,
+    ) -> Result<Self, Refusal> {
+        let volume = Volume::lock(config, options).await?;
         volume.check_restore(backup).map(|()| Self(volume))
     }
 
@@ -97,6 +117,8 @@ impl Restore {
 pub(crate) struct Duties {
     backups: Arc<Backups>,
     may_bootstrap: bool,
+    /// For a continuous backup that answers only after the start, and shows the volume to be old.
+    pub(crate) rolled_back: CancellationToken,
 }
 
 impl Duties {

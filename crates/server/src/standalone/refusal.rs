@@ -20,21 +20,21 @@ pub enum Refusal {
     EtcdElsewhere(PathBuf),
     #[error(
         "{own} has no data, but there are backups. If the right volume is mounted, stop Milvus and \
-         run this command once with `--restore {newest}`. To do without them, move them away"
+         run this command once with {restore}. To do without them, move them away"
     )]
-    Lost { own: PathBuf, newest: PathBuf },
+    Lost { own: PathBuf, restore: String },
     #[error(
         "{own} is older than the last backup, so Milvus would delete newer files. Mount the right \
-         volume, or move it away and run this command once with `--restore {newest}`. If Milvus' \
+         volume, or move it away and run this command once with {restore}. If Milvus' \
          files were rolled back too, or the backups are of another Milvus, move them away"
     )]
-    RolledBack { own: PathBuf, newest: PathBuf },
+    RolledBack { own: PathBuf, restore: String },
     #[error(
-        "{etcd} was never taken over, but there are backups already, such as {newest}. If Milvus \
+        "{etcd} was never taken over, but there are backups already. If Milvus \
          has been using this etcd, give an empty --backup-dir. If its files are an old copy, move \
-         them away and run this command once with `--restore {newest}`"
+         them away and run this command once with {restore}"
     )]
-    EtcdAndBackups { etcd: PathBuf, newest: PathBuf },
+    EtcdAndBackups { etcd: PathBuf, restore: String },
     #[error(
         "{own} has no data, and etcd's files beside it are stale: stop Milvus and run this command \
          once with `--restore BACKUP`. To take them over again, delete {note}; Milvus then deletes \

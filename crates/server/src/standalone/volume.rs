@@ -9,10 +9,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use etcd_file::{Cause, Directory};
-use raft::offline::{has_group, inspect_log, is_in_use, list_snapshots, open_snapshot};
-use raft::{Lineage, Member, Seed};
+use raft::offline::{SnapshotHeader, has_group, is_in_use};
+use raft::{Member, Seed};
 use tracing::{info, warn};
 
+use super::evidence::{Evidence, restore_flag};
 use super::{Options, Refusal, seat, take_over};
 use crate::backup_dir;
 use crate::config::{Backend, Config};
@@ -40,12 +41,13 @@ pub(super) struct Volume {
     etcd: PathBuf,
     me: Member,
     options: Options,
+    backups: Evidence,
     /// The volume, locked.
     handle: File,
 }
 
 impl Volume {
-    pub(super) fn lock(config: &Config, options: &Options) -> Result<Self, Refusal> {
+    pub(super) async fn lock(config: &Config, options: &Options) -> Result<Self, Refusal> {
         if config.raft.backend == Backend::Memory {
             return Err(Refusal::Memory);
         }
@@ -69,7 +71,8 @@ impl Volume {
             (false, _) => inner,
         };
         let me = seat::advertised(config, config.peer_listen, config.client_listen);
-        Ok(Self { own, etcd: root.join(ETCD), root, me, options: options.clone(), handle })
+        let backups = Evidence::gather(&options.backup_dir, config.backup.to.as_ref()).await;
+        Ok(Self { own, etcd: root.join(ETCD), root, me, options: options.clone(), backups, handle })
     }
 
     /// Makes it ready for the member. True: nothing says that there was data before, so a member
@@ -78,13 +81,16 @@ impl Volume {
         let (own, note) = (self.own.clone(), self.root.join(NOTE));
         if has_group(&own) {
             self.check_etcd_unchanged()?;
-            self.rolled_back().map_or(Ok(()), Err)?;
+            self.backups.check_current(&own)?;
             self.leave_note()?;
-            return Ok(!note.exists() && matches!(self.newest_backup(), Ok(None)));
+            return Ok(!note.exists() && self.check_listed().is_ok() && self.backups.is_empty());
         }
-        if let Some(newest) = self.newest_backup()? {
-            self.check_no_current_etcd(&newest)?;
-            let other = self.running_member(&newest).ok_or(Refusal::Lost { own, newest })?;
+        self.check_listed()?;
+        if !self.backups.is_empty() {
+            let restore = self.backups.advice();
+            self.check_no_current_etcd(&restore)?;
+            let other = self.running_member(self.backups.newest_header());
+            let other = other.ok_or(Refusal::Lost { own, restore })?;
             let member = self.me.member;
             warn!(%other, "no data, but the group still runs: `quorate member replace {member}`");
             return self.make_own(&self.own, self.etcd_index()?).map(|()| false);
@@ -105,11 +111,11 @@ impl Volume {
         if has_group(&self.own) {
             return Err(Refusal::HasData(self.own.clone()));
         }
-        self.check_no_current_etcd(backup)?;
+        self.check_no_current_etcd(&restore_flag(backup.display()))?;
+        self.check_listed()?;
         // The restored group would fence them, and they have more.
-        let newest = self.newest_backup()?;
-        let mut known = newest.as_deref().into_iter().chain([backup]);
-        let other = known.find_map(|backup| self.running_member(backup));
+        let other = self.running_member(self.backups.newest_header());
+        let other = other.or_else(|| self.running_member(backup_dir::header(backup).as_ref()));
         other.map_or(Ok(()), |other| Err(Refusal::GroupRuns { member: self.me.member, other }))
     }
 
@@ -162,32 +168,13 @@ impl Volume {
         Ok(())
     }
 
-    /// An old copy of the volume would be served as current, with Milvus collecting garbage. What
-    /// cannot be read here is left to the start, and other members would bring it up to date.
-    fn rolled_back(&self) -> Option<Refusal> {
-        let log = inspect_log(&self.own).ok()?;
-        let (group, newest) = (log.cluster_id?, self.newest_backup().ok()??);
-        let backup = open_snapshot(&newest).ok()?.header;
-        if backup.cluster_id != group {
-            // A restore has chosen against all backups before it, but not against later ones.
-            let restored_ms = Lineage::of_directory(&self.own).map_or(0, |it| it.made_ms);
-            let is_later = *newest.file_name()? > *backup_dir::name_at(restored_ms, &group);
-            return is_later.then(|| Refusal::RolledBack { own: self.own.clone(), newest });
-        }
-        let is_behind = backup.members.len() == 1
-            && log.entries.iter().all(|entry| entry.index < backup.index)
-            && list_snapshots(&self.own)
-                .ok()?
-                .iter()
-                .flat_map(|it| &it.1)
-                .all(|it| it.index < backup.index);
-        is_behind.then(|| Refusal::RolledBack { own: self.own.clone(), newest })
-    }
-
     /// Backups of a rehearsal are older than the etcd that has gone on since.
-    fn check_no_current_etcd(&self, backup: &Path) -> Result<(), Refusal> {
+    fn check_no_current_etcd(&self, restore: &str) -> Result<(), Refusal> {
         if self.has_etcd() && !self.root.join(NOTE).exists() {
-            return Err(Refusal::EtcdAndBackups { etcd: self.etcd.clone(), newest: backup.into() });
+            return Err(Refusal::EtcdAndBackups {
+                etcd: self.etcd.clone(),
+                restore: restore.into(),
+            });
         }
         Ok(())
     }
@@ -230,15 +217,15 @@ impl Volume {
         inside.find(|dir| Directory::database(&dir.join(ETCD)).exists())
     }
 
-    fn newest_backup(&self) -> Result<Option<PathBuf>, Refusal> {
-        let dir = &self.options.backup_dir;
-        let listed = fs::create_dir_all(dir).and_then(|()| backup_dir::list(dir, None));
-        Ok(listed.map_err(Refusal::io(dir))?.pop())
+    /// A volume without data must not begin while it is unknown whether there are backups.
+    fn check_listed(&self) -> Result<(), Refusal> {
+        let error = self.backups.unlisted.as_ref().map(|it| io::Error::other(it.to_string()));
+        error.map_or(Ok(()), Err).map_err(Refusal::io(&self.options.backup_dir))
     }
 
     /// Another member of the group in this backup whose peer port is open.
-    fn running_member(&self, backup: &Path) -> Option<Member> {
-        let members = backup.is_file().then(|| open_snapshot(backup))?.ok()?.header.members;
+    fn running_member(&self, backup: Option<&SnapshotHeader>) -> Option<Member> {
+        let members = backup?.members.clone();
         members.into_iter().filter(|other| other.member != self.me.member).find(|other| {
             let mut addresses = other.peer_address.to_socket_addrs().into_iter().flatten();
             addresses.any(|address| TcpStream::connect_timeout(&address, CONNECT_WAIT).is_ok())
@@ -246,7 +233,7 @@ impl Volume {
     }
 }
 
-fn write(dir: &Path, name: &str, text: &str) -> io::Result<()> {
+pub(super) fn write(dir: &Path, name: &str, text: &str) -> io::Result<()> {
     let mut file = File::create(dir.join(name))?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;

@@ -1,0 +1,27 @@
+//! The continuous backup: snapshots and the committed log after them, in a directory or a bucket.
+//! Knows neither the state nor who leads. `server` runs an [`Uploader`], and restores by a
+//! [`Reader`]; docs/design/backup.md has the format and why it is safe.
+
+mod catalog;
+mod error;
+#[doc(hidden)]
+pub mod fuzz;
+mod location;
+mod object;
+mod piece;
+mod reader;
+mod repository;
+mod store;
+#[cfg(test)]
+mod tests;
+mod timeline;
+mod upload;
+
+pub use catalog::Catalog;
+pub use error::Error;
+pub use location::Location;
+pub use object::Point;
+pub use reader::{Reader, Replay, Restored, Until, Verified};
+pub use repository::Repository;
+pub use timeline::{Span, Timeline};
+pub use upload::{Frozen, Group, Policy, Source, Status, Uploader};

@@ -1,0 +1,106 @@
+//! The name of an object says all that is needed to plan with it, so one listing shows what can be
+//! restored, and there is no index that two writers could disagree about.
+
+use xxhash_rust::xxh3::xxh3_64;
+
+/// A place in the log of one history.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Point {
+    pub index: u64,
+    /// A hash of the entry, which tells two copies of a group apart; 0: not known.
+    pub(crate) mark: u64,
+    /// Log time after that entry.
+    pub time_ms: u64,
+}
+
+impl Point {
+    pub(crate) const fn contradicts(&self, mark: u64) -> bool {
+        self.mark != mark && self.mark != 0 && mark != 0
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Snapshot {
+        revision: u64,
+    },
+    /// The entries after an index, and their size before compression.
+    Piece {
+        after: u64,
+        raw_bytes: u64,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Object {
+    pub(crate) name: String,
+    pub(crate) kind: Kind,
+    pub(crate) end: Point,
+    pub(crate) bytes: u64,
+    checksum: u64,
+    /// By the clock of the store.
+    pub(crate) stored_ms: u64,
+}
+
+impl Object {
+    pub(crate) fn new(cluster_id: &str, kind: Kind, end: Point, content: &[u8]) -> Self {
+        Self::named(cluster_id, kind, end, wide(content.len()), xxh3_64(content))
+    }
+
+    /// The object whose name this one begins with, if it is of that group.
+    pub(crate) fn parse(cluster_id: &str, name: &str) -> Option<Self> {
+        let (stem, ending) = name.split_once('.')?;
+        let mut fields = stem.split('-');
+        let mut next = |radix| u64::from_str_radix(fields.next()?, radix).ok();
+        let end = Point { index: next(10)?, time_ms: next(10)?, mark: next(16)? };
+        let kind = if ending.starts_with("snap") {
+            Kind::Snapshot { revision: next(10)? }
+        } else {
+            Kind::Piece { after: next(10).filter(|it| *it < end.index)?, raw_bytes: next(10)? }
+        };
+        let object = Self::named(cluster_id, kind, end, next(10)?, next(16)?);
+        name.starts_with(&object.name).then_some(object)
+    }
+
+    fn named(cluster_id: &str, kind: Kind, end: Point, bytes: u64, checksum: u64) -> Self {
+        let (own, ending) = match kind {
+            Kind::Snapshot { revision } => (revision.to_string(), "snap"),
+            Kind::Piece { after, raw_bytes } => (format!("{after}-{raw_bytes}"), "log"),
+        };
+        let Point { index, mark, time_ms } = end;
+        let stem = format!("{index:020}-{time_ms}-{mark:016x}-{own}-{bytes}-{checksum:016x}");
+        // An object that was renamed, or copied from another group, is known by its name alone.
+        let seal = xxh3_64(format!("{cluster_id}/{stem}").as_bytes()) >> 32;
+        Self {
+            name: format!("{stem}-{seal:08x}.{ending}"),
+            kind,
+            end,
+            bytes,
+            checksum,
+            stored_ms: 0,
+        }
+    }
+
+    pub(crate) fn matches(&self, content: &[u8]) -> bool {
+        wide(content.len()) == self.bytes && xxh3_64(content) == self.checksum
+    }
+
+    /// The index after which its entries begin; a snapshot has none.
+    pub(crate) const fn after(&self) -> u64 {
+        match self.kind {
+            Kind::Snapshot { .. } => self.end.index,
+            Kind::Piece { after, .. } => after,
+        }
+    }
+
+    pub(crate) const fn raw_bytes(&self) -> u64 {
+        match self.kind {
+            Kind::Snapshot { .. } => 0,
+            Kind::Piece { raw_bytes, .. } => raw_bytes,
+        }
+    }
+}
+
+pub(crate) fn wide(count: usize) -> u64 {
+    u64::try_from(count).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,177 @@
+//! The objects of one group, and what their names say can be restored. Pure.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::object::{Kind, Object, Point};
+use crate::store::Listed;
+
+/// Below the location, so that other backups can lie beside it.
+pub(crate) const FOLDER: &str = "continuous";
+pub(crate) const ORIGIN: &str = "origin.json";
+
+/// Where a timeline comes from; written once, before its first snapshot.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Origin {
+    /// The groups that its group has replaced, first the one whose state it began with.
+    pub(crate) predecessors: Vec<String>,
+    /// Wall clock of that restore or recovery.
+    pub(crate) restored_ms: u64,
+    /// The last index of each other timeline when this one began.
+    pub(crate) others: BTreeMap<String, u64>,
+}
+
+/// A stretch of history of which every moment can be restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Span {
+    pub from: Point,
+    pub to: Point,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Timeline {
+    /// `gGENERATION-GROUP`, with a further part for a copy of that group.
+    pub name: String,
+    pub generation: u16,
+    pub cluster_id: String,
+    /// What else is in its folder, each with the reason.
+    pub ignored: Vec<String>,
+    /// By index.
+    pub(crate) snapshots: Vec<Object>,
+    /// By their first index.
+    pub(crate) pieces: Vec<Object>,
+    /// Cut, compressed or damaged: they still prove that the group got so far.
+    pub(crate) unusable: Vec<Object>,
+    pub(crate) has_origin: bool,
+    pub(crate) origin: Origin,
+}
+
+impl Timeline {
+    /// An empty one, if that is the name of a timeline.
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        let mut parts = name.strip_prefix('g')?.split('-');
+        let is_hex = |part: &str| !part.is_empty() && part.bytes().all(|it| it.is_ascii_hexdigit());
+        parts.clone().all(is_hex).then_some(())?;
+        let (generation, cluster_id) = (parts.next()?.parse().ok()?, parts.next()?.to_owned());
+        Some(Self { name: name.to_owned(), generation, cluster_id, ..Self::default() })
+    }
+
+    /// Those in a listing, oldest generation first. `damaged` has keys.
+    pub(crate) fn all(listing: Vec<Listed>, damaged: &BTreeSet<String>) -> Vec<Self> {
+        let mut found = BTreeMap::new();
+        for listed in &listing {
+            let mut parts = listed.key.splitn(3, '/').skip(1);
+            let (Some(folder), Some(name)) = (parts.next(), parts.next()) else { continue };
+            if let Some(timeline) = found.entry(folder).or_insert_with(|| Self::named(folder)) {
+                timeline.add(name, listed, damaged.contains(&listed.key));
+            }
+        }
+        let mut all = Vec::from_iter(found.into_values().flatten());
+        for timeline in &mut all {
+            timeline.snapshots.sort_by_key(Object::after);
+            timeline.pieces.sort_by_key(Object::after);
+            timeline.ignored.sort();
+        }
+        all.sort_by_key(|timeline| timeline.generation);
+        all
+    }
+
+    fn add(&mut self, name: &str, listed: &Listed, is_damaged: bool) {
+        if name == ORIGIN {
+            self.has_origin = true;
+            return;
+        }
+        let Some(mut object) = Object::parse(&self.cluster_id, name) else {
+            return self.ignored.push(format!("{name}: not an object of this group"));
+        };
+        object.stored_ms = listed.stored_ms;
+        let why = match object.kind {
+            _ if object.name != name => "renamed or compressed; undo that to use it",
+            _ if object.bytes != listed.bytes => "truncated, or compressed in place",
+            _ if is_damaged => "damaged",
+            Kind::Snapshot { .. } => return self.snapshots.push(object),
+            Kind::Piece { .. } => return self.pieces.push(object),
+        };
+        self.ignored.push(format!("{name}: {why}"));
+        self.unusable.push(object);
+    }
+
+    pub(crate) fn key(&self, name: &str) -> String {
+        format!("{FOLDER}/{}/{name}", self.name)
+    }
+
+    pub(crate) fn objects(&self) -> impl Iterator<Item = &Object> {
+        self.snapshots.iter().chain(&self.pieces).chain(&self.unusable)
+    }
+
+    /// How many usable objects it has, and their bytes.
+    #[must_use]
+    pub fn size(&self) -> (usize, u64) {
+        let usable = self.snapshots.iter().chain(&self.pieces);
+        usable.fold((0, 0), |(count, bytes), it| (count + 1, bytes.saturating_add(it.bytes)))
+    }
+
+    /// The fewest pieces that go on from an index as far as any do. They may overlap.
+    pub(crate) fn path(&self, mut index: u64) -> Vec<&Object> {
+        let (mut path, mut rest) = (Vec::new(), self.pieces.iter().peekable());
+        loop {
+            let begun = std::iter::from_fn(|| rest.next_if(|piece| piece.after() <= index));
+            let best = begun.max_by_key(|piece| rank(piece));
+            let Some(best) = best.filter(|piece| piece.end.index > index) else { return path };
+            index = best.end.index;
+            path.push(best);
+        }
+    }
+
+    /// Oldest first. Between two of them lies a gap.
+    #[must_use]
+    pub fn spans(&self) -> Vec<Span> {
+        let mut spans: Vec<Span> = Vec::new();
+        for from in self.snapshots.iter().map(|snapshot| snapshot.end) {
+            if spans.last().is_none_or(|span| span.to.index < from.index) {
+                let to = self.path(from.index).last().map_or(from, |piece| piece.end);
+                spans.push(Span { from, to });
+            }
+        }
+        spans
+    }
+
+    /// The last point that can be restored.
+    #[must_use]
+    pub fn reach(&self) -> Option<Point> {
+        let from = self.snapshots.last()?.end;
+        Some(self.path(from.index).last().map_or(from, |piece| piece.end))
+    }
+
+    /// The last point that its group is known to have reached.
+    #[must_use]
+    pub fn end(&self) -> Option<Point> {
+        self.objects().map(|object| object.end).max_by_key(|point| point.index)
+    }
+
+    /// The points from which no piece goes on: where a writer has stopped, or is now.
+    pub(crate) fn loose_ends(&self) -> Vec<Point> {
+        let continued = BTreeSet::from_iter(self.pieces.iter().map(Object::after));
+        self.objects().map(|it| it.end).filter(|end| !continued.contains(&end.index)).collect()
+    }
+
+    /// Whether this one has taken the place of that one, which has not gone on since. It takes
+    /// both the indexes and the clocks to say so: a wrong clock only makes the user choose.
+    pub(crate) fn replaces(&self, other: &Self) -> bool {
+        let Origin { predecessors, restored_ms, others } = &self.origin;
+        let mut family = other.origin.predecessors.iter().chain([&other.cluster_id]);
+        let end = other.end().unwrap_or_default();
+        self.generation > other.generation
+            && family.any(|id| predecessors.contains(id))
+            && others.get(&other.name).is_some_and(|then| end.index <= *then)
+            && end.time_ms <= *restored_ms
+    }
+}
+
+/// One order for all writers. Each deletes a piece only for one of a higher rank that contains it,
+/// so no two of them delete each other's copy.
+pub(crate) fn rank(piece: &Object) -> impl Ord {
+    (piece.end.index, Reverse(piece.after()), &piece.name)
+}

@@ -1,0 +1,127 @@
+//! Beside the upload of the log: checks that the newest chain is whole, prunes, merges and takes
+//! snapshots. Nothing is deleted before what replaces it was read back.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use tokio::time::{Instant, sleep, sleep_until};
+use tracing::warn;
+
+use super::joining::Owner;
+use super::{Policy, Uploader, plan};
+use crate::error::Error;
+use crate::object::Object;
+use crate::piece::Piece;
+use crate::timeline::Timeline;
+
+pub(super) fn period(policy: Policy) -> Duration {
+    (policy.interval * 64).min(Duration::from_secs(60))
+}
+
+impl Uploader {
+    /// Ends when the upload of the log has to begin again.
+    pub(super) async fn keep_up(&self, timeline: &Timeline) -> Result<Infallible, Error> {
+        loop {
+            let due = *self.next_upkeep.lock();
+            sleep_until(due).await;
+            *self.next_upkeep.lock() = Instant::now() + period(self.policy);
+            let mut timeline = self.check(timeline).await?;
+            // A store that allows no deletes still gets its snapshots.
+            let tidied = self.tidy(&mut timeline).await;
+            let error = match self.renew(&timeline).await.and(tidied) {
+                // Another member was quicker, or the next check finds the hole.
+                Ok(()) | Err(Error::Missing(_)) => None,
+                Err(damage @ Error::Damaged(_)) => return Err(damage),
+                Err(error) => Some(format!("cannot merge, prune or take a snapshot: {error}")),
+            };
+            let before = std::mem::replace(&mut self.progress.lock().upkeep_error, error.clone());
+            if let (None, Some(error)) = (before, error) {
+                warn!(error, "the continuous backup keeps growing");
+            }
+        }
+    }
+
+    async fn check(&self, timeline: &Timeline) -> Result<Timeline, Error> {
+        let uploaded = self.progress.lock().uploaded.index;
+        let all = self.repository.timelines().await?;
+        self.progress.lock().note_timeline(timeline, &all);
+        let timeline = all.into_iter().find(|it| it.name == timeline.name).unwrap_or_default();
+        if self.owner(&timeline).await? == Owner::Another {
+            return Err(Error::Damaged("another copy of this group writes to its timeline".into()));
+        }
+        if !timeline.has_origin || timeline.reach().is_none_or(|reach| reach.index < uploaded) {
+            return Err(Error::Damaged("objects that were uploaded are missing or damaged".into()));
+        }
+        Ok(timeline)
+    }
+
+    async fn tidy(&self, timeline: &mut Timeline) -> Result<(), Error> {
+        self.repository.sweep(timeline).await?;
+        let known = self.progress.lock().sound_snapshot.clone();
+        if let Some(newest) = timeline.snapshots.last().filter(|it| it.name != known) {
+            self.repository.read(timeline, newest).await?;
+            self.progress.lock().sound_snapshot.clone_from(&newest.name);
+        }
+        if self.prune(timeline).await? {
+            *timeline = self.repository.relist(timeline).await?;
+        }
+        // First, so that a store which allows no deletes does not fill with merged copies.
+        if self.delete_covered(timeline).await? {
+            *timeline = self.repository.relist(timeline).await?;
+        }
+        let mut merged = Vec::new();
+        for run in plan::merges(timeline) {
+            merged.extend(self.merge(timeline, &run).await?);
+        }
+        timeline.pieces.extend(merged);
+        timeline.pieces.sort_by_key(Object::after);
+        self.delete_covered(timeline).await.map(drop)
+    }
+
+    /// True if it has deleted something.
+    pub(super) async fn prune(&self, timeline: &Timeline) -> Result<bool, Error> {
+        let expired = plan::expired(timeline, self.policy);
+        // An object that somebody has renamed stays, and would be due for ever.
+        let is_due = expired.iter().any(|it| !timeline.unusable.contains(it));
+        let Some(newest) = timeline.snapshots.last().filter(|_| is_due) else { return Ok(false) };
+        self.repository.read(timeline, newest).await?;
+        self.repository.delete(timeline, &expired).await.map(|()| true)
+    }
+
+    async fn delete_covered(&self, timeline: &Timeline) -> Result<bool, Error> {
+        let covers = plan::covers(timeline);
+        for (cover, covered) in &covers {
+            self.repository.read(timeline, cover).await?;
+            self.repository.delete(timeline, covered).await?;
+        }
+        Ok(!covers.is_empty())
+    }
+
+    async fn merge(&self, timeline: &Timeline, run: &[&Object]) -> Result<Option<Object>, Error> {
+        let mut pieces = self.repository.read_pieces(timeline, run);
+        let Some((first, Piece { after, mut entries })) = pieces.try_next().await? else {
+            return Ok(None);
+        };
+        let mut end = first.end;
+        while let Some((object, piece)) = pieces.try_next().await? {
+            let foreign = || self.repository.reject(timeline, object, "is of another history");
+            entries.extend_from_slice(piece.continuing(end).ok_or_else(foreign)?);
+            end = object.end;
+        }
+        self.repository.write_piece(timeline, Piece { after, entries }).await.map(Some)
+    }
+
+    async fn renew(&self, timeline: &Timeline) -> Result<(), Error> {
+        let is_rested = *self.next_snapshot.lock() <= Instant::now();
+        if !is_rested || !plan::is_snapshot_due(timeline, self.policy) {
+            return Ok(());
+        }
+        let (at, frozen) = self.freeze().await?;
+        // The next leader goes on from the newest snapshot, and would leave a gap before it.
+        while self.progress.lock().uploaded.index < at.index {
+            sleep(self.policy.interval).await;
+        }
+        self.upload_snapshot(timeline, at, frozen).await
+    }
+}

@@ -1,0 +1,96 @@
+//! A running member as the source of the continuous backup.
+
+use std::sync::Arc;
+
+use backup::{Frozen, Group, Source};
+use bytes::Bytes;
+use coordinator::view::View;
+use coordinator::{Core, ancestry, limits};
+use futures::FutureExt;
+use raft::{AppliedEntry, PastError, SnapshotError};
+use state::State;
+use tokio_util::sync::CancellationToken;
+
+pub(super) struct Member {
+    pub(super) core: Arc<Core>,
+    /// Of a `standalone`, which must not serve an old volume.
+    pub(super) rolled_back: Option<CancellationToken>,
+}
+
+#[tonic::async_trait]
+impl Source for Member {
+    fn group(&self) -> Group {
+        Group {
+            cluster_id: self
+                .core
+                .raft
+                .place()
+                .cluster_id
+                .map(|id| id.to_string())
+                .unwrap_or_default(),
+            generation: self.core.views.now().state.revision().generation(),
+            lineage: self.core.raft.lineage(),
+        }
+    }
+
+    fn applied(&self) -> u64 {
+        self.core.views.now().index
+    }
+
+    fn has_data(&self) -> bool {
+        has_data(&self.core.views.now().state)
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.core.time(&self.core.views.now()).0
+    }
+
+    async fn passed(&self, index: u64) {
+        if self.core.views.subscribe().wait_for(|view| view.index > index).await.is_err() {
+            std::future::pending().await
+        }
+    }
+
+    async fn catch_up(&self) -> Result<(), String> {
+        confirmed_view(&self.core).await.map(drop)
+    }
+
+    async fn entries(&self, first: u64, last: u64) -> Result<Vec<AppliedEntry>, PastError> {
+        self.core.raft.entries(first, last).await
+    }
+
+    async fn outdated(&self) {
+        if let Some(rolled_back) = &self.rolled_back
+            && self.core.raft.status().members.len() == 1
+        {
+            rolled_back.cancel();
+            std::future::pending().await
+        }
+    }
+
+    fn freeze(&self) -> Frozen {
+        let (core, view) = (Arc::clone(&self.core), self.core.views.now());
+        let (index, time_ms, revision) = (view.index, view.state.now().0, view.state.revision().0);
+        let content = async move { export(&core, &view).await.map_err(|error| error.to_string()) };
+        Frozen { index, time_ms, revision, content: content.boxed() }
+    }
+}
+
+/// Whether a backup of it is worth having.
+pub(crate) fn has_data(state: &State) -> bool {
+    let has_keys = state.keys().with_prefix(&[]).any(|(_, entry)| !entry.is_held());
+    let has_more = state.channel_count() > 0 || state.collection_count() > 0;
+    (has_keys || has_more) && !state.keys().is_importing()
+}
+
+/// With every write that was acknowledged before.
+pub(crate) async fn confirmed_view(core: &Core) -> Result<View, String> {
+    let index = core.raft.read_index().await.map_err(|error| error.to_string())?;
+    core.views.at_index(index, limits::READ_WAIT_MAX).await.map_err(|error| error.to_string())
+}
+
+/// The same file that `snapshot save` writes.
+pub(crate) async fn export(core: &Core, view: &View) -> Result<Bytes, SnapshotError> {
+    let job = ancestry::backup(State::clone(&view.state), core.raft.lineage());
+    core.raft.export((view.index, view.term), job).await
+}
