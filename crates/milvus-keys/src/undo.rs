@@ -49,7 +49,8 @@ impl Plan {
         let (now, touched) = (present.keys(), differing(then, after, &scope.prefix));
         let sides = Sides::new(then, now, &touched);
         let mut plan = Self { overwrites: scope.overwrite, ..Self::default() };
-        let (mut of_logs, mut newer) = (0, 0);
+        let (mut of_logs, mut newer, mut deferred) = (0, 0, 0_u64);
+        let first = scope.revision.saturating_add(scope.back_to.into());
         for key in touched {
             let [was, is] = [then, now].map(|keys| keys.get(key).map(Arc::as_ref));
             if was.map(|it| &it.value) == is.map(|it| &it.value) {
@@ -63,6 +64,12 @@ impl Plan {
                 plan.summary.existing += 1;
             } else if !scope.overwrite && sides.is_retired(key) {
                 plan.summary.retired += 1;
+            } else if !scope.overwrite && sides.is_lost_after(key, first) {
+                // Milvus may have added files to it before that delete.
+                match now.history_of(key).next_back().and_then(|(_, last)| last.before.as_deref()) {
+                    None => deferred += 1,
+                    last => plan.add(key, last, is),
+                }
             } else {
                 newer += u64::from(is != after.get(key).map(Arc::as_ref));
                 plan.add(key, was, is);
@@ -71,6 +78,13 @@ impl Plan {
         plan.summary.subject = subject(scope);
         plan.summary.obstacle = plan.obstacle(present).unwrap_or_default();
         plan.warn(&sides, of_logs, newer);
+        if deferred > 0 {
+            plan.summary.warnings.push(format!(
+                "this leaves out {} that Milvus lost to a later delete: `quorate health` then \
+                 names that undo",
+                counted(deferred, "key")
+            ));
+        }
         plan
     }
 
@@ -196,6 +210,10 @@ impl<'a> Sides<'a> {
                 || (is.is_some() && is_cleanup_switch(root, key))
         };
         is_protected(key, was) || is_protected(key, is) || self.roots.keys().any(is_of_milvus)
+    }
+
+    fn is_lost_after(&self, key: &Octets, revision: u64) -> bool {
+        self.now.lost(key).next().is_some_and(|(it, loss)| it == key && loss.revision.0 > revision)
     }
 
     /// Whether the key is of a segment that Milvus itself has removed since. Beside the result of

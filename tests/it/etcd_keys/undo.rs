@@ -142,6 +142,57 @@ fn an_undo_leaves_out_what_milvus_has_compacted_since_and_warns_of_a_drop() {
 }
 
 #[test]
+fn after_several_deletes_each_lost_key_comes_back_with_its_last_value() {
+    let mut play = Play::new(Group::alone(), 1);
+    let files = "m/meta/datacoord-meta/binlog/7/1/2/";
+    for (first, compacts) in [(files, false), (files, true), (SEGMENTS, false), (SEGMENTS, true)] {
+        play.put(&format!("{files}1"), "one", 0);
+        play.delete(&format!("{first}1"));
+        (1..=2).for_each(|field| play.put(&format!("{files}{field}"), "one and two", 0));
+        play.delete("m/meta/datacoord-meta/");
+        if compacts {
+            play.put("other", "", 0);
+            let revision = play.read("m").header.unwrap().revision;
+            let mut keys = kv(&connect(&mut play.0, 1));
+            play.0
+                .runtime
+                .block_on(keys.compact(pb::CompactionRequest { revision, physical: true }))
+                .unwrap();
+        }
+        for _each_delete in 0..2 {
+            play.remedy().inspect(|undo| drop(play.0.must(undo)));
+        }
+        let values = Vec::from_iter(play.read(files).kvs.into_iter().map(|it| it.value));
+        assert_eq!(values, ["one and two"; 2]);
+        assert_eq!((play.read(SEGMENTS).count, play.remedy()), (2, None));
+    }
+}
+
+#[test]
+fn a_backup_names_a_loss_and_no_unrelated_group_undoes_from_it() {
+    let mut group = Group::default();
+    let backups = group.folder.path().join("backups").display().to_string();
+    group.add(None).flags.push(format!("--backup-to={backups}"));
+    group.start(&[1]);
+    group.must(&format!("member bootstrap {}", group.listed(&[1])));
+    group.agreed();
+    let mut play = Play::new(group, 1);
+    wait_for("the backup", || play.0.run("backup list backups").status.success());
+    play.0.must("user add leaver --role read");
+    let revision = play.delete(SEGMENTS);
+    play.0.must("user remove leaver");
+    play.0.member(1).stop();
+    play.0.member(1).wipe();
+    play.0.start(&[1]);
+    let before = format!("--at {}", revision - 1);
+    play.0.says(&format!("snapshot restore backups --dry-run {before}"), 0, "user leaver was");
+    play.0.says(&format!("snapshot restore backups {}", play.0.listed(&[1])), 0, &before);
+    let undo = format!("undo {revision} --yes --backup {backups}");
+    Group::alone().says(&undo, 4, "neither this one");
+    assert_eq!(play.0.must(&undo)["put_back"], 2);
+}
+
+#[test]
 fn overwriting_needs_a_stopped_milvus_and_spares_sessions_ids_and_woodpecker() {
     let mut play = Play::new(Group::alone(), 1);
     let mut leases = LeaseClient::new(connect(&mut play.0, 1));

@@ -112,11 +112,12 @@ impl Undo {
         let (then, after) = before.as_ref().map_or((&named, &present), |before| (before, &named));
         let (theirs, ours) = (named.contents(), present.contents());
         let mut plan = server::undo::plan(&self.scope(theirs.revision), then, after, &present);
-        if theirs.cluster_id != ours.cluster_id {
-            plan.summary.warnings.push(format!(
-                "the backup is of group {}, and this is group {}",
-                theirs.cluster_id, ours.cluster_id
-            ));
+        if !present.descends_from(&named) {
+            plan.summary.obstacle = format!(
+                "the backup is of group {}, which is neither this one nor one that it was restored \
+                 from: check --backup and --timeline",
+                theirs.cluster_id
+            );
         }
         let (run, mut receipt) = (RandomState::new().hash_one(ours.revision), None);
         if self.yes && plan.summary.obstacle.is_empty() {

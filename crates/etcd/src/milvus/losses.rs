@@ -63,13 +63,12 @@ impl Lost<'_> {
         // A client chose the root, and this is pasted into a shell.
         let is_plain =
             name.to_string().chars().all(|it| it.is_alphanumeric() || "/-_.".contains(it));
-        let (scope, then) = match self.has_later {
-            true if is_plain && !self.has_catalogue => {
-                (format!("--prefix={name}/datacoord-meta/ --to {}", revision.saturating_sub(1)), "")
-            }
-            true => (revision.to_string(), ", then `quorate health` names the next one"),
-            false => (revision.to_string(), ""),
+        let scope = match self.has_later && is_plain && !self.has_catalogue {
+            true => format!("--prefix={name}/datacoord-meta/ --to {}", revision.saturating_sub(1)),
+            false => revision.to_string(),
         };
+        let then =
+            if self.has_later { ", then see whether `quorate health` names another" } else { "" };
         let remedy = format!(
             "run `quorate undo {scope} --yes` (a dry run without --yes){then}; if the delete was \
              meant, run `quorate milvus accept-loss`"
