@@ -141,15 +141,19 @@ fn use_level_7(group: &Group, level: u64) {
 }
 
 /// An undo waits for the level; the backup goes on while any member is new, whoever leads.
-fn use_level_8(group: &Group, level: u64, new: &Path) {
-    let status = json(&group.run("status"));
-    let undone = group.run(&format!("undo --prefix h --to {} --yes", status["revision"]));
+fn use_level_8(group: &Group, operator: &Operator, level: u64, new: &Path) {
+    let answer = group.runtime.block_on(operator.list_members(Default::default()));
+    let v1::ReadHeader { revision, index, .. } = answer.unwrap().header.unwrap();
+    let undone = group.run(&format!("undo --prefix h --to {revision} --yes"));
     assert_eq!(undone.status.success(), level >= 8, "{undone:?}");
     if group.members.iter().any(|member| member.binary.as_deref() == Some(new)) {
         wait_for("the backup", || {
-            let listed = serde_json::from_slice::<Value>(&group.run("backup list backups").stdout);
+            // The group's own commands are run by the binary of member 1, which may be old.
+            let mut list = Command::new(new);
+            list.args(["backup", "list", "-o", "json"]).arg(group.folder.path().join("backups"));
+            let listed = serde_json::from_slice::<Value>(&list.output().unwrap().stdout);
             let spans = listed.ok().and_then(|it| it["timelines"][0]["spans"].as_array().cloned());
-            spans.and_then(|it| it.last()?["to_index"].as_u64()) >= status["applied_index"].as_u64()
+            spans.and_then(|it| it.last()?["to_index"].as_u64()) >= Some(index)
         });
     }
 }
@@ -230,7 +234,7 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
     let (sessions_before, channels_before, mut steps) = (sessions(), channels(&group), 0..);
     let operator = group.operator(credentials.clone());
     let (written, end) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
-    let writer = group.runtime.spawn(write(operator, Arc::clone(&written), Arc::clone(&end)));
+    let writer = group.runtime.spawn(write(operator.clone(), written.clone(), end.clone()));
     let level = json(&group.ask(&["status"]))["level"].as_u64().unwrap();
     for (from, to) in [(old, new), (new, old), (old, new)] {
         for number in MEMBERS {
@@ -245,7 +249,7 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
                     group.must(&format!("member transfer-leader --to {leader}"));
                 }
                 use_level_7(&group, level);
-                use_level_8(&group, level, new);
+                use_level_8(&group, &operator, level, new);
                 if old_has_ports {
                     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
                 }
@@ -262,7 +266,7 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
         group.must(&format!("member raise-level {}", state::level::KNOWN));
     }
     use_level_7(&group, state::level::KNOWN.into());
-    use_level_8(&group, state::level::KNOWN.into(), new);
+    use_level_8(&group, &operator, state::level::KNOWN.into(), new);
     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
     replace(&mut group, 1, new, |member| member.flags.clone());
     let processes = group.must("milvus processes").to_string();

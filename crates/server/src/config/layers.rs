@@ -244,7 +244,7 @@ pub fn is_quoted(value: &str) -> bool {
 
 /// What is allowed, if the value is wrong in a way that may put a secret into the message.
 fn refusal_of_secret(key: &Key, value: &str) -> Option<&'static str> {
-    if key.name == super::backup::TO {
+    if key.name == super::backup::TO && backup::Location::is_url(value) {
         return input::trim(value).trim_matches(['"', '\'']).parse::<backup::Location>().err();
     }
     let is_secret = key.name.starts_with("tls.") && net::tls::is_secret(value);
