@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use raft::{Leadership, Member};
 use state::epoch::Timestamp;
 use state::ids::MemberId;
-use state::keys::record::LeaseRef;
+use state::keys::record::{Hearing, LeaseRef};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -203,10 +203,18 @@ impl Core {
         view.past.unwrap_or_else(|| self.clock.stamp().max(view.state.now()))
     }
 
-    /// How long ago a lease was renewed; none: this member has not been told, as a learner.
-    #[must_use]
-    pub fn renewed_ago_ms(&self, lease: LeaseRef) -> Option<u64> {
-        self.memory.lock().since_heard_ms(lease, leases::local_ms(&self.clock))
+    /// What this member knows of the renewals of any lease. A learner is told nothing.
+    pub fn hearing(&self) -> impl Fn(LeaseRef) -> Hearing + Send + Sync + use<> {
+        let (me, seats) = (self.raft.place().member, self.raft.status().members);
+        let is_told = seats.iter().any(|seat| seat.voter && seat.member.member == me)
+            && self.views.now().state.level() >= state::level::HEARING;
+        let (memory, clock) = (Arc::clone(&self.memory), Arc::clone(&self.clock));
+        move |lease| {
+            let (silent_ms, is_unheard) =
+                memory.lock().silence(lease, leases::local_ms(&clock)).unzip();
+            let is_unheard = is_told && is_unheard != Some(false);
+            Hearing { silent_ms, unheard_ms: is_unheard.then(|| clock.local_ms()) }
+        }
     }
 
     /// Whether this member can serve reads, and take writes.

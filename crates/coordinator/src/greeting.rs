@@ -39,11 +39,16 @@ impl Greeting {
 
     /// Whether it has accepted one before, and refuses one now.
     pub async fn is_refused_now(&self) -> bool {
-        self.was_answered() && connect(&self.address).await == Err(ErrorKind::ConnectionRefused)
+        self.was_answered()
+            && connect(&self.address).await.err() == Some(ErrorKind::ConnectionRefused)
     }
 }
 
-async fn connect(address: &str) -> Result<(), ErrorKind> {
+/// One brief attempt.
+///
+/// # Errors
+/// When the address refuses, or does not answer in time.
+pub async fn connect(address: &str) -> Result<net::host::Connection, ErrorKind> {
     let connected = timeout(CONNECT_WAIT, net::host::connect(address)).await;
-    connected.map_err(|_| ErrorKind::TimedOut)?.map(drop).map_err(|error| error.kind())
+    connected.map_err(|_| ErrorKind::TimedOut)?.map_err(|error| error.kind())
 }

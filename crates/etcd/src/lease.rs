@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinator::leases::attendance::Line;
 use coordinator::view::View;
 use futures::FutureExt;
-use net::{Ending, Remote};
+use net::Remote;
 use proto::etcdserverpb as pb;
 use proto::members::Renewals;
 use proto::members::answered::Answer;
@@ -38,7 +39,7 @@ struct Listed(Leases, Option<LeaseId>);
 struct Attended {
     etcd: Etcd,
     leases: BTreeSet<i64>,
-    connection: Option<Arc<Ending>>,
+    connection: Option<Line>,
 }
 
 impl Methods for Lease {
@@ -46,7 +47,8 @@ impl Methods for Lease {
 
     async fn call(etcd: Etcd, method: &str, request: Request<Body>) -> Served {
         let mut out = etcd.outgoing(request.extensions());
-        let connection = request.extensions().get::<Remote>().and_then(|it| it.ending.clone());
+        let remote = request.extensions().get::<Remote>();
+        let connection = remote.and_then(|it| Some((it.ending.clone()?, it.address)));
         let incoming = Incoming(request.into_body());
         if method == "LeaseKeepAlive" {
             let attended = Attended { etcd: etcd.clone(), leases: BTreeSet::new(), connection };
@@ -178,13 +180,15 @@ impl Attended {
     }
 }
 
+/// Only below level 7, where the leader cannot ask the members who has hung up.
 impl Drop for Attended {
     fn drop(&mut self) {
         let core = Arc::clone(&self.etcd.core);
         // A member that stops closes the streams of clients that go on elsewhere.
         if self.leases.is_empty()
             || self.etcd.stop.is_cancelled()
-            || self.connection.as_ref().is_none_or(|it| it.hung_up_at().is_none())
+            || self.connection.as_ref().is_none_or(|it| it.0.hung_up_at().is_none())
+            || core.views.now().state.level() >= state::level::WHOLE_ETCD
         {
             return;
         }

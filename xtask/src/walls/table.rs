@@ -19,7 +19,7 @@ const OURS: [(&str, &str); 20] = [
     ("backup", "raft net"),
     ("coordinator", "state planner proto net raft"),
     ("api", "coordinator milvus-keys state planner proto input net raft"),
-    ("etcd", "coordinator state etcd-file proto net raft"),
+    ("etcd", "coordinator milvus-keys state etcd-file proto net raft"),
     ("milvus", "coordinator milvus-keys state proto net"),
     ("page", "api coordinator proto net"),
     (

@@ -2,6 +2,7 @@
 //! over all members.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use proto::members::to_member::Call;
 use proto::members::{Roll, RollCall};
 use state::keys::Keys;
 use state::keys::record::{LeaseId, LeaseRef};
-use tokio::time::timeout;
+use state::level;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{Leases, local_ms, telling};
@@ -25,25 +27,28 @@ const SLACK: usize = 1_024;
 /// For one lease. A client may renew by a new one before it closes the old one.
 const CONNECTIONS_MAX: usize = 4;
 
+/// A connection, and where it comes from.
+pub type Line = (Arc<Ending>, IpAddr);
+
 /// See the head of the file.
 #[derive(Debug, Default)]
 pub struct Attendance {
-    connections: Mutex<BTreeMap<LeaseId, Vec<Arc<Ending>>>>,
+    connections: Mutex<BTreeMap<LeaseId, Vec<Line>>>,
     closing: OnceLock<CancellationToken>,
 }
 
 impl Attendance {
     /// Before renewals are passed on, so that no leader is needed for them to count here.
-    pub fn renewed(&self, leases: &[i64], by: &Arc<Ending>, keys: &Keys) {
+    pub fn renewed(&self, leases: &[i64], by: &Line, keys: &Keys) {
         let mut all = self.connections.lock();
         if all.len() > keys.lease_count() * 2 + SLACK {
             all.retain(|lease, _| keys.lease(*lease).is_some());
         }
         for lease in leases {
             let known = all.entry(LeaseId(*lease)).or_default();
-            known.retain(|other| other.is_open() && !Arc::ptr_eq(other, by));
+            known.retain(|(other, _)| other.is_open() && !Arc::ptr_eq(other, &by.0));
             known.truncate(CONNECTIONS_MAX - 1);
-            known.push(Arc::clone(by));
+            known.push(by.clone());
         }
     }
 
@@ -61,10 +66,12 @@ impl Attendance {
         let all = self.connections.lock();
         for (lease, by) in asked.leases.iter().filter_map(|it| Some((*it, all.get(&LeaseId(*it))?)))
         {
-            roll.connected.extend(by.iter().any(|it| it.is_open()).then_some(lease));
+            roll.connected.extend(by.iter().any(|it| it.0.is_open()).then_some(lease));
             // None, which is least, unless the client has closed all of them.
-            let ago = by.iter().map(|it| Some(it.hung_up_at()?.elapsed())).min().flatten();
+            let ago = by.iter().map(|it| Some(it.0.hung_up_at()?.elapsed())).min().flatten();
             roll.hung_up.extend(ago.map(|ago| (lease, ms(ago))));
+            let last = by.last().filter(|_| asked.with_addresses);
+            roll.addresses.extend(last.map(|(_, from)| (lease, from.to_string())));
         }
         if self.closing.get().is_some_and(CancellationToken::is_cancelled) {
             roll.hung_up.clear();
@@ -74,8 +81,10 @@ impl Attendance {
 }
 
 /// What the members say of some leases.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Census {
+    /// When they had answered.
+    pub at: Instant,
     /// Those whose client still has its connection.
     pub connected: BTreeSet<LeaseId>,
     /// Those whose client closed it so many milliseconds ago, and has not been heard since.
@@ -86,11 +95,22 @@ pub struct Census {
     pub is_complete: bool,
 }
 
+impl Census {
+    /// Whether every member that has heard a lease did so from this address; never below level 8.
+    #[must_use]
+    pub fn came_from(&self, lease: LeaseId, address: IpAddr) -> bool {
+        let mut all = self.rolls.iter().filter_map(|it| it.1.addresses.get(&lease.0)).peekable();
+        all.peek().is_some() && all.all(|it| it.parse() == Ok(address))
+    }
+}
+
 impl Leases {
     /// Asks every member. Needs level 7.
     pub async fn roll_call(&self, leases: &[LeaseRef]) -> Census {
+        let with_addresses = self.parts.views.now().state.level() >= level::HEARING;
         let ask = |member: u64| async move {
-            let asked = RollCall { leases: leases.iter().map(|it| it.lease.0).collect() };
+            let asked =
+                RollCall { leases: leases.iter().map(|it| it.lease.0).collect(), with_addresses };
             let answer = telling::call(&self.parts, member, Call::RollCall(asked));
             let Answer::Roll(roll) = timeout(ROLL_WAIT, answer).await.ok()?? else { return None };
             Some((member, roll))
@@ -108,6 +128,6 @@ impl Leases {
             (ears.meter.since_heard_ms(*it, now_ms)? >= ago_ms).then_some((it.lease, ago_ms))
         });
         let (hung_up, is_complete) = (hung_up.collect(), rolls.len() == members.len());
-        Census { connected, hung_up, rolls, is_complete }
+        Census { at: Instant::now(), connected, hung_up, rolls, is_complete }
     }
 }

@@ -1,12 +1,12 @@
 //! What this leader hears of leases, and what of it each member must still be told. Pure: `leases`
 //! drives it, `telling` carries what it says, `memory` is what takes it in.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use proto::members::{Heard, HeardLease, Recalled};
-use state::State;
 use state::epoch::Term;
 use state::keys::record::LeaseRef;
+use state::{State, level};
 
 use crate::leader::silence::SilenceMeter;
 
@@ -57,18 +57,23 @@ pub struct Ears {
     /// Who was silent for how long.
     pub meter: SilenceMeter<LeaseRef>,
     book: Book,
+    /// Those of which this leader or an earlier one has heard a renewal.
+    renewed: BTreeSet<LeaseRef>,
+    level: u32,
 }
 
 impl Ears {
     /// Measures every lease from `now_ms` on, on top of its accounted silence.
     #[must_use]
     pub fn start(state: &State, now_ms: u64) -> Self {
-        Self { meter: SilenceMeter::start(state, now_ms), book: Book::default() }
+        let (meter, level) = (SilenceMeter::start(state, now_ms), state.level());
+        Self { meter, book: Book::default(), renewed: BTreeSet::new(), level }
     }
 
     /// A lease was renewed. What has this number is to be remembered before that is acknowledged.
     pub fn touch(&mut self, lease: LeaseRef, now_ms: u64) -> u64 {
         self.meter.touch(lease, now_ms);
+        self.renewed.insert(lease);
         self.book.push(lease, self.meter.len());
         self.book.number()
     }
@@ -84,6 +89,8 @@ impl Ears {
     /// Takes in leases that began: members know them from then on, renewed or not. Returns the
     /// number of what is to be remembered by now.
     pub fn follow(&mut self, state: &State, now_ms: u64) -> u64 {
+        self.level = state.level();
+        self.renewed.retain(|lease| state.keys().live_lease(*lease).is_some());
         for lease in self.meter.follow(state, now_ms) {
             self.book.push(lease, self.meter.len());
         }
@@ -97,6 +104,7 @@ impl Ears {
             lease: name.lease.0,
             granted: name.granted.0,
             silent_ms,
+            unheard: self.level >= level::HEARING && !self.renewed.contains(&name),
         };
         if self.meter.is_empty() {
             return None;
@@ -124,6 +132,7 @@ impl Ears {
                 granted: state::epoch::Revision(lease.granted),
             };
             let Some(live) = state.keys().live_lease(name) else { continue };
+            self.renewed.extend((!lease.unheard).then_some(name));
             let outage_ms = age_ms.min(OUTAGE_MS_MAX).min(live.ttl_ms() / 10);
             self.meter.assume(state, name, lease.silent_ms.saturating_add(outage_ms), now_ms);
         }

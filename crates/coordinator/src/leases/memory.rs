@@ -23,7 +23,8 @@ struct Told {
     voters: Vec<u64>,
     number: u64,
     at_ms: u64,
-    last_heard_ms: BTreeMap<LeaseRef, u64>,
+    /// With whether that is only when the measuring began.
+    last_heard_ms: BTreeMap<LeaseRef, (u64, bool)>,
 }
 
 /// See the head of the file.
@@ -72,7 +73,7 @@ impl Memory {
         };
         told.last_heard_ms.extend(heard.leases.iter().map(|lease| {
             let name = LeaseRef { lease: LeaseId(lease.lease), granted: Revision(lease.granted) };
-            (name, now_ms.saturating_sub(lease.silent_ms))
+            (name, (now_ms.saturating_sub(lease.silent_ms), lease.unheard))
         }));
         self.told = Some(told);
         Noted::Done
@@ -85,10 +86,11 @@ impl Memory {
         }
         self.term = term;
         let Some(told) = &self.told else { return Recalled::default() };
-        let leases = told.last_heard_ms.iter().map(|(name, last_heard_ms)| HeardLease {
+        let leases = told.last_heard_ms.iter().map(|(name, &(at_ms, unheard))| HeardLease {
             lease: name.lease.0,
             granted: name.granted.0,
-            silent_ms: told.at_ms.saturating_sub(*last_heard_ms),
+            silent_ms: told.at_ms.saturating_sub(at_ms),
+            unheard,
         });
         let heard = Heard {
             term: told.term,
@@ -101,9 +103,11 @@ impl Memory {
         Recalled { superseded: false, heard: Some(heard), age_ms }
     }
 
-    /// How long ago the leader heard a lease, as far as this member was told.
-    pub(crate) fn since_heard_ms(&self, lease: LeaseRef, now_ms: u64) -> Option<u64> {
-        Some(now_ms.saturating_sub(*self.told.as_ref()?.last_heard_ms.get(&lease)?))
+    /// For how long a lease has been silent, and whether it was never renewed, as far as this member
+    /// was told.
+    pub(crate) fn silence(&self, lease: LeaseRef, now_ms: u64) -> Option<(u64, bool)> {
+        let (at_ms, is_unheard) = *self.told.as_ref()?.last_heard_ms.get(&lease)?;
+        Some((now_ms.saturating_sub(at_ms), is_unheard))
     }
 
     /// Answers an encoded call of a leader.

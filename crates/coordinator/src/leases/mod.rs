@@ -111,7 +111,7 @@ pub struct Leases {
     known: watch::Sender<Known>,
     renewals: mpsc::Sender<Renewal<LeaseRef>>,
     listeners: broadcast::Sender<Arc<[LeaseId]>>,
-    /// Those whose client closed the connection by which it renewed them.
+    /// Below level 7: those whose client closed the connection by which it renewed them.
     disconnected: Mutex<BTreeSet<LeaseId>>,
     /// From the last write to this leadership: all that a restarted group knows of its outage.
     log_gap_ms: u64,
@@ -171,7 +171,7 @@ impl Leases {
         self.listeners.subscribe()
     }
 
-    /// Whether the last that was heard of a lease is that its client closed the connection.
+    /// Below level 7: whether the last that was heard of a lease is that its client hung up.
     #[must_use]
     pub fn is_disconnected(&self, lease: LeaseId) -> bool {
         self.disconnected.lock().contains(&lease)
@@ -184,7 +184,10 @@ impl Leases {
     }
 
     pub(crate) fn disconnected(&self, leases: &[LeaseId]) {
-        self.disconnected.lock().extend(leases);
+        // Released members also report it at later levels, where the roll call alone counts.
+        if self.parts.views.now().state.level() < state::level::WHOLE_ETCD {
+            self.disconnected.lock().extend(leases);
+        }
     }
 
     fn announce(&self, renewed: &[LeaseId]) {

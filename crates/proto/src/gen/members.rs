@@ -26,6 +26,7 @@ pub mod asked {
         /// A call of Milvus to its query coordinator, as the crate milvus writes it.
         #[prost(bytes, tag = "7")]
         Milvus(::prost::bytes::Bytes),
+        /// Below level 7, which has the roll call instead.
         #[prost(message, tag = "8")]
         Unattended(super::Renewals),
         #[prost(message, tag = "9")]
@@ -235,6 +236,9 @@ pub struct HeardLease {
     /// Since it was last heard.
     #[prost(uint64, tag = "3")]
     pub silent_ms: u64,
+    /// From level 8 on: no renewal of it is remembered, and `silent_ms` is only since when it is measured.
+    #[prost(bool, tag = "4")]
+    pub unheard: bool,
 }
 /// A new leader asks; from now on the member listens to no earlier one.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -259,6 +263,9 @@ pub struct Recalled {
 pub struct RollCall {
     #[prost(int64, repeated, tag = "1")]
     pub leases: ::prost::alloc::vec::Vec<i64>,
+    /// From level 8 on.
+    #[prost(bool, tag = "2")]
+    pub with_addresses: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Roll {
@@ -272,6 +279,9 @@ pub struct Roll {
     pub stall_ms: u64,
     #[prost(uint64, tag = "4")]
     pub stall_ended_ago_ms: u64,
+    /// The IP addresses that these connections came from.
+    #[prost(map = "int64, string", tag = "5")]
+    pub addresses: ::std::collections::HashMap<i64, ::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -9044,7 +9044,7 @@ pub struct DescribeKeyRequest {
     #[prost(bytes = "bytes", tag = "2")]
     pub key: ::prost::bytes::Bytes,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyVersion {
     #[prost(int64, tag = "1")]
     pub mod_revision: i64,
@@ -9061,6 +9061,29 @@ pub struct KeyVersion {
     pub version: i64,
     #[prost(int64, tag = "7")]
     pub lease: i64,
+    /// The second in which it was written. Unset: the member has no record of that at hand.
+    #[prost(uint64, optional, tag = "8")]
+    pub at_ms: ::core::option::Option<u64>,
+    /// Set for a known value of Milvus, up to 64 KiB.
+    #[prost(message, optional, tag = "9")]
+    pub decoded: ::core::option::Option<DecodedValue>,
+}
+/// The main fields of a value, for people. Credentials and properties are never among them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DecodedValue {
+    /// Such as `segment`.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub fields: ::prost::alloc::vec::Vec<DecodedField>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DecodedField {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// A time is written as `1700000000000 ms`. A list ends after 20 elements.
+    #[prost(string, tag = "2")]
+    pub value: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DescribeKeyResponse {
@@ -10141,6 +10164,11 @@ pub struct TimelineMark {
     /// How many more of the same sort followed within seconds, and have no mark of their own.
     #[prost(uint64, tag = "8")]
     pub more: u64,
+    /// The loss of a Milvus process is a span from `at_ms` to this time, which is the present while it is ongoing.
+    #[prost(uint64, optional, tag = "9")]
+    pub until_ms: ::core::option::Option<u64>,
+    #[prost(bool, tag = "10")]
+    pub ongoing: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FindMomentRequest {
@@ -12413,6 +12441,52 @@ pub struct MilvusOverview {
     pub channels_stalled: u64,
     #[prost(uint64, optional, tag = "8")]
     pub oldest_checkpoint_age_ms: ::core::option::Option<u64>,
+    /// Those that do not open, keep moving, or were removed from a living collection.
+    #[prost(uint64, tag = "9")]
+    pub channels_stuck: u64,
+    /// From Milvus 2.6 on. They are not among `channels`.
+    #[prost(uint64, tag = "10")]
+    pub physical_channels: u64,
+    /// Living ones, each counted once whatever its roles.
+    #[prost(uint64, tag = "11")]
+    pub processes: u64,
+    /// The last 100, newest first.
+    #[prost(message, repeated, tag = "12")]
+    pub incidents: ::prost::alloc::vec::Vec<MilvusIncident>,
+    /// Sentences about what may be wrong although nothing is found.
+    #[prost(string, repeated, tag = "13")]
+    pub blind_spots: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The loss of one process, with all its roles.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MilvusIncident {
+    /// As in MilvusProcess.
+    #[prost(string, tag = "1")]
+    pub process: ::prost::alloc::string::String,
+    /// Such as `proxy 7 at 10.0.0.4:19529`.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "3")]
+    pub roles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Its last sign of life.
+    #[prost(uint64, tag = "4")]
+    pub from_ms: u64,
+    /// When its sessions were gone and each of its roles had an active process. Unset: not yet.
+    #[prost(uint64, optional, tag = "5")]
+    pub until_ms: ::core::option::Option<u64>,
+    /// Sentences: what was seen, what fails meanwhile (empty: nothing), and what happens next or how it ended.
+    #[prost(string, tag = "6")]
+    pub why: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub effect: ::prost::alloc::string::String,
+    #[prost(string, tag = "8")]
+    pub next: ::prost::alloc::string::String,
+    /// Until its last lease expires; unset: it has none left.
+    #[prost(uint64, optional, tag = "9")]
+    pub expires_in_ms: ::core::option::Option<u64>,
+    /// Whether `health` still reports it.
+    #[prost(bool, tag = "10")]
+    pub reported: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MilvusRole {
@@ -12465,7 +12539,7 @@ pub struct MilvusProcess {
     pub host: ::prost::alloc::string::String,
     #[prost(string, tag = "6")]
     pub version: ::prost::alloc::string::String,
-    /// running, stopping, disconnected, silent, ended or unreadable.
+    /// running, stopping, disconnected, silent, unheard, ended or unreadable.
     #[prost(string, tag = "7")]
     pub state: ::prost::alloc::string::String,
     #[prost(bool, tag = "8")]
@@ -12489,6 +12563,12 @@ pub struct MilvusProcess {
     /// Disk stalls and leader changes of this group shortly before it ended; the last ten.
     #[prost(string, repeated, tag = "15")]
     pub troubles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The same for all roles of one process of this Milvus.
+    #[prost(string, tag = "16")]
+    pub process: ::prost::alloc::string::String,
+    /// A query node inside a streaming node, which gets no sealed segments.
+    #[prost(bool, tag = "17")]
+    pub embedded: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListMilvusChannelsRequest {
@@ -12544,7 +12624,7 @@ pub struct MilvusChannel {
     pub state: ::prost::alloc::string::String,
     #[prost(uint64, optional, tag = "10")]
     pub checkpoint_age_ms: ::core::option::Option<u64>,
-    /// ok, orphaned, stalled, dropped, or unreadable (its assignment or its checkpoint).
+    /// ok, orphaned, stalled, stuck, dropped, or unreadable (its assignment or its checkpoint).
     #[prost(string, tag = "11")]
     pub condition: ::prost::alloc::string::String,
     /// With `name`: the condition as a sentence, and the last 1,000 changes, oldest first.
@@ -12552,6 +12632,8 @@ pub struct MilvusChannel {
     pub summary: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "13")]
     pub history: ::prost::alloc::vec::Vec<MilvusChannelStep>,
+    #[prost(bool, tag = "14")]
+    pub physical: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MilvusChannelStep {
@@ -12585,8 +12667,28 @@ pub struct ListMilvusCollectionsResponse {
     pub next_page_token: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "4")]
     pub remarks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For each root, whatever the page.
+    #[prost(message, repeated, tag = "5")]
+    pub totals: ::prost::alloc::vec::Vec<MilvusTotals>,
 }
+/// Without dropped collections. Segments and rows are counted as in MilvusContents.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MilvusTotals {
+    #[prost(string, tag = "1")]
+    pub root: ::prost::alloc::string::String,
+    /// The numbers below in one line.
+    #[prost(string, tag = "2")]
+    pub summary: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub collections: u64,
+    #[prost(uint64, tag = "4")]
+    pub collections_loaded: u64,
+    #[prost(uint64, tag = "5")]
+    pub segments: u64,
+    #[prost(uint64, tag = "6")]
+    pub rows: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MilvusCollection {
     #[prost(string, tag = "1")]
     pub root: ::prost::alloc::string::String,
@@ -12604,6 +12706,46 @@ pub struct MilvusCollection {
     pub shards: u32,
     #[prost(uint64, optional, tag = "7")]
     pub created_at_ms: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "8")]
+    pub contents: ::core::option::Option<MilvusContents>,
+}
+/// What Milvus has recorded of a collection. The keys do not tell which query node holds a segment.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MilvusContents {
+    /// Without those that are dropped, still being imported or compacted into, or hold only deletes.
+    #[prost(uint64, tag = "1")]
+    pub segments: u64,
+    /// Of those segments. Rows that are not flushed may be missing, and deleted ones count until a compaction.
+    #[prost(uint64, tag = "2")]
+    pub rows: u64,
+    /// released, loading, loaded or unreadable. A collection stays loaded while its query nodes are down.
+    #[prost(string, tag = "3")]
+    pub load: ::prost::alloc::string::String,
+    /// The first 100 of each.
+    #[prost(message, repeated, tag = "4")]
+    pub replicas: ::prost::alloc::vec::Vec<MilvusReplica>,
+    #[prost(message, repeated, tag = "5")]
+    pub shards: ::prost::alloc::vec::Vec<MilvusShard>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MilvusReplica {
+    #[prost(int64, tag = "1")]
+    pub replica_id: i64,
+    /// Server ids of the first 1,000 query nodes; none where Quorate is the query coordinator.
+    #[prost(int64, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<i64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MilvusShard {
+    #[prost(string, tag = "1")]
+    pub channel: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub segments: u64,
+    /// Those of them that are not flushed yet.
+    #[prost(uint64, tag = "3")]
+    pub growing: u64,
+    #[prost(uint64, tag = "4")]
+    pub rows: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetMilvusSpaceRequest {
@@ -12813,7 +12955,7 @@ pub mod milvus_service_client {
                 .insert(GrpcMethod::new("quorate.v1.MilvusService", "ListMilvusChannels"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
-        /// By root, database and name.
+        /// By root, database and name. The first call reads the key of every segment, later ones only what has changed.
         pub async fn list_milvus_collections(
             &mut self,
             request: impl tonic::IntoRequest<super::ListMilvusCollectionsRequest>,
@@ -12877,7 +13019,7 @@ pub mod milvus_service_server {
             &self,
             request: tonic::Request<super::ListMilvusChannelsRequest>,
         ) -> std::result::Result<tonic::Response<super::ListMilvusChannelsResponse>, tonic::Status>;
-        /// By root, database and name.
+        /// By root, database and name. The first call reads the key of every segment, later ones only what has changed.
         async fn list_milvus_collections(
             &self,
             request: tonic::Request<super::ListMilvusCollectionsRequest>,
@@ -14124,6 +14266,8 @@ pub struct GetCallerResponse {
 #[repr(i32)]
 pub enum UserRole {
     Unspecified = 0,
+    /// Only metrics and probes. Needs behaviour level 8.
+    Metrics = 5,
     Read = 1,
     Worker = 2,
     Operate = 3,
@@ -14137,6 +14281,7 @@ impl UserRole {
     pub fn as_str_name(&self) -> &'static str {
         match self {
             Self::Unspecified => "USER_ROLE_UNSPECIFIED",
+            Self::Metrics => "USER_ROLE_METRICS",
             Self::Read => "USER_ROLE_READ",
             Self::Worker => "USER_ROLE_WORKER",
             Self::Operate => "USER_ROLE_OPERATE",
@@ -14147,6 +14292,7 @@ impl UserRole {
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
             "USER_ROLE_UNSPECIFIED" => Some(Self::Unspecified),
+            "USER_ROLE_METRICS" => Some(Self::Metrics),
             "USER_ROLE_READ" => Some(Self::Read),
             "USER_ROLE_WORKER" => Some(Self::Worker),
             "USER_ROLE_OPERATE" => Some(Self::Operate),

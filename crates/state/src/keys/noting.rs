@@ -1,4 +1,5 @@
 //! Writes the diary: from changes of Milvus' keys, and from what the leader observes.
+//! Notes are hashed, so what is decoded here is frozen. Anything new is decoded in `milvus-keys`.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -32,7 +33,7 @@ pub enum Observation {
     Disconnected(LeaseRef, Timestamp),
     /// It renews again.
     Reconnected(LeaseRef),
-    /// It is disconnected, and its address refuses: the lease ends.
+    /// It is disconnected, and the leader has proof of its exit: the lease ends.
     Dead(LeaseRef),
     Trouble(Trouble),
 }

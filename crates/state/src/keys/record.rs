@@ -165,3 +165,12 @@ impl Lease {
         self.ttl_s.saturating_mul(1_000)
     }
 }
+
+/// What a member knows of the renewals of a lease. They are not logged, so no state has this.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Hearing {
+    /// Since the last one, or else since the lease is measured; none: the member was not told.
+    pub silent_ms: Option<u64>,
+    /// If no renewal is remembered: for how long the member has been running.
+    pub unheard_ms: Option<u64>,
+}

@@ -116,6 +116,18 @@ const fn is_long(changes: usize, bytes: u64) -> bool {
     changes > limits::KEY_CHANGES_MAX || bytes > limits::KEY_HISTORY_BYTES_MAX
 }
 
+impl State {
+    /// The latest time at which a write of keys can have happened; none: no times are kept.
+    #[must_use]
+    pub fn key_written_by(&self, revision: KeyRevision) -> Option<Timestamp> {
+        let Retention { min_age_ms, .. } = Retention::of(self);
+        let (last_ms, _) = self.keys().periods().next_back()?;
+        let aged_ms = last_ms.min(self.now().0).saturating_sub(min_age_ms);
+        let period = self.keys().periods().rfind(|(_, first)| *first <= revision);
+        Some(Timestamp(period.map_or(aged_ms, |(until_ms, _)| until_ms)))
+    }
+}
+
 impl Keys {
     /// Where to compact so that the history has at most so many bytes; none: that would not help.
     #[must_use]

@@ -54,6 +54,12 @@ pub const ZONES: u32 = 8;
 pub const BACKUP_STATUS: u32 = 8;
 /// From here on changes of keys can be undone, and Milvus' catalogue is watched for losses.
 pub const UNDO: u32 = 8;
+/// Members tell each other which leases were never renewed, and from where the others were.
+pub const HEARING: u32 = 8;
+/// From here on there is the role `metrics`.
+pub const METRICS_ROLE: u32 = 8;
+/// From here on an import replaces the setting that a Milvus wrote before it was refused.
+pub(crate) const LEFT_SETTING: u32 = 8;
 /// From here on witness and digest are computed with XXH3.
 pub(crate) const XXH3: u32 = 7;
 /// From here on an item that failed remembers every node that it failed on.
