@@ -1,5 +1,7 @@
 //! `health`, and the verdict as it and `status` show it and end with it. The coordinator judges.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use client::Operator;
 use client::proto::{self, CheckHealthRequest, GetStatusRequest, ListFindingsRequest};
@@ -12,10 +14,16 @@ use crate::{member, milvus};
 pub(crate) const MEMBER_AWAY: &str = "member_away";
 const ROLE_MISSING: &str = "milvus_role_missing";
 /// The notes that count with `--milvus`.
-const OF_MILVUS: [&str; 5] = [
+const OF_MILVUS: [&str; 11] = [
     "milvus_segments_lost",
     "milvus_process_down",
+    "milvus_session_stale",
+    "milvus_session_unheard",
+    "milvus_only_standby",
     ROLE_MISSING,
+    "milvus_channel_stuck",
+    "milvus_broadcast_stuck",
+    "milvus_checkpoint_held",
     "milvus_channel_orphaned",
     "milvus_checkpoint_stalled",
 ];
@@ -40,8 +48,8 @@ pub(crate) struct Strictness {
 pub(crate) struct Health {
     #[command(flatten)]
     pub(crate) strictness: Strictness,
-    /// Also exit with 6 if a Milvus has lost segments, a process down, a role missing, an orphaned
-    /// channel or a stalled checkpoint, or if there is no Milvus.
+    /// Also exit with 6 if a Milvus has trouble with its processes, sessions, channels, checkpoints
+    /// or segments, or if there is no Milvus.
     #[arg(long)]
     milvus: bool,
     /// Show the round trips between the members, even if all are below 100 ms.
@@ -92,6 +100,8 @@ struct Shown<'a> {
     #[serde(flatten)]
     verdict: &'a Verdict,
     links: &'a [Link],
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    blind_spots: &'a BTreeSet<String>,
 }
 
 /// Shows the verdict and ends with its code.
@@ -102,6 +112,7 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     let operator = connect(global)?;
     let mut verdict = Verdict::ask(&operator, global).await?.with(&arguments.strictness);
+    let mut blind_spots = BTreeSet::new();
     if arguments.milvus && verdict.verdict >= Grade::Warning {
         let described = milvus::describe(&operator, global).await.map_err(milvus::failure)?;
         if described.clusters.is_empty() {
@@ -116,18 +127,27 @@ pub(crate) async fn run(
             });
         } else {
             described.remarks.iter().for_each(|remark| output.note(remark));
+            blind_spots.extend(described.clusters.into_iter().flat_map(|it| it.blind_spots));
         }
     }
     let counts = |it: &&Finding| arguments.milvus && OF_MILVUS.contains(&&*it.reason);
     let of_milvus = verdict.findings.iter().find(counts);
     let reasons = verdict.reasons();
-    let shown =
-        Shown { healthy: reasons.is_empty(), reasons, verdict: &verdict, links: &verdict.links };
+    let shown = Shown {
+        healthy: reasons.is_empty(),
+        reasons,
+        verdict: &verdict,
+        links: &verdict.links,
+        blind_spots: &blind_spots,
+    };
     let head = of_milvus.map_or("healthy", |_| "the group is healthy, but Milvus is not");
     let is_long = |it: &Link| it.round_trip_us >= Some(LONG_LINK_US);
     let shows_links = arguments.links || verdict.links.iter().any(is_long);
     let links: String = verdict.links.iter().filter(|_| shows_links).map(Link::line).collect();
     output.show(&shown, |_| verdict.text_under(head) + &links)?;
+    for spot in blind_spots.iter().filter(|_| !output.json()) {
+        output.note(&format!("not checked: {spot}"));
+    }
     verdict.end(|_| arguments.strictness.strict)?;
     of_milvus.map_or(Ok(()), |finding| Err(finding.failure(Code::Unhealthy)))
 }

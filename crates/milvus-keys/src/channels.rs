@@ -1,28 +1,36 @@
 //! The data channels of a Milvus: who has each, whether that node lives, and how far it is stored.
 
+mod progress;
+
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::{MilvusChannel, MilvusChannelStep};
 use state::keys::diary::Topic;
 
+use self::progress::{Progress, Stuck};
 use crate::collections::Catalogue;
+use crate::names::{CHECKPOINTS, PHYSICAL, REMOVALS, WATCHES};
 use crate::notes::{REMOVED, Step, UNREADABLE, owner, state_name};
 use crate::processes::Process;
 use crate::values::{
-    PhysicalChannel, Position, WatchInfo, channel_parts, milliseconds, number, read, split_last,
+    CollectionChannels, PhysicalChannel, Position, WatchInfo, channel_parts, milliseconds, number,
+    read, split_last,
 };
 use crate::words::{shown, span};
 use crate::{Milvus, Placed};
 
 /// A healthy checkpoint waits for `dataNode.segment.syncPeriod`, by default a third of this.
 pub(crate) const STALLED_AFTER_MS: u64 = 30 * 60_000;
-pub(crate) const PHYSICAL: &str = "streamingcoord-meta/pchannel/";
 const HISTORY_MAX: usize = 1_000;
+/// Milvus allows 16 by default.
+const SHARDS_MAX: usize = 1_024;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Condition {
     Ok,
     Orphaned,
+    Stuck,
     Stalled,
     Dropped,
     Unreadable,
@@ -42,13 +50,17 @@ pub(crate) struct Channel<'a> {
     collection: Option<i64>,
     assignment: Assignment,
     checkpoint: Option<&'a [u8]>,
+    pub(crate) is_physical: bool,
+    stuck: Option<Stuck>,
+    /// Of its collection.
+    created_at_ms: Option<u64>,
 }
 
 /// All channels, with what it takes to judge them.
 pub(crate) struct Channels<'a> {
     milvus: &'a Milvus<'a>,
     pub(crate) catalogue: Catalogue<'a>,
-    pub(crate) by_name: BTreeMap<&'a [u8], Channel<'a>>,
+    pub(crate) by_name: BTreeMap<Cow<'a, [u8]>, Channel<'a>>,
     nodes: BTreeMap<i64, &'a Process<'a>>,
     removed: BTreeSet<&'a [u8]>,
     is_streaming: bool,
@@ -116,7 +128,7 @@ impl Milvus<'_> {
 impl<'a> Channels<'a> {
     pub(crate) fn of(milvus: &'a Milvus<'a>, roster: &'a [Process<'a>]) -> Self {
         let is_streaming = milvus.under(PHYSICAL).next().is_some();
-        let marks = milvus.under("datacoord-meta/channel-removal/");
+        let marks = milvus.under(REMOVALS);
         let mut channels = Self {
             milvus,
             catalogue: Catalogue::of(milvus),
@@ -131,13 +143,15 @@ impl<'a> Channels<'a> {
                 channels.nodes.extend(node.row.server_id.map(|id| (id, node)));
             }
         }
+        let progress = Progress::of(milvus, is_streaming);
         // An upgrade to 2.6 leaves the keys of data nodes behind.
         if is_streaming {
-            channels.read_physical()
+            channels.read_physical(&progress)
         } else {
-            channels.read_watches()
+            channels.read_watches(&progress)
         }
         channels.read_checkpoints();
+        channels.read_collections();
         channels
     }
 
@@ -146,42 +160,140 @@ impl<'a> Channels<'a> {
         if self.is_streaming { "streamingnode" } else { "datanode" }
     }
 
-    fn read_physical(&mut self) {
+    fn read_physical(&mut self, progress: &Progress<'_>) {
         for (name, entry) in self.milvus.under(PHYSICAL) {
-            let (owner, assignment) = match read::<PhysicalChannel>(&entry.value) {
+            let info = read::<PhysicalChannel>(&entry.value);
+            let stuck = info.as_ref().and_then(|it| progress.stuck(name, it.state, entry));
+            let (owner, assignment) = match info {
                 Some(it) => (it.node.and_then(|it| owner(it.id)), Assignment::State(it.state)),
                 None => (None, Assignment::Unreadable),
             };
-            self.by_name.insert(name, Channel { owner, assignment, ..Channel::default() });
+            let channel =
+                Channel { owner, assignment, stuck, is_physical: true, ..Channel::default() };
+            self.by_name.insert(name.into(), channel);
         }
     }
 
-    fn read_watches(&mut self) {
-        let found = self.milvus.under("channelwatch/").filter_map(|(path, entry)| {
+    fn read_watches(&mut self, progress: &Progress<'_>) {
+        let found = self.milvus.under(WATCHES).filter_map(|(path, entry)| {
             let (node, name) = split_last(path, b'/')?;
             let (owner, info) = (owner(number(node)?), read::<WatchInfo>(&entry.value));
             let assignment =
                 info.as_ref().map_or(Assignment::Unreadable, |it| Assignment::State(it.state));
+            let stuck = info.as_ref().and_then(|it| progress.stuck(name, it.state, entry));
             let collection = channel_parts(name).map(|it| it.1).or_else(|| Some(info?.channel?.id));
-            let channel = Channel { owner, collection, assignment, checkpoint: None };
+            let channel = Channel { owner, collection, assignment, stuck, ..Channel::default() };
             Some(((name, self.is_alive(owner), entry.modified), channel))
         });
         // A move that was cut short leaves two keys: the last in this order counts.
         let ranked = BTreeMap::from_iter(found);
-        self.by_name = ranked.into_iter().map(|(rank, channel)| (rank.0, channel)).collect();
+        self.by_name = ranked.into_iter().map(|(rank, channel)| (rank.0.into(), channel)).collect();
     }
 
     fn read_checkpoints(&mut self) {
-        for (name, entry) in self.milvus.under("datacoord-meta/channel-cp/") {
+        for (name, entry) in self.milvus.under(CHECKPOINTS) {
             let checkpoint = Some(&*entry.value);
             if let Some(channel) = self.by_name.get_mut(name) {
                 channel.checkpoint = checkpoint;
-            } else if let Some((physical, id)) = channel_parts(name)
+            } else if let Some((_, id)) = channel_parts(name)
                 && !self.catalogue.is_dropped(id)
             {
-                let carrier = self.by_name.get(physical).copied().unwrap_or_default();
-                self.by_name.insert(name, Channel { collection: Some(id), checkpoint, ..carrier });
+                self.by_name.insert(name.into(), Channel { checkpoint, ..self.carried(name, id) });
             }
+        }
+    }
+
+    /// A collection names its channels even if no other key does.
+    fn read_collections(&mut self) {
+        let mut living = BTreeSet::new();
+        for (id, value) in Vec::from_iter(self.catalogue.created()) {
+            living.insert(id);
+            let CollectionChannels { create_time, names } = read(value).unwrap_or_default();
+            for name in names.into_iter().take(SHARDS_MAX) {
+                let carried = self.carried(&name, id);
+                let channel = self.by_name.entry(name.into()).or_insert(carried);
+                channel.created_at_ms = milliseconds(create_time);
+            }
+        }
+        // While a drop is broadcast, its channels go before the collection does.
+        if self.removed.is_empty() || self.milvus.pending_broadcasts().next().is_some() {
+            return;
+        }
+        for (name, mark) in self.milvus.under(REMOVALS).filter(|it| self.removed.contains(it.0)) {
+            let Some(channel) = self.by_name.get_mut(name) else { continue };
+            if channel.collection.is_some_and(|id| living.contains(&id)) {
+                let at_ms = self.milvus.written_by_ms(mark.modified).unwrap_or(u64::MAX);
+                channel.stuck =
+                    Some(Stuck::Removed { for_ms: self.milvus.now.0.saturating_sub(at_ms) });
+            }
+        }
+    }
+
+    /// A channel without an assignment of its own has that of its physical channel.
+    fn carried(&self, name: &[u8], collection: i64) -> Channel<'a> {
+        let carrier = channel_parts(name).and_then(|it| self.by_name.get(it.0)).copied();
+        Channel { collection: Some(collection), is_physical: false, ..carrier.unwrap_or_default() }
+    }
+
+    /// Channels of dropped collections that nodes still recover from an old position, each after
+    /// its age. A checkpoint alone is often left behind, and holds nothing.
+    pub(crate) fn leftovers(&self) -> Vec<(u64, &[u8])> {
+        let is_dropped =
+            |name| channel_parts(name).is_some_and(|it| self.catalogue.is_dropped(it.1));
+        let mut found = Vec::new();
+        for (name, channel) in &self.by_name {
+            let Some(physical) = str::from_utf8(name).ok().filter(|_| channel.is_physical) else {
+                found.extend(self.age_ms(channel).filter(|_| is_dropped(name)).zip(Some(&**name)));
+                continue;
+            };
+            for name in
+                self.milvus.recovered_channels(physical).into_iter().filter(|it| is_dropped(it))
+            {
+                let own = self.milvus.keys.get(&[&self.milvus.key(CHECKPOINTS), name].concat());
+                let own = Channel { checkpoint: own.map(|it| &*it.value), ..Channel::default() };
+                let age_ms = self.age_ms(&own).or_else(|| self.milvus.replay_age_ms(physical));
+                found.extend(age_ms.zip(Some(name)));
+            }
+        }
+        found.retain(|(age_ms, _)| *age_ms > STALLED_AFTER_MS);
+        found
+    }
+
+    /// For how long nothing of it is known to have been flushed.
+    pub(crate) fn unflushed_ms(&self, channel: &Channel<'_>) -> Option<u64> {
+        match channel.checkpoint {
+            Some(_) => self.age_ms(channel),
+            None => self.milvus.now.0.checked_sub(channel.created_at_ms?),
+        }
+    }
+
+    /// What is wrong with one that is stuck, after "channel NAME".
+    pub(crate) fn trouble(&self, channel: &Channel<'_>) -> String {
+        let holder = self.holder(channel.owner);
+        match channel.stuck {
+            Some(Stuck::Unopened { for_ms, attempts }) => {
+                let tried = if attempts > 1 { &format!(" in {attempts} attempts") } else { "" };
+                let state = self.state(channel);
+                format!("has not opened for {}{tried}: it is {state} on {holder}", span(for_ms))
+            }
+            Some(Stuck::Flapping { for_ms, times }) => {
+                format!("was reopened {times} times in {}, last on {holder}", span(for_ms))
+            }
+            Some(Stuck::Removed { for_ms }) => format!(
+                "has been marked as removed for at least {}, but its collection {} exists: a drop \
+                 may have been replayed after a restore",
+                span(for_ms),
+                self.catalogue.row(channel.collection.unwrap_or_default()).name
+            ),
+            None => String::new(),
+        }
+    }
+
+    fn state(&self, channel: &Channel<'_>) -> String {
+        match channel.assignment {
+            Assignment::Missing => "unassigned".into(),
+            Assignment::Unreadable => UNREADABLE.into(),
+            Assignment::State(state) => state_name(self.is_streaming, state),
         }
     }
 
@@ -203,13 +315,17 @@ impl<'a> Channels<'a> {
     pub(crate) fn condition(&self, name: &[u8], channel: &Channel<'_>) -> Condition {
         let is_unreadable = channel.assignment == Assignment::Unreadable;
         let age_ms = self.age_ms(channel);
-        if self.removed.contains(name)
+        if matches!(channel.stuck, Some(Stuck::Removed { .. })) {
+            Condition::Stuck
+        } else if self.removed.contains(name)
             || channel.collection.is_some_and(|id| self.catalogue.is_dropped(id))
         {
             Condition::Dropped
         } else if !(self.is_alive(channel.owner) || (is_unreadable && self.is_streaming)) {
             Condition::Orphaned
-        } else if age_ms > Some(STALLED_AFTER_MS) {
+        } else if channel.stuck.is_some() {
+            Condition::Stuck
+        } else if self.unflushed_ms(channel) > Some(STALLED_AFTER_MS) {
             Condition::Stalled
         } else if is_unreadable
             || channel.checkpoint.is_some_and(|it| {
@@ -237,6 +353,8 @@ impl<'a> Channels<'a> {
         let more = match self.condition(name, channel) {
             Condition::Ok => "",
             Condition::Orphaned => "; nothing is flushed until Milvus gives it to a running node",
+            Condition::Stuck => return format!("this Milvus channel {}", self.trouble(channel)),
+            Condition::Stalled if channel.checkpoint.is_none() => "; it has no checkpoint",
             Condition::Stalled => &format!(
                 "; its checkpoint is {} old, so look for failing flushes in that node's log",
                 span(self.age_ms(channel).unwrap_or_default())
@@ -262,15 +380,13 @@ impl<'a> Channels<'a> {
             owner: channel.owner,
             owner_address: address.unwrap_or_default(),
             owner_alive: self.is_alive(channel.owner),
-            state: match channel.assignment {
-                Assignment::Missing => "unassigned".into(),
-                Assignment::Unreadable => UNREADABLE.into(),
-                Assignment::State(state) => state_name(self.is_streaming, state),
-            },
+            state: self.state(channel),
+            physical: channel.is_physical,
             checkpoint_age_ms: self.age_ms(channel),
             condition: String::from(match self.condition(name, channel) {
                 Condition::Ok => "ok",
                 Condition::Orphaned => "orphaned",
+                Condition::Stuck => "stuck",
                 Condition::Stalled => "stalled",
                 Condition::Dropped => "dropped",
                 Condition::Unreadable => UNREADABLE,

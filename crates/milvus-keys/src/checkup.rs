@@ -1,34 +1,39 @@
 //! A Milvus in numbers, and what is wrong with it: for `health`, `status` and the metrics. Reads
 //! sessions, channels and collections, but never the keys of segments, which are most.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use proto::v1::{MilvusOverview, MilvusProcess, MilvusRole};
+use proto::v1::{MilvusIncident, MilvusOverview, MilvusRole};
+use state::level;
 
-use crate::Milvus;
-use crate::channels::{Channels, Condition, PHYSICAL};
-use crate::notes::CLOSED;
+use crate::channels::{Channels, Condition};
+use crate::incidents::{self, Incident};
 use crate::processes::Process;
+use crate::roles::{self, Roles};
 use crate::words::{counted, shown, span};
+use crate::{Milvus, names};
 
-/// After this, a crashed process without a successor is taken to be unwanted.
-const MISSED_FOR_MS: u64 = 15 * 60_000;
-/// The same where it may as well have been scaled down: too short for the sample alert.
-const DOUBTED_FOR_MS: u64 = 3 * 60_000;
-const ROLES: &[&str] = &["rootcoord", "datacoord", "querycoord", "proxy", "querynode", "datanode"];
-const ROLES_FROM_2_6: &[&str] = &["mixcoord", "proxy", "querynode", "datanode", "streamingnode"];
-/// Milvus reads and writes without one, so it is missed only where there was one.
-const INDEX_NODE: &str = "indexnode";
-/// From 2.3 on only a second session of the data coordinator.
-const INDEX_COORDINATOR: &str = "indexcoord";
+/// A broadcast takes a round trip to each of its channels.
+const BROADCAST_STUCK_MS: u64 = 60_000;
+/// For so long after a loss, it is pointed out that the keys do not show the end of the recovery.
+const RECOVERING_MS: u64 = 5 * 60_000;
+const NAMED_MAX: usize = 3;
+const UNSEEN: &str = "whether a process that renews its lease answers calls, what query nodes \
+    have loaded, the network between the processes, the message queue and the object store";
 
 /// A kind of [`Problem`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Concern {
     ProcessDown,
+    SessionStale,
+    SessionUnheard,
+    OnlyStandby,
     RoleMissing,
     ChannelOrphaned,
+    ChannelStuck,
+    BroadcastStuck,
     CheckpointStalled,
+    CheckpointHeld,
 }
 
 /// Something for the operator of a Milvus to fix.
@@ -54,6 +59,30 @@ impl Concern {
                 "unless you stopped it, read its log and restart it; see \
                 `quorate milvus processes --ended`"
             }
+            Self::SessionStale => {
+                "wait until it expires; with milvus.revoke_dead_processes, Quorate ends such a \
+                session at once wherever it can prove the exit"
+            }
+            Self::SessionUnheard => {
+                "a running process renews within a third of its lease; after that, check that \
+                Milvus runs and that its etcd.endpoints lead to this group"
+            }
+            Self::OnlyStandby => {
+                "read the standby's log; from 2.6 on it waits while any older coordinator has a \
+                session, see `quorate milvus processes`"
+            }
+            Self::ChannelStuck => {
+                "read that node's log, and check the message queue and the object store; \
+                `quorate milvus channels NAME` has the history"
+            }
+            Self::BroadcastStuck => {
+                "look for a channel that is not Assigned in `quorate milvus channels`, and for \
+                this id in the coordinator's log"
+            }
+            Self::CheckpointHeld => {
+                "look for this channel in the logs of the coordinator and of its node; \
+                `quorate milvus space` lists what dropped collections left"
+            }
             Self::RoleMissing => {
                 "start it; `quorate milvus processes --ended` says what ran before"
             }
@@ -76,8 +105,18 @@ impl Milvus<'_> {
         let (roster, mut checkup) = (self.roster(), Checkup::default());
         checkup.overview.root.clone_from(&self.root);
         let is_running = roster.iter().any(|it| it.is_alive() && it.lease.is_some());
-        checkup.processes(&roster, self.needed_roles(&roster), self.now.0, is_running);
-        checkup.channels(&Channels::of(self, &roster), is_running);
+        let (roles, channels) = (Roles::of(self, &roster), Channels::of(self, &roster));
+        let incidents = incidents::find(&roster, &roles, self.now.0);
+        checkup.count(&roster, &roles, &incidents);
+        checkup.losses(&incidents, self.now.0);
+        checkup.unheard(&roster);
+        checkup.vacancies(&roles, self.now.0, is_running);
+        checkup.channels(&channels, is_running);
+        if is_running {
+            checkup.unfinished(self, &channels);
+        }
+        checkup.overview.incidents = incidents::rows(incidents, &roster, &roles);
+        checkup.overview.blind_spots = self.blind_spots(&checkup.overview.incidents);
         checkup.overview.summary = summary(&checkup.overview);
         if self.keys.is_importing() {
             // It still runs on its etcd, and not all of its keys may be here.
@@ -86,20 +125,28 @@ impl Milvus<'_> {
         checkup
     }
 
-    /// During an upgrade, nodes of both versions run: the coordinator decides.
-    fn needed_roles(&self, roster: &[Process<'_>]) -> Vec<&'static str> {
-        let newest = |roles: &[&str]| {
-            let found = roster.iter().filter(|it| roles.contains(&&*it.row.role));
-            found.max_by_key(|it| (it.is_alive(), !it.row.standby, it.row.server_id))
-        };
-        let is_new = match newest(&["mixcoord", "rootcoord"]) {
-            Some(coordinator) => coordinator.row.role == "mixcoord",
-            None => self.under(PHYSICAL).next().is_some(),
-        };
-        if is_new {
-            return ROLES_FROM_2_6.into();
+    fn blind_spots(&self, incidents: &[MilvusIncident]) -> Vec<String> {
+        let mut spots = vec![String::from(UNSEEN)];
+        let is_recent = |at| self.now.0.saturating_sub(at) < RECOVERING_MS;
+        let mut over = incidents.iter().filter(|it| it.until_ms.is_some_and(is_recent));
+        if let Some(it) = over.find(|it| it.roles.iter().any(|role| role == "querynode")) {
+            let (root, ago) = (&self.root, span(self.now.0.saturating_sub(it.from_ms)));
+            spots.push(format!(
+                "whether Milvus {root} has loaded again what a query node lost {ago} ago; searches \
+                 can fail until then"
+            ));
         }
-        ROLES.iter().copied().chain(newest(&[INDEX_NODE]).map(|_| INDEX_NODE)).collect()
+        if self.state.level() < level::HEARING {
+            spots.push("below level 8, whether a process was heard since Quorate started".into());
+        }
+        if self.written_by_ms(self.keys.revision()).is_none()
+            && self.under(names::BROADCASTS).next().is_some()
+        {
+            spots.push(
+                "without etcd_history_min_age_ms, for how long a broadcast is pending".into(),
+            );
+        }
+        spots
     }
 }
 
@@ -109,87 +156,150 @@ impl Checkup {
         self.problems.push(Problem { concern, text });
     }
 
-    fn processes(
-        &mut self,
-        roster: &[Process<'_>],
-        needed: Vec<&str>,
-        now_ms: u64,
-        is_running: bool,
-    ) {
-        let mut counts = BTreeMap::from_iter(needed.iter().map(|role| (*role, (0, 0))));
-        for process in roster.iter().filter(|it| it.row.role != INDEX_COORDINATOR) {
-            let (row, role) = (&process.row, &*process.row.role);
-            let is_known =
-                [ROLES, ROLES_FROM_2_6, &[INDEX_NODE]].iter().any(|it| it.contains(&role));
-            let role = if is_known { role } else { "other" };
-            let ago_ms = row.ended_at_ms.map(|at| now_ms.saturating_sub(at));
-            if process.is_alive() {
-                counts.entry(role).or_default().0 += 1;
-            } else if process.lost_at_ms.is_some()
-                && !row.replaced
-                && ago_ms < Some(missed_for_ms(row))
-            {
-                counts.entry(role).or_default().1 += 1;
-                let how = ago_ms.map_or("is down".into(), |ms| format!("ended {} ago", span(ms)));
-                self.add(Concern::ProcessDown, &format!("{} {how}: {}", process.name(), row.why));
-            }
+    fn count(&mut self, roster: &[Process<'_>], roles: &Roles<'_>, incidents: &[Incident<'_>]) {
+        let mut counts = BTreeMap::from_iter(roles.needed.iter().map(|role| (*role, (0, 0))));
+        let mut processes = BTreeSet::new();
+        for alive in roster.iter().filter(|it| it.is_counted() && it.is_alive()) {
+            counts.entry(roles::known(&alive.row.role)).or_default().0 += 1;
+            processes.extend(alive.lease.map(|_| &alive.row.process));
         }
-        let missing = Vec::from_iter(needed.into_iter().filter(|role| counts[role].0 == 0));
-        if is_running {
-            for role in missing {
-                self.add(Concern::RoleMissing, &format!("no {role} is running"));
-            }
-        } else {
-            let text = format!("no process is running ({})", missing.join(", "));
-            self.add(Concern::RoleMissing, &text);
+        let reported = incidents.iter().filter(|it| it.row.reported).flat_map(|it| &it.parts);
+        for down in reported.filter(|it| it.lost_at_ms.is_some() && !it.row.replaced) {
+            counts.entry(roles::known(&down.row.role)).or_default().1 += 1;
         }
         let row = |(role, (alive, down)): (&str, _)| MilvusRole { role: role.into(), alive, down };
         self.overview.roles = counts.into_iter().map(row).collect();
+        self.overview.processes = processes.len().try_into().unwrap_or(u64::MAX);
+    }
+
+    fn losses(&mut self, incidents: &[Incident<'_>], now_ms: u64) {
+        for incident in incidents.iter().filter(|it| it.row.reported) {
+            let (concern, how) = match incident.ended_at_ms.map(|at| now_ms.saturating_sub(at)) {
+                Some(ago_ms) => (Concern::ProcessDown, format!("ended {} ago", span(ago_ms))),
+                None if incident.is_replaced => {
+                    (Concern::SessionStale, "was replaced, but still has its session".into())
+                }
+                None => (Concern::ProcessDown, "is down".into()),
+            };
+            let MilvusIncident { name, why, effect, next, .. } = &incident.row;
+            let clauses = [why, effect, next].map(String::as_str).into_iter();
+            let clauses = Vec::from_iter(clauses.filter(|it| !it.is_empty())).join("; ");
+            self.add(concern, &format!("{name} {how}: {clauses}"));
+        }
+    }
+
+    fn unheard(&mut self, roster: &[Process<'_>]) {
+        let sessions = roster.iter().filter(|it| it.expires_in_ms.is_some());
+        let unheard = Vec::from_iter(sessions.clone().filter(|it| it.unheard_ms.is_some()));
+        let Some(since_ms) = unheard.iter().filter_map(|it| it.unheard_ms).max() else { return };
+        let left_ms = unheard.iter().filter_map(|it| it.expires_in_ms).max().unwrap_or_default();
+        let text = format!(
+            "{} of {} sessions were not heard since Quorate started to serve them {} ago, such as \
+             {}; if their processes are gone, Milvus waits {} more for them",
+            unheard.len(),
+            sessions.count(),
+            span(since_ms),
+            Vec::from_iter(unheard.iter().take(NAMED_MAX).map(|it| it.name())).join(", "),
+            span(left_ms),
+        );
+        self.add(Concern::SessionUnheard, &text);
+    }
+
+    fn vacancies(&mut self, roles: &Roles<'_>, now_ms: u64, is_running: bool) {
+        let all = roles.needed.iter().map(|role| (*role, roles.staff(role)));
+        let vacant = Vec::from_iter(all.filter(|(_, staff)| staff.active.is_none()));
+        let since = |at_ms: Option<u64>| {
+            let ago = at_ms.map(|at| span(now_ms.saturating_sub(at)));
+            ago.map(|ago| format!("; the last one was seen {ago} ago")).unwrap_or_default()
+        };
+        if !is_running {
+            let roles = Vec::from_iter(vacant.iter().map(|it| it.0)).join(", ");
+            let since = since(vacant.iter().filter_map(|it| it.1.left_at_ms).max());
+            return self
+                .add(Concern::RoleMissing, &format!("no process is running ({roles}){since}"));
+        }
+        for (role, staff) in vacant {
+            let since = since(staff.left_at_ms);
+            match staff.standby.map(Process::name) {
+                None => self.add(Concern::RoleMissing, &format!("no {role} is running{since}")),
+                // The note on the lost process says when the standby takes over.
+                Some(_) if staff.is_blocked => {}
+                Some(name) => {
+                    let text = format!("{name} is only a standby, and no {role} is active{since}");
+                    self.add(Concern::OnlyStandby, &text);
+                }
+            }
+        }
     }
 
     /// One problem for each owner: a dead node with a thousand channels is one thing to fix.
     fn channels(&mut self, channels: &Channels<'_>, is_running: bool) {
-        let (overview, mut by_owner) = (&mut self.overview, BTreeMap::new());
+        let (overview, mut by_owner) = (&mut self.overview, BTreeMap::<_, Vec<_>>::new());
         overview.collections = channels.catalogue.count();
         for (name, channel) in &channels.by_name {
             let (condition, age_ms) = (channels.condition(name, channel), channels.age_ms(channel));
             if condition == Condition::Dropped {
                 continue;
             }
-            overview.channels += 1;
+            let one = u64::from(!channel.is_physical);
+            overview.channels += one;
+            overview.physical_channels += 1 - one;
             overview.oldest_checkpoint_age_ms = overview.oldest_checkpoint_age_ms.max(age_ms);
             match condition {
-                Condition::Orphaned => overview.channels_orphaned += 1,
-                Condition::Stalled => overview.channels_stalled += 1,
-                _ => continue,
+                Condition::Orphaned => overview.channels_orphaned += one,
+                Condition::Stuck => overview.channels_stuck += one,
+                Condition::Stalled => overview.channels_stalled += one,
+                Condition::Ok | Condition::Dropped | Condition::Unreadable => continue,
             }
-            let group = (condition == Condition::Stalled, channel.owner);
-            let (count, oldest) = by_owner.entry(group).or_insert((0, (age_ms, *name)));
-            (*count, *oldest) = (*count + 1, (age_ms, *name).max(*oldest));
+            by_owner.entry((condition, channel.owner)).or_default().push((name, channel));
         }
-        if !is_running {
-            return;
-        }
-        for ((is_stalled, owner), (count, (age_ms, name))) in by_owner {
+        for ((condition, owner), all) in by_owner.into_iter().filter(|_| is_running) {
+            let worst = all.iter().max_by_key(|it| (it.1.is_physical, channels.unflushed_ms(it.1)));
+            let Some((name, channel)) = worst else { continue };
             let (holder, name) = (channels.holder(owner), shown(name));
-            let more = if count > 1 { format!(", like {} more", count - 1) } else { String::new() };
-            if is_stalled {
-                let age = span(age_ms.unwrap_or_default());
-                let text =
-                    format!("the checkpoint of {name} is {age} old: stalled on {holder}{more}");
-                self.add(Concern::CheckpointStalled, &text);
+            let age = span(channels.unflushed_ms(channel).unwrap_or_default());
+            let (concern, text) = if condition == Condition::Orphaned {
+                (Concern::ChannelOrphaned, format!("channel {name} is assigned to {holder}"))
+            } else if condition == Condition::Stuck {
+                (Concern::ChannelStuck, format!("channel {name} {}", channels.trouble(channel)))
+            } else if channels.age_ms(channel).is_some() {
+                let text = format!("the checkpoint of {name} is {age} old: stalled on {holder}");
+                (Concern::CheckpointStalled, text)
             } else {
-                let text = format!("channel {name} is assigned to {holder}{more}");
-                self.add(Concern::ChannelOrphaned, &text);
-            }
+                let text =
+                    format!("{name} is {age} old and has no checkpoint: stalled on {holder}");
+                (Concern::CheckpointStalled, text)
+            };
+            let alike = all.iter().filter(|it| it.1.is_physical == channel.is_physical);
+            self.add(concern, &(text + &like_more(alike.count())));
+        }
+    }
+
+    /// DDL that never came to its end.
+    fn unfinished(&mut self, milvus: &Milvus<'_>, channels: &Channels<'_>) {
+        let stuck = milvus.pending_broadcasts().filter(|it| it.0 >= BROADCAST_STUCK_MS);
+        let oldest = |all: Vec<(u64, &[u8])>| {
+            all.iter().max().map(|(ms, name)| (shown(name), span(*ms), like_more(all.len())))
+        };
+        if let Some((id, age, more)) = oldest(stuck.collect()) {
+            let text = format!(
+                "broadcast {id} has been pending for at least {age}{more}; further DDL on the same \
+                 collection or database waits for it"
+            );
+            self.add(Concern::BroadcastStuck, &text);
+        }
+        if let Some((name, age, more)) = oldest(channels.leftovers()) {
+            let text = format!(
+                "channel {name} of a dropped collection holds a checkpoint that is {age} \
+                 old{more}; a restart replays the message log from there"
+            );
+            self.add(Concern::CheckpointHeld, &text);
         }
     }
 }
 
-/// In 2.3 only query nodes and index nodes leave a sign of a clean shutdown.
-fn missed_for_ms(process: &MilvusProcess) -> u64 {
-    let is_crash = process.cause != CLOSED || ["querynode", INDEX_NODE].contains(&&*process.role);
-    if is_crash { MISSED_FOR_MS } else { DOUBTED_FOR_MS }
+fn like_more(count: usize) -> String {
+    if count > 1 { format!(", like {} more", count - 1) } else { String::new() }
 }
 
 fn summary(overview: &MilvusOverview) -> String {
@@ -197,11 +307,12 @@ fn summary(overview: &MilvusOverview) -> String {
         |count, what| if count == 0 { String::new() } else { format!(" ({count} {what})") };
     let role = |it: &MilvusRole| format!("{} {}{}", it.alive, it.role, beside(it.down, "down"));
     format!(
-        "{}; {}, {}{}{}",
+        "{}; {}, {}{}{}{}",
         Vec::from_iter(overview.roles.iter().map(role)).join(", "),
         counted(overview.collections, "collection"),
         counted(overview.channels, "data channel"),
         beside(overview.channels_orphaned, "orphaned"),
+        beside(overview.channels_stuck, "stuck"),
         beside(overview.channels_stalled, "stalled"),
     )
 }

@@ -1,13 +1,21 @@
 //! What its keys and the diary say about a Milvus, as the rows and sentences that operators see.
 //! Pure: a state and a time go in. Called by `api`, by `health` and for the metrics.
 
+mod census;
 mod channels;
 mod checkup;
 mod collections;
+pub mod decode;
+mod incidents;
+pub mod names;
 pub mod notes;
 mod processes;
+pub mod records;
+mod roles;
+pub mod session;
 pub mod since;
 mod space;
+mod streaming;
 #[cfg(test)]
 mod tests;
 pub mod undo;
@@ -15,12 +23,15 @@ mod values;
 pub mod woodpecker;
 mod words;
 
+use std::collections::BTreeMap;
+
 use state::epoch::Timestamp;
 use state::keys::Keys;
 use state::keys::milvus::root_path;
-use state::keys::record::Entry;
+use state::keys::record::{Entry, Hearing, KeyRevision, LeaseId};
 use state::{State, level};
 
+pub use census::{Census, Counted};
 pub use checkup::{Checkup, Concern, Problem};
 pub use space::Space;
 pub use words::shown;
@@ -34,8 +45,11 @@ pub type Placed<Row> = (String, Row);
 /// One Milvus at one time.
 #[derive(Debug)]
 pub struct Milvus<'a> {
+    state: &'a State,
     keys: &'a Keys,
     now: Timestamp,
+    /// Of its sessions; empty for a past state.
+    hearing: BTreeMap<LeaseId, Hearing>,
     /// The meta root and a slash.
     prefix: Vec<u8>,
     /// The meta root, for people.
@@ -50,11 +64,21 @@ impl<'a> Milvus<'a> {
         let is = |path| shown(path).trim_end_matches('/') == wanted.trim_end_matches('/');
         let roots =
             keys.milvus_roots().filter(|it| wanted.is_empty() || is(*it) || is(root_path(it)));
-        let one =
-            |root: &[u8]| Self { keys, now, prefix: [root, b"/"].concat(), root: shown(root) };
+        let one = |root: &[u8]| Self {
+            state,
+            hearing: BTreeMap::new(),
+            keys,
+            now,
+            prefix: [root, b"/"].concat(),
+            root: shown(root),
+        };
         let mut found = Vec::from_iter(roots.take(ROOTS_MAX).map(one));
         found.sort_by(|one, other| one.root.cmp(&other.root));
         found
+    }
+
+    fn written_by_ms(&self, revision: KeyRevision) -> Option<u64> {
+        self.state.key_written_by(revision).map(|at| at.0)
     }
 
     fn key(&self, path: &str) -> Vec<u8> {

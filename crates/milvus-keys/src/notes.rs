@@ -3,6 +3,7 @@
 use state::keys::LeaseEnd;
 use state::keys::diary::{ChannelWatch, Happening};
 
+use crate::session::Session;
 use crate::values::{channel_parts, number, split_last};
 use crate::words::{shown, span};
 
@@ -13,9 +14,9 @@ pub(crate) const STOPPED: &str = "stopped";
 /// An index node of 2.3 stops this way, and lets its lease expire.
 pub(crate) const ANNOUNCED: &str = "it announced its shutdown, and then closed its connection";
 
-const WATCH_STATES: &str = "Uncomplete Complete ToWatch WatchSuccess WatchFailure ToRelease \
-    ReleaseSuccess ReleaseFailure";
-const PHYSICAL_STATES: &str = "Unknown Uninitialized Assigning Assigned Unavailable";
+pub(crate) const WATCH_STATES: &str = "Uncomplete Complete ToWatch WatchSuccess WatchFailure \
+    ToRelease ReleaseSuccess ReleaseFailure";
+pub(crate) const PHYSICAL_STATES: &str = "Unknown Uninitialized Assigning Assigned Unavailable";
 
 /// One line about a note.
 #[must_use]
@@ -58,15 +59,14 @@ pub fn is_loss(what: &Happening) -> bool {
 
 /// Cause and sentence, if a process has ended.
 pub(crate) fn end(what: &Happening) -> Option<(&'static str, String)> {
-    let Happening::Ended { cause, disconnected_at, silent_ms, session, .. } = what else {
+    let Happening::Ended { key, cause, disconnected_at, silent_ms, session, .. } = what else {
         return None;
     };
-    let last: serde_json::Value = serde_json::from_slice(session).unwrap_or_default();
-    if disconnected_at.is_some() && last["Stopping"] == true {
+    if disconnected_at.is_some() && Session::read(session).is_some_and(|it| it.is_stopping) {
         return Some((STOPPED, ANNOUNCED.into()));
     }
     let then = match cause {
-        Some(LeaseEnd::Dead) => "its port refused connections, so Quorate revoked its lease",
+        Some(LeaseEnd::Dead) => "its port closed or was taken over, so Quorate revoked its lease",
         Some(LeaseEnd::Expired) => "its lease expired",
         Some(LeaseEnd::Revoked) | None => "a client removed its session",
     };
@@ -76,6 +76,9 @@ pub(crate) fn end(what: &Happening) -> Option<(&'static str, String)> {
     } else if *silent_ms > 0 {
         let silence = span(*silent_ms);
         ("fell_silent", format!("it fell silent for {silence}, as if frozen or cut off; {then}"))
+    } else if cause.is_none() && key.ends_with(b"coord") {
+        let how = "as a restarted coordinator does with that of its dead predecessor";
+        (STOPPED, format!("a client deleted its session, {how}"))
     } else {
         (STOPPED, String::from("it stopped properly, or a client removed its session"))
     })
@@ -95,10 +98,10 @@ pub(crate) fn owner(node: i64) -> Option<i64> {
 /// A note about a channel.
 pub(crate) struct Step<'a> {
     pub(crate) root: &'a [u8],
-    name: &'a [u8],
+    pub(crate) name: &'a [u8],
     /// None: the channel is a physical one.
     node_in_key: Option<i64>,
-    watch: Result<ChannelWatch, &'static str>,
+    pub(crate) watch: Result<ChannelWatch, &'static str>,
 }
 
 impl<'a> Step<'a> {

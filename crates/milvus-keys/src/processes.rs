@@ -3,36 +3,61 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::MilvusProcess;
-use serde_json::Value;
 use state::keys::LeaseEnd;
 use state::keys::diary::{Happening, Note, Topic, TroubleKind};
-use state::keys::record::{Entry, LeaseId, LeaseRef};
+use state::keys::record::{Entry, Hearing, Lease, LeaseId, LeaseRef};
 
 use crate::notes::{self, ANNOUNCED, STOPPED, UNREADABLE};
-use crate::values::{number, split_last};
+use crate::roles::{COORDINATORS, INDEX_COORDINATOR, MIXED};
+use crate::session::{Session, name_parts};
 use crate::words::{shown, span};
-use crate::{Milvus, Placed};
+use crate::{Milvus, Placed, names};
 
 const SESSIONS_MAX: usize = 20_000;
-const SESSION_BYTES_MAX: usize = 16 * 1_024;
 /// The longest default of Milvus, for a lease whose length the diary does not tell.
 const LEASE_MS: u64 = 60_000;
 const TROUBLES_MAX: usize = 10;
 const STOPPING: &str = "stopping";
 const DISCONNECTED: &str = "disconnected";
+pub(crate) const UNHEARD: &str = "unheard";
+/// Clients renew after a third of the lease, and may be this much later.
+const LATE_MS: u64 = 2_000;
+/// The leader has begun to measure a new lease within this time.
+const MEASURED_WITHIN_MS: u64 = 10_000;
 /// A new leader counts every lease from its own start, within this time, if nobody knows better.
 const TAKE_OVER_MS: u64 = 2_000;
 
+/// One role of a process.
 pub(crate) struct Process<'a> {
     pub(crate) row: MilvusProcess,
     /// None: this group holds the key, as query coordinator.
     pub(crate) lease: Option<LeaseId>,
     /// Its last sign of life, if it is gone without having stopped properly.
     pub(crate) lost_at_ms: Option<u64>,
+    /// When it began or, as a coordinator, took over.
+    pub(crate) active_at_ms: Option<u64>,
+    /// Unless it renews.
+    pub(crate) expires_in_ms: Option<u64>,
+    /// For how long it has been [`UNHEARD`].
+    pub(crate) unheard_ms: Option<u64>,
     end: Option<&'a Note>,
 }
 
 impl Process<'_> {
+    fn new(row: MilvusProcess, lease: Option<LeaseId>) -> Self {
+        let [lost_at_ms, active_at_ms, expires_in_ms, unheard_ms] = [None; 4];
+        Self { row, lease, lost_at_ms, active_at_ms, expires_in_ms, unheard_ms, end: None }
+    }
+
+    /// False: it is only a second session of another role.
+    pub(crate) fn is_counted(&self) -> bool {
+        self.row.role != INDEX_COORDINATOR && !self.row.embedded
+    }
+
+    pub(crate) fn left_at_ms(&self) -> Option<u64> {
+        self.lost_at_ms.or(self.row.ended_at_ms)
+    }
+
     pub(crate) fn is_alive(&self) -> bool {
         self.end.is_none() && self.lost_at_ms.is_none() && self.row.state != DISCONNECTED
     }
@@ -52,19 +77,31 @@ impl Process<'_> {
 }
 
 impl<'a> Milvus<'a> {
-    /// `renewed_ago_ms` is what the answering member has heard; no note of `health` uses it.
-    pub fn processes(
-        &self,
-        with_ended: bool,
-        renewed_ago_ms: &dyn Fn(LeaseRef) -> Option<u64>,
-    ) -> Vec<Placed<MilvusProcess>> {
+    /// Adds what the answering member knows of renewals; of the past it knows none.
+    #[must_use]
+    pub fn heard(mut self, hearing: Option<impl Fn(LeaseRef) -> Hearing>) -> Self {
+        let keys = self.keys;
+        let leases = self.under(names::SESSIONS).take(SESSIONS_MAX).filter_map(|it| it.1.lease());
+        self.hearing.extend(leases.filter_map(|lease| {
+            Some((
+                lease,
+                hearing.as_ref()?(LeaseRef { lease, granted: keys.lease(lease)?.granted }),
+            ))
+        }));
+        self
+    }
+
+    /// A row for each role of a process.
+    #[must_use]
+    pub fn processes(&self, with_ended: bool) -> Vec<Placed<MilvusProcess>> {
         let renewed =
-            |lease| renewed_ago_ms(LeaseRef { lease, granted: self.keys.lease(lease)?.granted });
+            |lease| self.hearing.get(&lease).filter(|it| it.unheard_ms.is_none())?.silent_ms;
         let elected = self.keys.troubles().rfind(|it| it.kind == TroubleKind::LeaderChange);
         let is_sure = |ago_ms: &u64| {
-            elected.is_none_or(|it| {
-                it.until.0.abs_diff(self.now.0.saturating_sub(*ago_ms)) > TAKE_OVER_MS
-            })
+            self.state.level() >= state::level::HEARING
+                || elected.is_none_or(|it| {
+                    it.until.0.abs_diff(self.now.0.saturating_sub(*ago_ms)) > TAKE_OVER_MS
+                })
         };
         let wanted = self.roster().into_iter().filter(|it| with_ended || it.end.is_none());
         let placed = wanted.map(|mut process| {
@@ -77,7 +114,7 @@ impl<'a> Milvus<'a> {
             // On a stalled disk the log says nothing of it.
             let lease = process.lease.and_then(|lease| self.keys.lease(lease));
             if process.row.state == "running"
-                && process.row.renewed_ago_ms > lease.map(|it| it.ttl_ms() / 2)
+                && process.row.renewed_ago_ms > lease.map(silent_after_ms)
             {
                 process.row.state = "silent".into();
             }
@@ -88,82 +125,111 @@ impl<'a> Milvus<'a> {
 
     /// All that are known, by role and server id.
     pub(crate) fn roster(&self) -> Vec<Process<'a>> {
-        let (folder, mut found, mut starts) =
-            (self.key("session/"), BTreeMap::new(), BTreeMap::new());
-        // An active coordinator that can have standbys has two keys.
-        let mut add = |mut process: Process<'a>, starts: &BTreeMap<LeaseId, u64>| {
-            let identity = (process.row.role.clone(), process.row.server_id, process.lease);
-            process.row.standby &= found.get(&identity).is_none_or(|it: &Process| it.row.standby);
-            process.row.started_at_ms = process.lease.and_then(|it| starts.get(&it).copied());
+        let (folder, mut found) = (self.key(names::SESSIONS), BTreeMap::new());
+        // By lease, its first and its last key: a standby gets a second one when it takes over.
+        let mut starts = BTreeMap::new();
+        let mut add = |mut process: Process<'a>, start: Option<&(u64, u64)>| {
+            let row = &mut process.row;
+            let identity = (row.role.clone(), row.embedded, row.server_id, process.lease);
+            row.standby &= found.get(&identity).is_none_or(|it: &Process| {
+                // Without its active key it serves nothing, although its other key is left.
+                it.row.standby || (it.end.is_some() && process.end.is_none())
+            });
+            (row.started_at_ms, process.active_at_ms) = start.copied().unzip();
             found.insert(identity, process);
         };
         for note in self.keys.notes(Topic::Processes) {
             let name = note.what.key().and_then(|key| key.strip_prefix(&*folder));
             let Some(name) = name else { continue };
             if let Happening::Started { lease, .. } = note.what {
-                starts.entry(lease).or_insert(note.at.0);
+                starts.entry(Some(lease)).or_insert((note.at.0, 0)).1 = note.at.0;
             } else if let Some(process) = self.ended(name, note) {
-                add(process, &starts);
+                let start = starts.get(&process.lease);
+                add(process, start);
             }
         }
         // `id` and `version` are in the same folder, without a lease.
-        for (name, entry) in self.under("session/").take(SESSIONS_MAX) {
+        for (name, entry) in self.under(names::SESSIONS).take(SESSIONS_MAX) {
             if entry.lease().is_some() || entry.is_held() {
-                add(self.registered(name, entry), &starts);
+                let start = starts.get(&entry.lease());
+                add(self.registered(name, entry, start.map(|it| it.0)), start);
             }
         }
         let mut all = Vec::from_iter(found.into_values());
-        all.chunk_by_mut(|one, other| one.row.role == other.row.role).for_each(mark_replaced);
+        let mixed = all.iter().filter(|it| it.row.role == MIXED).map(|it| it.lease);
+        let mixed = BTreeSet::from_iter(mixed);
+        all.retain(|it| !(COORDINATORS.contains(&&*it.row.role) && mixed.contains(&it.lease)));
+        all.chunk_by_mut(|a, b| (&a.row.role, a.row.embedded) == (&b.row.role, b.row.embedded))
+            .for_each(mark_replaced);
+        mark_processes(&mut all);
         all
     }
 
     fn session(&self, name: &[u8], value: &[u8]) -> MilvusProcess {
-        let numbered = split_last(name, b'-').and_then(|(role, id)| Some((role, number(id)?)));
-        let role = shown(numbered.map_or(name, |it| it.0));
-        let value = if value.len() <= SESSION_BYTES_MAX { value } else { &[] };
-        let json: Value = serde_json::from_slice(value).unwrap_or_default();
-        let text = |field: &str| shown(json[field].as_str().unwrap_or_default().as_bytes());
-        let (state, why) = match (json["Address"].is_string(), json["Stopping"] == true) {
-            (false, _) => (UNREADABLE, "the value of its session key is not a Milvus session"),
-            (true, true) => (STOPPING, "it is handing over its work before it exits"),
-            (true, false) => ("running", ""),
+        let ((role, number), session) = (name_parts(name), Session::read(value));
+        let (state, why) = match session.as_ref().map(|it| it.is_stopping) {
+            None => (UNREADABLE, "the value of its session key is not a Milvus session"),
+            Some(true) => (STOPPING, "it is handing over its work before it exits"),
+            Some(false) => ("running", ""),
         };
+        let session = session.unwrap_or_default();
         MilvusProcess {
             root: self.root.clone(),
-            server_id: numbered.map(|it| it.1).or(json["ServerID"].as_i64()),
-            address: text("Address"),
-            host: text("HostName"),
-            version: text("Version"),
+            role: shown(role),
+            server_id: number.or(session.server_id),
+            address: shown(session.address.as_bytes()),
+            host: shown(session.host.as_bytes()),
+            version: shown(session.version.as_bytes()),
             state: state.into(),
             why: why.into(),
-            standby: numbered.is_some() && role.ends_with("coord"),
-            role,
+            standby: number.is_some() && role.ends_with(b"coord"),
+            embedded: session.is_embedded && role == b"querynode",
             ..MilvusProcess::default()
         }
     }
 
-    fn registered(&self, name: &[u8], entry: &Entry) -> Process<'a> {
-        let (mut row, mut lost_at_ms) = (self.session(name, &entry.value), None);
-        let lease = entry.lease().and_then(|lease| self.keys.lease(lease));
-        if entry.is_held() {
+    fn registered(&self, name: &[u8], entry: &Entry, started_at_ms: Option<u64>) -> Process<'a> {
+        let mut process = Process::new(self.session(name, &entry.value), entry.lease());
+        let Process { row, lost_at_ms, expires_in_ms, unheard_ms, .. } = &mut process;
+        let Some((id, lease)) = entry.lease().and_then(|id| Some((id, self.keys.lease(id)?)))
+        else {
             row.why = String::from("this Quorate group is the query coordinator");
-        } else if let Some(at) = entry.lease().and_then(|it| self.keys.disconnected_at(it)) {
+            return process;
+        };
+        let (hearing, ago) = (self.hearing.get(&id), |at| self.now.0.saturating_sub(at));
+        let closed_at_ms = self.keys.disconnected_at(id).map(|at| at.0);
+        let silent_ms = hearing.and_then(|it| it.silent_ms).or(closed_at_ms.map(ago));
+        let silent_ms = silent_ms.unwrap_or_default().max(lease.silent_ms);
+        *expires_in_ms = Some(lease.ttl_ms().saturating_sub(silent_ms));
+        if let Some(at) = closed_at_ms {
             if row.state == STOPPING {
                 row.why = ANNOUNCED.into();
             } else {
-                let ago = span(self.now.0.saturating_sub(at.0));
+                let ago = span(ago(at));
                 row.why = format!("its connection closed {ago} ago, and it has not come back");
-                lost_at_ms = Some(at.0);
+                *lost_at_ms = Some(at);
             }
             row.state = DISCONNECTED.into();
-        } else if let Some(lease) = lease.filter(|it| it.silent_ms >= it.ttl_ms() / 2) {
-            // Clients renew after a third of the time.
+            return process;
+        }
+        if lease.silent_ms >= silent_after_ms(lease) {
             let (ttl, silence) = (span(lease.ttl_ms()), span(lease.silent_ms));
             row.why = format!("it has not renewed its lease of {ttl} for at least {silence}");
             row.state = "silent".into();
-            lost_at_ms = Some(self.now.0.saturating_sub(lease.silent_ms));
+            *lost_at_ms = Some(self.now.0.saturating_sub(silent_ms));
         }
-        Process { row, lease: entry.lease(), lost_at_ms, end: None }
+        // One that has registered since then was heard, even if it has not renewed yet.
+        if let Some(running_ms) = hearing.and_then(|it| it.unheard_ms)
+            && started_at_ms.is_none_or(|at| {
+                ago(at) > running_ms.min(silent_ms.saturating_add(MEASURED_WITHIN_MS))
+            })
+        {
+            let since = span(*unheard_ms.insert(silent_ms.min(running_ms)));
+            row.why =
+                format!("it has not been heard since Quorate started to serve it {since} ago");
+            row.state = UNHEARD.into();
+        }
+        process
     }
 
     fn ended(&self, name: &[u8], note: &'a Note) -> Option<Process<'a>> {
@@ -181,7 +247,7 @@ impl<'a> Milvus<'a> {
             ..last
         };
         let lost_at_ms = (cause != STOPPED).then_some(heard_ms);
-        Some(Process { row, lease: Some(*lease), lost_at_ms, end: Some(note) })
+        Some(Process { lost_at_ms, end: Some(note), ..Process::new(row, Some(*lease)) })
     }
 
     /// A process gives up, and hangs up, when it has had no answer for the length of its lease.
@@ -195,12 +261,37 @@ impl<'a> Milvus<'a> {
             it.until.0 >= gone_ms.saturating_sub(lease_ms).saturating_sub(TAKE_OVER_MS)
                 && it.until.0.saturating_sub(it.lasted_ms) <= gone_ms
         });
-        let what = disconnected_at.map_or("session did", |_| "connection closed");
+        let what = disconnected_at.map_or("session ended", |_| "connection closed");
         let sentences = overlapping.take(TROUBLES_MAX).map(|it| {
             let side = if it.until.0 <= gone_ms { "before" } else { "after" };
-            format!("{it}; that ended {} {side} its {what}", span(it.until.0.abs_diff(gone_ms)))
+            let when = format!("{} {side} its {what}", span(it.until.0.abs_diff(gone_ms)));
+            if it.kind == TroubleKind::LeaderChange && it.lasted_ms < 100 {
+                return format!("member {} had just started or taken the lead, {when}", it.member);
+            }
+            format!("{it}; that ended {when}")
         });
         Vec::from_iter(sentences).into_iter().rev().collect()
+    }
+}
+
+fn silent_after_ms(lease: &Lease) -> u64 {
+    (lease.ttl_ms() / 3 + LATE_MS).min(lease.ttl_ms() / 2)
+}
+
+/// Roles with one server id and host name are one process. Ids are used again if somebody deletes
+/// their counter, so a role that began after all others had ended belongs to a new one.
+fn mark_processes(all: &mut [Process<'_>]) {
+    let mut by_start = Vec::from_iter(all);
+    by_start.sort_by_key(|it| it.row.started_at_ms);
+    let mut lives = BTreeMap::new();
+    for Process { row, lease, .. } in by_start {
+        let life = lives.entry((row.server_id.ok_or(*lease), row.host.clone()));
+        let (first, end_ms) = life.or_insert((*lease, 0));
+        if row.started_at_ms > Some(*end_ms) {
+            *first = *lease;
+        }
+        *end_ms = row.ended_at_ms.unwrap_or(u64::MAX).max(*end_ms);
+        row.process = format!("{}-{:x}", row.server_id(), first.map_or(0, |it| it.0));
     }
 }
 

@@ -1,6 +1,8 @@
 //! A Milvus is played by writing its keys into a state. Values are encoded by hand, so that a wrong
 //! field number in `values.rs` shows.
 
+mod outages;
+
 use prost::encoding::{bytes, uint64};
 use proto::v1::{MilvusProcess, MilvusShares};
 use state::command::{Command, Request};
@@ -11,7 +13,7 @@ use state::keys::command::{KeyRange, KeysCommand, Operation, Put, PutLease, Tran
 use state::keys::diary::{Topic, Trouble, TroubleKind};
 use state::keys::record::{LeaseId, LeaseRef};
 
-use super::Concern::{ChannelOrphaned, CheckpointStalled, ProcessDown, RoleMissing};
+use super::Concern::*;
 use super::*;
 
 const MINUTE: u64 = 60_000;
@@ -124,7 +126,7 @@ impl Play {
     }
 
     fn process(&self, id: i64) -> MilvusProcess {
-        let mut all = self.milvus().processes(true, &|_| None);
+        let mut all = self.milvus().processes(true);
         all.retain(|it| it.1.server_id == Some(id));
         assert_eq!(all.len(), 1, "{all:?}");
         all.remove(0).1
@@ -162,12 +164,15 @@ fn each_restart_makes_up_for_one_crash() {
     assert_eq!(play.concerns(), [ProcessDown; 2]);
     play.start("querynode-10", 10, 2);
     assert_eq!([2, 3].map(|id| play.process(id).replaced), [true, false]);
+    assert_eq!(play.concerns(), [ProcessDown, SessionStale]);
+    play.silence(2, 30_000);
     play.silence(3, 30_000);
     assert_eq!(play.concerns(), [ProcessDown]);
     play.now += 15 * MINUTE;
     assert_eq!(play.concerns(), []);
     play.kill(4);
     play.start("querynode-11", 11, 11);
+    play.silence(4, 30_000);
     assert_eq!(play.concerns(), []);
     play.kill(11);
     assert_eq!(play.concerns(), [ProcessDown]);
@@ -209,7 +214,7 @@ fn an_end_has_its_cause_and_only_the_troubles_of_its_time() {
     let (kind, until) = (TroubleKind::DiskStall, Timestamp(play.now + 5_000));
     play.observe(Observation::Trouble(Trouble { kind, member: 2, until, lasted_ms: 9_000 }));
     play.stop(2);
-    for (ms, state) in [(12_000, "running"), (3_000, "silent"), (15_000, "ended")] {
+    for (ms, state) in [(11_500, "running"), (3_500, "silent"), (15_000, "ended")] {
         play.silence(3, ms);
         assert_eq!(play.process(3).state, state);
     }
@@ -226,8 +231,11 @@ fn a_restart_of_the_group_is_no_renewal_and_is_named_when_the_lease_expires() {
     let (kind, until) = (TroubleKind::LeaderChange, Timestamp(play.now));
     play.observe(Observation::Trouble(Trouble { kind, member: 1, until, lasted_ms: 40_000 }));
     play.now += 700;
-    assert_eq!(play.milvus().processes(false, &|_| Some(600))[0].1.renewed_ago_ms, None);
-    assert_eq!(play.milvus().processes(false, &|_| Some(20_000))[0].1.state, "silent");
+    let [soon, late] = [600, 20_000].map(|ms| {
+        let hearing = Hearing { silent_ms: Some(ms), unheard_ms: None };
+        play.milvus().heard(Some(|_| hearing)).processes(false).remove(0).1
+    });
+    assert_eq!((soon.renewed_ago_ms, &*late.state), (None, "silent"));
     play.silence(2, 30_000);
     assert!(play.process(2).troubles.concat().contains("40.0 s without one"));
 }
@@ -245,17 +253,18 @@ fn a_channel_goes_to_a_successor_stalls_and_is_dropped() {
     play.kill(1);
     assert_eq!(play.concerns(), [ProcessDown, RoleMissing, ChannelOrphaned]);
     play.start("datanode-10", 10, 1);
-    assert_eq!(play.concerns(), [ChannelOrphaned]);
-    play.put("channelwatch/10/dml_0_77v0", number(3, 2));
+    assert_eq!(play.concerns(), [SessionStale, ChannelOrphaned]);
+    play.stop(1);
+    play.put("channelwatch/10/dml_0_77v0", number(3, 3));
     play.now += 29 * MINUTE;
     assert_eq!(play.concerns(), []);
     play.now += MINUTE;
     assert_eq!(play.concerns(), [CheckpointStalled]);
     play.put(COLLECTION, collection("books", 2));
-    assert_eq!(play.concerns(), []);
+    assert_eq!(play.concerns(), [CheckpointHeld]);
     [1, 10].into_iter().for_each(|id| play.delete(&format!("channelwatch/{id}/dml_0_77v0")));
-    assert_eq!(play.milvus().channels("", "", 9), []);
-    assert_eq!(play.history(), ["1 WatchSuccess", "10 ToWatch", "1 removed", "10 removed"]);
+    assert_eq!((play.milvus().channels("", "", 9), play.concerns()), (vec![], vec![]));
+    assert_eq!(play.history(), ["1 WatchSuccess", "10 WatchSuccess", "1 removed", "10 removed"]);
 }
 
 #[test]
@@ -264,7 +273,7 @@ fn from_2_6_on_streaming_nodes_own_the_channels() {
     play.put("session/version", "2.6.9");
     let assigned = [nested(2, number(1, 1)), number(3, 3)].concat();
     play.put("streamingcoord-meta/pchannel/dml_0", assigned);
-    assert_eq!((play.concerns(), play.milvus().processes(true, &|_| None).len()), (vec![], 5));
+    assert_eq!((play.concerns(), play.milvus().processes(true).len()), (vec![], 5));
     assert_eq!(play.milvus().channels("default/books", "", 9)[0].1.owner_address, "h:1");
     assert_eq!(play.history(), ["1 WatchSuccess", "1 Assigned"]);
     play.stop(1);
@@ -327,7 +336,7 @@ fn garbage_is_shown_as_unreadable_text_and_counted_once() {
             unreadable[kind] += u32::from(state == "unreadable");
             texts.push(text);
         };
-        milvus.processes(true, &|_| None).into_iter().for_each(|it| see(0, it.1.state, it.1.role));
+        milvus.processes(true).into_iter().for_each(|it| see(0, it.1.state, it.1.role));
         milvus.collections().into_iter().for_each(|it| see(1, it.1.state, it.1.name));
         for (name, row) in milvus.channels("", "", 99) {
             see(2, row.state, milvus.channel(&name).unwrap().summary + &name);

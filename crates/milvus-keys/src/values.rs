@@ -26,6 +26,15 @@ pub(crate) struct CollectionState {
     pub(crate) state: u64,
 }
 
+/// The same value again, for its channels.
+#[derive(Message)]
+pub(crate) struct CollectionChannels {
+    #[prost(uint64, tag = "3")]
+    pub(crate) create_time: u64,
+    #[prost(bytes = "vec", repeated, tag = "7")]
+    pub(crate) names: Vec<Vec<u8>>,
+}
+
 #[derive(Message)]
 pub(crate) struct Schema {
     #[prost(bytes = "vec", tag = "1")]

@@ -1,0 +1,35 @@
+//! The names of Milvus' keys, below its meta root. Folders end with a slash. Those that apply needs
+//! are spelled once more in `state`, where they cannot change without a level.
+
+pub const SESSIONS: &str = "session/";
+/// The counter of server ids.
+pub const SESSION_ID: &str = "session/id";
+pub const QUERY_COORDINATOR: &str = "session/querycoord";
+pub const ROOT_COORDINATOR: &str = "root-coord/";
+pub const DATA_COORDINATOR: &str = "datacoord-meta/";
+pub const SEGMENTS: &str = "datacoord-meta/s/";
+pub const CHECKPOINTS: &str = "datacoord-meta/channel-cp/";
+pub const REMOVALS: &str = "datacoord-meta/channel-removal/";
+pub const WATCHES: &str = "channelwatch/";
+pub const PHYSICAL: &str = "streamingcoord-meta/pchannel/";
+pub const BROADCASTS: &str = "streamingcoord-meta/broadcast-task/";
+/// What streaming nodes recover from, by physical channel.
+pub const LOGS: &str = "streamingnode-meta/wal/";
+
+/// The whole key.
+#[must_use]
+pub fn key(meta_root: impl AsRef<[u8]>, path: &str) -> Vec<u8> {
+    [meta_root.as_ref(), b"/", path.as_bytes()].concat()
+}
+
+/// The key of a session: `name` is a role, with `-ID` unless it is the active coordinator's.
+#[must_use]
+pub fn session(meta_root: &str, name: &str) -> String {
+    format!("{meta_root}/{SESSIONS}{name}")
+}
+
+/// The folder of the settings that override milvus.yaml.
+#[must_use]
+pub fn settings(meta_root: &[u8]) -> Vec<u8> {
+    [state::keys::milvus::root_path(meta_root), b"config/"].concat()
+}

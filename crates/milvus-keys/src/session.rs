@@ -1,0 +1,121 @@
+//! What each role of a Milvus process says of itself, under a key that lives as long as its lease.
+
+use serde_json::{Value, json};
+use state::keys::diary::{Happening, Topic};
+use state::keys::record::{Entry, LeaseRef};
+use state::keys::{Keys, LeaseEnd};
+
+use crate::names;
+use crate::values::{number, split_last};
+
+const BYTES_MAX: usize = 16 * 1_024;
+/// The second is its name before 2.6.8.
+const EMBEDDED: [&str; 2] = ["STREAMING-EMBEDDED", "QUERYNODE_STREAMING-EMBEDDED"];
+
+/// The value of a session key. Its texts are as the client wrote them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Session {
+    /// All roles of a process have the same, and every start takes a new one.
+    pub server_id: Option<i64>,
+    pub address: String,
+    pub host: String,
+    pub version: String,
+    /// It hands over its work before it exits.
+    pub is_stopping: bool,
+    /// A query node inside a streaming node.
+    pub is_embedded: bool,
+}
+
+impl Session {
+    /// None: it is no session.
+    #[must_use]
+    pub fn read(value: &[u8]) -> Option<Self> {
+        let value = Some(value).filter(|it| it.len() <= BYTES_MAX)?;
+        let json: Value = serde_json::from_slice(value).ok()?;
+        let text = |field: &str| json[field].as_str().map(String::from);
+        Some(Self {
+            server_id: json["ServerID"].as_i64(),
+            address: text("Address")?,
+            host: text("HostName").unwrap_or_default(),
+            version: text("Version").unwrap_or_default(),
+            is_stopping: json["Stopping"] == true,
+            is_embedded: EMBEDDED.iter().any(|label| !json["ServerLabels"][label].is_null()),
+        })
+    }
+}
+
+/// A session key with a lease.
+#[derive(Debug, Clone, Copy)]
+pub struct Leased<'a> {
+    pub root: &'a [u8],
+    pub role: &'a [u8],
+    pub lease: LeaseRef,
+    pub entry: &'a Entry,
+}
+
+/// Those of every Milvus, among the first `most` keys in their folders.
+pub fn leased(keys: &Keys, most: usize) -> impl Iterator<Item = Leased<'_>> {
+    let all = keys.milvus_roots().take(most).flat_map(|root| {
+        let folder = names::key(root, names::SESSIONS);
+        let found = keys.starting_at(&folder);
+        found.map_while(move |(key, entry)| Some((root, key.strip_prefix(&*folder)?, entry)))
+    });
+    all.take(most).filter_map(|(root, name, entry)| {
+        let lease = entry.lease()?;
+        let lease = LeaseRef { lease, granted: keys.lease(lease)?.granted };
+        Some(Leased { root, role: name_parts(name).0, lease, entry })
+    })
+}
+
+/// What the log says of the process behind a session key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fate {
+    Registered,
+    /// It has closed the connection by which it renewed, and has not come back.
+    HungUp,
+    /// The leader has revoked its lease.
+    FoundDead,
+    /// Its session ended in another way.
+    Gone,
+}
+
+impl Fate {
+    #[must_use]
+    pub fn of(keys: &Keys, key: &[u8]) -> Self {
+        if let Some(entry) = keys.get(key) {
+            let hung_up_at = entry.lease().and_then(|lease| keys.disconnected_at(lease));
+            return hung_up_at.map_or(Self::Registered, |_| Self::HungUp);
+        }
+        let mut notes = keys.notes(Topic::Processes).map(|note| &note.what);
+        let last = notes.rfind(|what| what.key().is_some_and(|it| **it == *key));
+        let is_dead = matches!(last, Some(Happening::Ended { cause: Some(LeaseEnd::Dead), .. }));
+        if is_dead { Self::FoundDead } else { Self::Gone }
+    }
+}
+
+/// The value by which Milvus 2.3 finds a query coordinator.
+#[must_use]
+pub fn of_query_coordinator(server_id: i64, address: &str, version: &str) -> Vec<u8> {
+    let value = json!({
+        "ServerID": server_id,
+        "ServerName": "querycoord",
+        "Address": address,
+        "Exclusive": true,
+        "TriggerKill": true,
+        "Version": version,
+    });
+    value.to_string().into_bytes()
+}
+
+/// Major and minor number of a version.
+#[must_use]
+pub fn release(version: &str) -> Option<(u32, u32)> {
+    let mut parts = version.trim_start_matches('v').split('.').map(|part| part.parse().ok());
+    parts.next().flatten().zip(parts.next().flatten())
+}
+
+/// Role and server id in the last part of a key.
+pub(crate) fn name_parts(name: &[u8]) -> (&[u8], Option<i64>) {
+    let numbered = split_last(name, b'-').and_then(|(role, id)| Some((role, Some(number(id)?))));
+    numbered.unwrap_or((name, None))
+}
