@@ -18,6 +18,7 @@ use proto::etcdserverpb::request_op::Request as Op;
 use proto::etcdserverpb::watch_client::WatchClient;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use serde_json::Value;
+use tests::members::played::{Port, leases};
 use tests::members::{Group, MEMBERS, Member, Workers};
 use tests::processes::{json, wait_for};
 use tokio_stream::StreamExt;
@@ -25,6 +26,7 @@ use tokio_stream::StreamExt;
 /// Writes after each member that was replaced, before the next one.
 const BETWEEN: usize = 300;
 const LEASE: i64 = 7;
+const REVOKE: &str = "--milvus-revoke-dead-processes";
 /// What came with level 7.
 const STRICT: [&str; 5] = [
     "--milvus-require-consent=true",
@@ -146,6 +148,18 @@ fn use_level_8(group: &Group, operator: &Operator, level: u64, new: &Path) {
     let v1::ReadHeader { revision, index, .. } = answer.unwrap().header.unwrap();
     let undone = group.run(&format!("undo --prefix h --to {revision} --yes"));
     assert_eq!(undone.status.success(), level >= 8, "{undone:?}");
+    let scraper = v1::PutUserRequest {
+        name: String::from("scraper"),
+        is_new: true,
+        role: v1::UserRole::Metrics.into(),
+        credential: Some(v1::put_user_request::Credential::Certificate(true)),
+        write: None,
+    };
+    let added = group.runtime.block_on(operator.put_user(scraper));
+    assert_eq!(added.is_ok(), level >= 8, "{added:?}");
+    if added.is_ok() {
+        group.must("user remove scraper");
+    }
     if group.members.iter().any(|member| member.binary.as_deref() == Some(new)) {
         wait_for("the backup", || {
             // The group's own commands are run by the binary of member 1, which may be old.
@@ -156,6 +170,14 @@ fn use_level_8(group: &Group, operator: &Operator, level: u64, new: &Path) {
             spans.and_then(|it| it.last()?["to_index"].as_u64()) >= Some(index)
         });
     }
+}
+
+/// A leader of either version revokes its lease, each by its own rule.
+fn kill_a_query_node(group: &mut Group) {
+    let port = Port::open(group, 99);
+    let line = port.register(group, "querynode", 99, "h");
+    port.exit(&line);
+    wait_for("the end of its lease", || !leases(group, 1).contains(&99));
 }
 
 /// With these a leader proposes commands by itself, which older members may not know.
@@ -211,6 +233,7 @@ fn flags(member: &Member, binary: &Path) -> Vec<String> {
     let backup = format!("--backup-to={}", member.data.with_file_name("backups").display());
     tls.chain(login)
         .chain(has_flag(binary, "--backup-to").then_some(backup))
+        .chain(has_flag(binary, REVOKE).then(|| REVOKE.into()))
         .chain(ports)
         .chain(STRICT.map(String::from).into_iter().filter(|_| is_strict))
         .collect()
@@ -253,6 +276,9 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
                 if old_has_ports {
                     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
                 }
+                if level >= 7 && !is_secured {
+                    kill_a_query_node(&mut group);
+                }
                 let enough = written.load(Ordering::Relaxed) + BETWEEN;
                 wait_for("further writes", || written.load(Ordering::Relaxed) >= enough);
                 assert!(MEMBERS.iter().all(|it| group.member(*it).ended().is_none()), "one exited");
@@ -268,6 +294,9 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
     use_level_7(&group, state::level::KNOWN.into());
     use_level_8(&group, &operator, state::level::KNOWN.into(), new);
     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
+    if !is_secured {
+        kill_a_query_node(&mut group);
+    }
     replace(&mut group, 1, new, |member| member.flags.clone());
     let processes = group.must("milvus processes").to_string();
     assert!(processes.contains("querynode") || !old_has_ports, "{processes}");

@@ -57,6 +57,7 @@ pub fn config(member: u64, dir: &Path) -> Config {
         milvus: MilvusConfig {
             require_consent: false,
             revoke_dead_nodes: false,
+            revoke_dead_processes: false,
             listen: None,
             advertise: None,
             root: String::from("by-dev/meta"),

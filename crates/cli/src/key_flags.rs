@@ -34,6 +34,9 @@ pub(crate) struct KeyFlags {
     /// Who sees the web page of a group without logins: local, open or off.
     #[arg(long, value_name = "WHO")]
     page: Option<String>,
+    /// The only host names that an open page answers to.
+    #[arg(long, value_name = "HOST,...")]
+    page_hosts: Option<String>,
     /// Where etcd clients connect.
     #[arg(long, value_name = "IP:PORT")]
     etcd_listen: Option<String>,
@@ -64,6 +67,9 @@ pub(crate) struct KeyFlags {
     /// Revoke the lease of a dead query node at once.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     milvus_revoke_dead_nodes: Option<String>,
+    /// Revoke the leases of any dead Milvus process at once.
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    milvus_revoke_dead_processes: Option<String>,
     /// Keep a continuous backup in this directory, or in s3://BUCKET/PREFIX?endpoint=URL; or off.
     #[arg(long, value_name = "LOCATION")]
     backup_to: Option<String>,
@@ -185,6 +191,7 @@ impl KeyFlags {
             ("peer_listen", &self.peer_listen),
             ("http_listen", &self.http_listen),
             ("page", &self.page),
+            ("page_hosts", &self.page_hosts),
             ("etcd_listen", &self.etcd_listen),
             ("advertise_client", &self.advertise_client),
             ("advertise_peer", &self.advertise_peer),
@@ -195,6 +202,7 @@ impl KeyFlags {
             ("milvus.allow", &self.milvus_allow),
             ("milvus.require_consent", &self.milvus_require_consent),
             ("milvus.revoke_dead_nodes", &self.milvus_revoke_dead_nodes),
+            ("milvus.revoke_dead_processes", &self.milvus_revoke_dead_processes),
             ("backup.to", &self.backup_to),
             ("backup.interval_ms", &self.backup_interval_ms),
             ("backup.keep_hours", &self.backup_keep_hours),

@@ -60,6 +60,7 @@ pub(crate) async fn run(mut arguments: Standalone, output: &Output) -> Result<()
         backup_every: Duration::from_millis(arguments.backup_every),
         backup_keep: arguments.backup_keep,
         quota_bytes: arguments.take_over_quota,
+        milvus_is_stopped: arguments.point.milvus_is_stopped,
     };
     match &arguments.restore {
         Some(file) => restore(file, &arguments, &options, output).await,
@@ -96,10 +97,11 @@ async fn restore(
     chosen.record = Record::Folder(options.backup_dir.clone());
     point.read_record(&mut chosen).await?;
     let outlook = point.announce(&chosen, file, output)?;
+    let backup = point.beginning(&chosen)?;
     let Some(restore) = restore else { return output.show(&outlook, Outlook::text) };
     chosen.record.note(outlook.generation, output).await;
     let progress = Progress::spinner(output, "restoring the backup");
-    let cluster_id = restore.finish(chosen.backup, outlook.generation).map_err(refused)?;
+    let cluster_id = restore.finish(backup, outlook.generation).map_err(refused)?;
     drop(progress);
     output.show(&Restored { outlook, cluster_id }, |Restored { outlook, cluster_id }| {
         outlook.above(&format!("restored as group {cluster_id}: now start it without --restore"))

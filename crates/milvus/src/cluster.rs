@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use milvus_keys::records::Records;
 use parking_lot::Mutex;
 use prost::Message as _;
 use proto::milvus::common::MsgBase;
@@ -27,7 +28,6 @@ use crate::error::{Error, check, codes};
 use crate::found::{id, wire};
 use crate::host::Host;
 use crate::peers::{Peers, answer, within};
-use crate::records::Records;
 use crate::session::{Session, sessions};
 
 /// Until a coordinator has answered.
@@ -87,7 +87,7 @@ impl<H: Host> Cluster<H> {
     /// A coordinator of 2.4 or later is not asked: it names files by id and keeps deletes in
     /// segments of their own, so what we made of its answers would bring deleted rows back.
     fn coordinator(&self, role: &str) -> Result<String, Error> {
-        let name = format!("{}/session/{role}", self.root);
+        let name = milvus_keys::names::session(&self.root, role);
         let found = self.sessions(role).into_iter().find(|found| found.key == name.as_bytes());
         match found {
             None => Err(Error::Missing(format!("no {role} has announced itself under {name}"))),

@@ -3,24 +3,19 @@
 //! The way in is `leader/adoption.rs`.
 
 mod back;
-pub(crate) mod stored;
 
+use milvus_keys::records::{Records, StoredLoad};
 use state::command::Command;
 use state::ids::{CollectionId, GroupName};
-use state::keys::command::{KeyRange, KeysCommand, Operation, Part, Put, Transaction};
+use state::keys::command::{KeysCommand, Operation, Part, Transaction};
 use state::outcome::Outcome;
 
 pub use self::back::hand_back;
 pub(crate) use self::back::obstacle;
-use self::stored::StoredLoad;
 use crate::host::{Host, Unavailable};
 use crate::place::{Unsupported, is_held};
-use crate::records::Records;
 use crate::session::{Session, sessions};
 
-/// Exists while the records count. Without it they are leftovers from before a version that did
-/// not read them took the place, and users have loaded and released since.
-const MARK: &str = "quorate/handover";
 /// The least that `etcd_txn_max_ops` can be.
 const OPERATIONS_AT_ONCE: usize = 16;
 
@@ -50,66 +45,44 @@ impl Wait {
     }
 }
 
-impl Records<'_> {
-    /// Whether the records are ours to take over.
-    pub(crate) fn is_adopting(self) -> bool {
-        self.get(MARK).is_some() && is_held(self.state, self.root)
-    }
+/// Whether the records are ours to take over.
+pub(crate) fn is_adopting(records: Records<'_>) -> bool {
+    records.is_marked() && is_held(records.state, records.root)
+}
 
-    /// We also hold the place while a later Milvus is stopped, whose records must stay untouched.
-    pub(crate) fn is_served(self) -> bool {
-        sessions(self.state, self.root, "rootcoord").iter().any(Session::is_served)
-            && Unsupported::find(self.state, self.root).is_none()
-    }
+/// We also hold the place while a later Milvus is stopped, whose records must stay untouched.
+pub(crate) fn is_served(records: Records<'_>) -> bool {
+    sessions(records.state, records.root, "rootcoord").iter().any(Session::is_served)
+        && Unsupported::find(records.state, records.root).is_none()
+}
 
-    pub(crate) fn is_pending(self, collection: CollectionId) -> bool {
-        self.is_loaded_by_milvus(collection) && self.is_adopting()
-    }
+pub(crate) fn is_pending(records: Records<'_>, collection: CollectionId) -> bool {
+    records.is_loaded_by_milvus(collection) && is_adopting(records)
+}
 
-    /// The load to ask for now. Replicas of a resource group that is gone go to the default one.
-    pub(crate) fn adoptable(self, collection: CollectionId) -> Result<StoredLoad, Wait> {
-        if !self.is_served() {
-            return Err(Wait::Milvus);
+/// The load to ask for now. Replicas of a resource group that is gone go to the default one.
+pub(crate) fn adoptable(
+    records: Records<'_>,
+    collection: CollectionId,
+) -> Result<StoredLoad, Wait> {
+    if !is_served(records) {
+        return Err(Wait::Milvus);
+    }
+    let mut load = records.stored_load(collection).map_err(Wait::Damaged)?;
+    for group in load.groups.iter_mut().filter(|it| records.state.group(it).is_none()) {
+        if records.has_stored_group(group) {
+            return Err(Wait::Group(group.clone()));
         }
-        let mut load = self.stored_load(collection).map_err(Wait::Damaged)?;
-        for group in load.groups.iter_mut().filter(|it| self.state.group(it).is_none()) {
-            if self.has_stored_group(group) {
-                return Err(Wait::Group(group.clone()));
-            }
-            *group = GroupName::default_group();
+        *group = GroupName::default_group();
+    }
+    for group in &load.groups {
+        let needed = load.groups.iter().filter(|other| *other == group).count();
+        let present = records.state.nodes_in(group).len();
+        if present < needed {
+            return Err(Wait::Nodes { group: group.clone(), needed, present });
         }
-        for group in &load.groups {
-            let needed = load.groups.iter().filter(|other| *other == group).count();
-            let present = self.state.nodes_in(group).len();
-            if present < needed {
-                return Err(Wait::Nodes { group: group.clone(), needed, present });
-            }
-        }
-        Ok(load)
     }
-
-    pub(crate) fn mark(self) -> Operation {
-        self.put(MARK, Vec::new())
-    }
-
-    pub(crate) fn unmark(self) -> Operation {
-        self.delete(MARK)
-    }
-
-    pub(crate) fn put(self, path: &str, value: Vec<u8>) -> Operation {
-        let key = format!("{}/{path}", self.root).into_bytes().into();
-        Operation::Put(Put { key, value: Some(value.into()), ..Put::default() })
-    }
-
-    fn delete(self, path: &str) -> Operation {
-        Operation::Delete { keys: KeyRange::one(format!("{}/{path}", self.root).as_bytes()) }
-    }
-
-    fn delete_below(self, path: &str) -> Operation {
-        // '0' is the character after '/'.
-        let bound = |last| format!("{}/{path}{last}", self.root).into_bytes().into();
-        Operation::Delete { keys: KeyRange { key: bound('/'), end: bound('0') } }
-    }
+    Ok(load)
 }
 
 /// Changes keys in this order, and stops at the first failure.

@@ -22,7 +22,6 @@ mod outcomes;
 mod peers;
 mod place;
 pub mod readers;
-mod records;
 mod service;
 pub mod session;
 mod status;
@@ -32,7 +31,7 @@ mod watching;
 mod write;
 
 pub use catalogue::is_ours;
-pub use door::{DoorConfig, MilvusDoor, serve};
+pub use door::{DoorConfig, MilvusDoor, Revoking, serve};
 pub use handover::hand_back;
 pub use host::{Host, Unavailable};
 pub use inspection::Growing;

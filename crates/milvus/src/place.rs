@@ -4,18 +4,19 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use serde_json::json;
+use milvus_keys::names;
+use milvus_keys::records::Records;
+use milvus_keys::session::of_query_coordinator;
 use state::State;
 use state::keys::command::{Compare, KeyRange, Operand, Part, Relation, Transaction};
 
 use crate::catalogue::is_ours;
 use crate::cluster::{Cluster, OURS};
 use crate::host::Host;
-use crate::records::Records;
 use crate::session::{Session, newest, nodes, sessions};
 
 /// The key, below the root.
-pub(crate) const PATH: &str = "session/querycoord";
+pub(crate) const PATH: &str = names::QUERY_COORDINATOR;
 /// The version that we claim to have: what a coordinator of these clusters would say.
 const VERSION: &str = "2.3.5";
 /// Collections that are named in a message.
@@ -161,16 +162,9 @@ impl<H: Host> Cluster<H> {
         if ours && is_right || is_occupied(&state, &self.root) {
             return Place::Left;
         }
-        let value = json!({
-            "ServerID": OURS,
-            "ServerName": "querycoord",
-            "Address": advertised,
-            "Exclusive": true,
-            "TriggerKill": true,
-            "Version": VERSION,
-        });
-        let (records, value) = (self.records(&state), value.to_string().into_bytes());
-        let has_run = records.get("session/id").is_some() || records.has_stored();
+        let (records, value) =
+            (self.records(&state), of_query_coordinator(OURS, advertised, VERSION));
+        let has_run = records.get(names::SESSION_ID).is_some() || records.has_stored();
         if has_run && !ours { Place::Claimed(claim(records, value)) } else { Place::Held(value) }
     }
 

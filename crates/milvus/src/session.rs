@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use serde_json::Value;
+use milvus_keys::names;
+use milvus_keys::session::{self, release};
 use state::State;
 use state::ids::{Address, Incarnation, NodeId, NodeName, Text};
 use state::node::{Node, NodeStatus, Registration, Role};
@@ -46,18 +47,14 @@ impl Session {
     /// Reads the value of a session key; none: it is no session.
     #[must_use]
     pub fn read(key: &[u8], value: &[u8]) -> Option<Self> {
-        let json: Value = serde_json::from_slice(value).ok()?;
-        let text = |name: &str| json.get(name).and_then(Value::as_str).unwrap_or_default();
-        let is = |name: &str| json.get(name).and_then(Value::as_bool).unwrap_or_default();
-        let labels = json.get("ServerLabels").and_then(Value::as_object);
-        let address = text("Address").to_owned();
-        (!address.is_empty()).then(|| Self {
+        let told = session::Session::read(value).filter(|it| !it.address.is_empty())?;
+        Some(Self {
             key: key.to_vec(),
-            server: ServerId(json.get("ServerID").and_then(Value::as_i64).unwrap_or_default()),
-            address,
-            version: text("Version").to_owned(),
-            stopping: is("Stopping"),
-            streaming: labels.is_some_and(|labels| labels.contains_key("STREAMING-EMBEDDED")),
+            server: ServerId(told.server_id.unwrap_or_default()),
+            address: told.address,
+            version: told.version,
+            stopping: told.is_stopping,
+            streaming: told.is_embedded,
         })
     }
 
@@ -87,11 +84,6 @@ impl Session {
     }
 }
 
-fn release(version: &str) -> Option<(u32, u32)> {
-    let mut parts = version.trim_start_matches('v').split('.').map(|part| part.parse().ok());
-    parts.next().flatten().zip(parts.next().flatten())
-}
-
 /// Whether a query node of this version may be called.
 pub(crate) fn is_served(version: &str) -> bool {
     release(version) == Some(SERVED)
@@ -99,7 +91,7 @@ pub(crate) fn is_served(version: &str) -> bool {
 
 /// The sessions under this root whose role begins so.
 pub(crate) fn sessions(state: &State, root: &str, role: &str) -> Vec<Session> {
-    let prefix = format!("{root}/session/{role}");
+    let prefix = names::session(root, role);
     let entries = state.keys().with_prefix(prefix.as_bytes());
     entries.filter_map(|(key, entry)| Session::read(key, &entry.value)).collect()
 }

@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use milvus_keys::names;
+use milvus_keys::session::Fate;
 use proto::milvus::query::GetDataDistributionRequest;
 use state::State;
 use state::command::Command;
 use state::ids::NodeId;
-use state::keys::LeaseEnd;
-use state::keys::diary::{Happening, Topic};
 use state::level;
 use state::node::{Node, NodeStatus};
 use tokio::sync::Notify;
@@ -191,7 +191,9 @@ impl<H: Host> Watching<H> {
             }
             (Some(node), _, Err(error)) if self.is_gone(node, session, error) => {
                 info!(node = %node.registration.name, %server, %error, "the Milvus node is gone");
-                let crashed = self.running.contains(&server) || self.was_found_dead(&state, server);
+                let key = names::session(&self.cluster.root, &format!("querynode-{server}"));
+                let crashed = self.running.contains(&server)
+                    || Fate::of(state.keys(), key.as_bytes()) == Fate::FoundDead;
                 let node = node.node_ref();
                 Some(if crashed && state.level() >= level::EXITS {
                     Command::NodeExited { node }
@@ -203,15 +205,6 @@ impl<H: Host> Watching<H> {
         };
         let node = known.map(|node| node.node);
         Polled { asked, node, result, commands: command.into_iter().collect() }
-    }
-
-    /// Whether we have revoked its lease ourselves, so that the missing session is no clean stop.
-    fn was_found_dead(&self, state: &State, server: ServerId) -> bool {
-        let own = format!("{}/session/querynode-{server}", self.cluster.root);
-        state.keys().notes(Topic::Processes).rev().any(|note| {
-            matches!(note.what, Happening::Ended { cause: Some(LeaseEnd::Dead), .. })
-                && note.what.key().is_some_and(|key| **key == *own.as_bytes())
-        })
     }
 
     /// Two signs are needed at once: a node that is slow, or that only we can't reach, keeps all it

@@ -72,6 +72,8 @@ pub struct MilvusConfig {
     pub require_consent: bool,
     /// Whether the lease of a dead query node, of any root, is revoked at once.
     pub revoke_dead_nodes: bool,
+    /// The same for every role.
+    pub revoke_dead_processes: bool,
 }
 
 /// Logging of this process.
@@ -154,11 +156,7 @@ impl Config {
             client_listen: layers.socket("client_listen")?,
             peer_listen: layers.socket("peer_listen")?,
             http_listen: layers.socket("http_listen")?,
-            page: match layers.text("page")?.as_str() {
-                "off" => None,
-                "open" => Some(page::Audience::Open),
-                _ => Some(page::Audience::Local),
-            },
+            page: layers.audience()?,
             etcd_listen: layers.optional_socket("etcd_listen")?,
             advertise_client: layers.optional("advertise_client")?,
             advertise_peer: layers.optional("advertise_peer")?,
@@ -174,6 +172,7 @@ impl Config {
                 root: layers.text("milvus.root")?.trim_end_matches('/').to_owned(),
                 require_consent: layers.switch("milvus.require_consent")?,
                 revoke_dead_nodes: layers.switch("milvus.revoke_dead_nodes")?,
+                revoke_dead_processes: layers.switch("milvus.revoke_dead_processes")?,
             },
             backup: layers.backup()?,
             log: LogConfig {

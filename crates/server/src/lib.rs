@@ -22,6 +22,7 @@ pub mod offline;
 pub mod restore;
 pub mod shutdown;
 pub mod standalone;
+mod stopped_milvus;
 mod telemetry;
 pub mod undo;
 

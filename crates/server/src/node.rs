@@ -18,7 +18,7 @@ use coordinator::view::Publisher;
 use coordinator::{Core, Setup};
 use etcd::EtcdDoor;
 use futures::FutureExt as _;
-use milvus::{DoorConfig, MilvusDoor};
+use milvus::{DoorConfig, MilvusDoor, Revoking};
 use net::aside;
 use net::host::{self, Listener};
 use net::tls::MemberTls;
@@ -319,7 +319,7 @@ impl Listeners {
             let root = config.milvus.root.clone();
             tasks.spawn(aside::run(milvus::serve(listener, Arc::clone(core), root)));
         }
-        let page = config.page;
+        let page = config.page.clone();
         tasks.spawn(aside::run(async move {
             if let Err(error) = http::serve(self.http, api, page).await {
                 warn!(%error, "the HTTP port failed");
@@ -339,7 +339,11 @@ fn doors(
     let milvus = DoorConfig {
         root: config.milvus.root.clone(),
         advertised: bound.milvus.map(told),
-        ends_dead_leases: config.milvus.revoke_dead_nodes,
+        revoking: match (config.milvus.revoke_dead_processes, config.milvus.revoke_dead_nodes) {
+            (true, _) => Revoking::Processes,
+            (false, true) => Revoking::QueryNodes,
+            (false, false) => Revoking::Nothing,
+        },
     };
     let etcd = bound.etcd.map(|_| etcd_port(config));
     let always: [Arc<dyn Door>; 4] = [

@@ -45,6 +45,29 @@ pub struct Contents {
     pub key_revision: i64,
     /// Its keys are not restored, and not counted.
     pub unfinished_import: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub milvus: Vec<MilvusContents>,
+}
+
+/// What the keys of one Milvus describe.
+#[derive(Debug, Clone, Serialize)]
+pub struct MilvusContents {
+    pub root: String,
+    pub summary: String,
+    pub collections: u64,
+    pub segments: u64,
+    pub rows: u64,
+}
+
+impl MilvusContents {
+    fn of(state: &State) -> Vec<Self> {
+        let one = |milvus| {
+            let proto::v1::MilvusTotals { root, summary, collections, segments, rows, .. } =
+                milvus_keys::Census::default().count(&milvus).totals();
+            Self { root, summary, collections, segments, rows }
+        };
+        milvus_keys::Milvus::find(state, state.now(), "").into_iter().map(one).collect()
+    }
 }
 
 /// How far a continuous backup or the directory of a member can be read.
@@ -84,7 +107,7 @@ impl From<&Beginning> for Reach {
 }
 
 /// A state that its group once had.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Backup {
     /// If it is of a continuous backup, or the last state that can be made of a directory.
     pub reach: Option<Reach>,
@@ -184,6 +207,7 @@ impl Backup {
             leases: if keys.is_importing() { 0 } else { keys.lease_count() },
             unfinished_import: keys.is_importing(),
             key_revision: keys.revision().0,
+            milvus: if keys.is_importing() { Vec::new() } else { MilvusContents::of(state) },
         }
     }
 
@@ -244,6 +268,14 @@ impl Backup {
                 return reach.damage.dedup();
             }
         }
+    }
+
+    /// Ends the sessions of every Milvus. [`Self::contents`] is no longer that of the backup then.
+    ///
+    /// # Errors
+    /// When its keys were frozen.
+    pub fn end_sessions(&mut self) -> Result<(), String> {
+        crate::stopped_milvus::end_sessions(&mut self.state)
     }
 
     /// Tells it from all other states of its group.

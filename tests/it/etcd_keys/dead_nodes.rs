@@ -1,37 +1,11 @@
 //! The lease of a query node ends early only with all three signs. A node that has them is killed
 //! last in each test: once its lease is gone, the leader has judged the others too.
 
-use futures::{StreamExt, stream};
 use proto::etcdserverpb::lease_client::LeaseClient;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinHandle;
+use tests::members::played::{leases, renew};
+use tokio::net::TcpListener;
 
 use super::*;
-
-/// A connection that renews a lease once, through a relay that can vanish as a process does.
-struct Line {
-    relay: JoinHandle<()>,
-    stream: Option<tonic::Streaming<pb::LeaseKeepAliveResponse>>,
-    _channel: Channel,
-}
-
-fn renew(group: &mut Group, member: u8, id: i64) -> Line {
-    let etcd = group.member(member).addresses.etcd.clone();
-    group.runtime.block_on(async {
-        let near = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = Channel::from_shared(format!("http://{}", near.local_addr().unwrap()));
-        let relay = tokio::spawn(async move {
-            let (near, far) = (near.accept().await, TcpStream::connect(etcd).await);
-            _ = tokio::io::copy_bidirectional(&mut near.unwrap().0, &mut far.unwrap()).await;
-        });
-        let channel = address.unwrap().connect().await.unwrap();
-        let asked = stream::iter([pb::LeaseKeepAliveRequest { id }]).chain(stream::pending());
-        let opened = LeaseClient::new(channel.clone()).lease_keep_alive(asked).await;
-        let mut stream = opened.unwrap().into_inner();
-        assert_eq!(stream.message().await.unwrap().unwrap().ttl, 600);
-        Line { relay, stream: Some(stream), _channel: channel }
-    })
-}
 
 /// Returns its port once the leader has reached it, unless that `is_closed` from the start.
 fn register(
@@ -60,12 +34,6 @@ fn register(
         greeted.await.unwrap().unwrap();
         port
     })
-}
-
-fn leases(group: &mut Group, member: u8) -> Vec<i64> {
-    let mut client = LeaseClient::new(connect(group, member));
-    let listed = group.runtime.block_on(client.lease_leases(pb::LeaseLeasesRequest {})).unwrap();
-    listed.into_inner().leases.iter().map(|lease| lease.id).collect()
 }
 
 fn kill_one(group: &mut Group, member: u8, id: i64) {

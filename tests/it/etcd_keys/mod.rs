@@ -3,8 +3,10 @@
 
 mod answers;
 mod dead_nodes;
+mod dead_processes;
 mod inspection;
 mod new_group;
+mod newcomers;
 mod snapshots;
 mod space;
 mod standalone;

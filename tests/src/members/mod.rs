@@ -4,6 +4,7 @@
 mod crowd;
 mod disk;
 mod network;
+pub mod played;
 mod secured;
 pub mod turnover;
 mod workers;

@@ -28,6 +28,10 @@ pub(crate) struct Point {
     /// Restore a damaged backup as far as it can be read, although later writes are lost.
     #[arg(long)]
     accept_loss: bool,
+    /// No Milvus process is running: end the sessions that a restore or take-over copies, so that
+    /// Milvus does not wait for their leases.
+    #[arg(long)]
+    pub(crate) milvus_is_stopped: bool,
     #[command(flatten)]
     pub(crate) generation: Generation,
 }
@@ -130,6 +134,15 @@ impl Point {
         warnings.extend(backup.warnings(later.as_ref()));
         let record = folder.map_or(Record::Pipe, Record::Folder);
         Ok(Chosen { backup, record, used, is_newest: false, timeline: None, warnings })
+    }
+
+    /// What the new group is made of.
+    pub(crate) fn beginning(&self, chosen: &Chosen) -> Result<Backup, Failure> {
+        let mut backup = chosen.backup.clone();
+        if self.milvus_is_stopped {
+            backup.end_sessions().map_err(|why| Failure::new(Code::Conflict, why))?;
+        }
+        Ok(backup)
     }
 
     /// Raises `used` to what the record says.

@@ -57,7 +57,8 @@ pub(super) async fn run(
     let point = &arguments.point;
     let mut chosen = point.read(&arguments.backup, output).await?;
     point.read_record(&mut chosen).await?;
-    if let Some(shown) = done_before(&arguments, &chosen, global).await {
+    let backup = point.beginning(&chosen)?;
+    if let Some(shown) = done_before(&arguments, &chosen, backup.witness(), global).await {
         output.note(DONE_BEFORE);
         return output.show(&shown, text);
     }
@@ -65,7 +66,7 @@ pub(super) async fn run(
     if point.dry_run {
         return output.show(&outlook, Outlook::text);
     }
-    let (Chosen { backup, record, used, .. }, generation) = (chosen, outlook.generation);
+    let (Chosen { record, used, .. }, generation) = (chosen, outlook.generation);
     let (members, voters) = (arguments.members.clone(), arguments.members.len());
     let operator =
         console::waiting::aloud(connect_to(&found::addresses(&members, global), global)?);
@@ -89,7 +90,12 @@ pub(super) async fn run(
 
 /// The group that exactly this restore has made, as when a job is run again. Whatever keeps it from
 /// being found is met again by the restore itself, which reports it.
-async fn done_before(arguments: &Restore, chosen: &Chosen, global: &Global) -> Option<Restored> {
+async fn done_before(
+    arguments: &Restore,
+    chosen: &Chosen,
+    witness: [u8; 16],
+    global: &Global,
+) -> Option<Restored> {
     let members = Some(&arguments.members).filter(|_| !arguments.point.dry_run)?;
     let addresses = found::addresses(members, global);
     let operator = connect_to(&addresses, global).ok()?;
@@ -103,8 +109,8 @@ async fn done_before(arguments: &Restore, chosen: &Chosen, global: &Global) -> O
     let ((member, origin), _) = select_ok(Some(asked).filter(|it| !it.is_empty())?).await.ok()?;
     let (contents, generation) = (chosen.backup.contents(), u16::try_from(origin.generation).ok()?);
     let client::proto::RestoreResponse { cluster_id, revision, key_revision } = origin.group?;
-    let began_with_it = origin.backup_cluster_id == contents.cluster_id
-        && *origin.backup_witness == chosen.backup.witness();
+    let began_with_it =
+        origin.backup_cluster_id == contents.cluster_id && *origin.backup_witness == witness;
     let is_same = (began_with_it || (chosen.is_newest && cluster_id == contents.cluster_id))
         && arguments.point.generation.allows(generation)
         && found::existing(&member, members).await.ok()?.is_some()

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use milvus_keys::records::{Touched, touched};
 use state::State;
 use state::catalog::CatalogChange;
 use state::ids::CollectionId;
@@ -20,7 +21,6 @@ use crate::error::{Error, codes};
 use crate::host::Host;
 use crate::place::is_driven;
 use crate::readers::is_leaving;
-use crate::records::{Touched, touched};
 
 /// Between two looks at the key space.
 const LOOK: Duration = Duration::from_millis(200);

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milvus_keys::records::Records;
 use state::ids::{CollectionId, NodeId, PartitionId, SegmentId, Shard};
 use state::items::ShardKey;
 use state::loads::Load;
@@ -12,7 +13,6 @@ use super::growing::may_hide;
 use super::{At, Call, RESTS_MS, Slot};
 use crate::found::{Found, View};
 use crate::readers::visible;
-use crate::records::Records;
 use crate::session::root_of;
 use crate::version::revision_of;
 

@@ -5,12 +5,12 @@ use std::time::Duration;
 use coordinator::Core;
 use coordinator::door::Loads;
 use coordinator::verdict::findings::{Reason, Verdict};
-use milvus_keys::{Concern, Milvus, Problem};
+use milvus_keys::records::Records;
+use milvus_keys::{Concern, Milvus, Problem, names};
 use state::epoch::Timestamp;
 use state::{State, level};
 
 use super::{MilvusDoor, member};
-use crate::records::Records;
 use crate::{Unsupported, handover, inspection, place, tuning};
 
 /// A leader that does not answer is a finding of its own.
@@ -22,7 +22,7 @@ pub(super) async fn judge(
     state: &State,
     verdict: &mut Verdict,
 ) -> Loads {
-    judge_every_milvus(state, core.time(&core.views.now()), verdict).await;
+    judge_every_milvus(state, core.time(&core.views.now()), Some(core), verdict).await;
     let root = &door.config.root;
     if door.config.advertised.is_none() {
         judge_way_back(state, root, verdict);
@@ -30,7 +30,7 @@ pub(super) async fn judge(
     }
     let config = core.gate.config();
     // Under another root, Milvus works with its own query coordinator, and nothing fails.
-    if state.keys().with_prefix(format!("{root}/root-coord/").as_bytes()).next().is_none() {
+    if state.keys().with_prefix(&names::key(root, names::ROOT_COORDINATOR)).next().is_none() {
         let text = format!("no Milvus has its keys under milvus.root = {root}");
         let remedy = "start it, or set milvus.root to its etcd.rootPath and etcd.metaSubPath";
         verdict.add(Reason::MilvusAbsent, || (text, remedy));
@@ -70,18 +70,30 @@ pub(super) fn judge_version(state: &State, root: &str, verdict: &mut Verdict) ->
     Loads::Ours
 }
 
-/// Only notes: a stopped Milvus must not make its etcd unhealthy.
-pub(super) async fn judge_every_milvus(state: &State, now: Timestamp, verdict: &mut Verdict) {
+/// Only notes: a stopped Milvus must not make its etcd unhealthy. The past has no `present`.
+pub(super) async fn judge_every_milvus(
+    state: &State,
+    now: Timestamp,
+    present: Option<&Core>,
+    verdict: &mut Verdict,
+) {
     if state.keys().milvus_roots().next().is_none() {
         return;
     }
-    let state = state.clone();
+    let (state, hearing) = (state.clone(), present.map(Core::hearing));
     let problems = net::host::spawn_blocking(move || {
-        Vec::from_iter(Milvus::find(&state, now, "").iter().flat_map(|it| it.checkup().problems))
+        let all = Milvus::find(&state, now, "").into_iter().map(|it| it.heard(hearing.as_ref()));
+        Vec::from_iter(all.flat_map(|it| it.checkup().problems))
     });
     for Problem { concern, text } in problems.await.unwrap_or_default() {
         let reason = match concern {
             Concern::ProcessDown => Reason::MilvusProcessDown,
+            Concern::SessionStale => Reason::MilvusSessionStale,
+            Concern::SessionUnheard => Reason::MilvusSessionUnheard,
+            Concern::OnlyStandby => Reason::MilvusOnlyStandby,
+            Concern::ChannelStuck => Reason::MilvusChannelStuck,
+            Concern::BroadcastStuck => Reason::MilvusBroadcastStuck,
+            Concern::CheckpointHeld => Reason::MilvusCheckpointHeld,
             Concern::RoleMissing => Reason::MilvusRoleMissing,
             Concern::ChannelOrphaned => Reason::MilvusChannelOrphaned,
             Concern::CheckpointStalled => Reason::MilvusCheckpointStalled,
@@ -96,14 +108,14 @@ fn judge_way_in(records: Records<'_>, verdict: &mut Verdict) {
         let remedy = "stop Milvus, and start it without that coordinator once this warning is gone";
         verdict.add(Reason::MilvusHandover, || (text, remedy));
     }
-    if !records.is_adopting() {
+    if !handover::is_adopting(records) {
         return;
     }
     let waits = |it: &_| records.state.load(*it).is_none() && records.exists(*it);
     for collection in records.stored_collections().into_iter().filter(waits) {
         verdict.add(Reason::MilvusLoadWaiting, || {
             let text = format!("{} has not been loaded again yet", records.name(collection));
-            match records.adoptable(collection) {
+            match handover::adoptable(records, collection) {
                 Ok(_) => (text, "if this lasts, the leader's log says why"),
                 Err(wait) => (format!("{text}: {wait}"), wait.remedy()),
             }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use coordinator::forward::{self, Timeouts};
 use coordinator::{Core, limits};
+use milvus_keys::session::Fate;
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
 use state::State;
@@ -74,9 +75,10 @@ impl Host for Member {
     fn is_left(&self, key: &[u8]) -> bool {
         let state = self.state();
         let lease = state.keys().get(key).and_then(|entry| entry.lease());
-        lease.zip(self.core.leading()).is_some_and(|(lease, term)| {
-            term.leases.is_disconnected(lease) || state.keys().disconnected_at(lease).is_some()
-        })
+        Fate::of(state.keys(), key) == Fate::HungUp
+            || lease
+                .zip(self.core.leading())
+                .is_some_and(|(it, term)| term.leases.is_disconnected(it))
     }
 }
 

@@ -38,8 +38,16 @@ pub struct DoorConfig {
     pub root: String,
     /// Where it reaches this member; none: the member has no Milvus port.
     pub advertised: Option<String>,
-    /// Whether the lease of a dead query node, under any root, is revoked at once.
-    pub ends_dead_leases: bool,
+    pub revoking: Revoking,
+}
+
+/// Whose leases, under any root, are revoked as soon as they are dead.
+#[derive(Debug, Clone, Copy)]
+pub enum Revoking {
+    /// The leader then connects to no session's address.
+    Nothing,
+    QueryNodes,
+    Processes,
 }
 
 /// What the query coordinator of Milvus adds to the core.
@@ -73,9 +81,9 @@ impl Door for MilvusDoor {
     }
 
     fn duty(&self, core: &Arc<Core>, term: &Arc<LeaderTerm>) -> Option<BoxFuture<'static, ()>> {
-        let (DoorConfig { root, advertised, ends_dead_leases }, core) =
+        let (DoorConfig { root, advertised, revoking }, core) =
             (self.config.clone(), Arc::clone(core));
-        let vigil = vigil::keep(Arc::clone(&core), Arc::clone(term), ends_dead_leases).boxed();
+        let vigil = vigil::keep(Arc::clone(&core), Arc::clone(term), revoking).boxed();
         let drive = match advertised {
             Some(at) => duty::run(core, Arc::clone(term), root, at, self.seat.clone()).boxed(),
             None => duty::stay_out(core, root).boxed(),
@@ -88,7 +96,7 @@ impl Door for MilvusDoor {
     }
 
     async fn judge_past(&self, core: &Core, view: &View, verdict: &mut Verdict) -> Loads {
-        findings::judge_every_milvus(&view.state, core.time(view), verdict).await;
+        findings::judge_every_milvus(&view.state, core.time(view), None, verdict).await;
         match self.config.advertised {
             Some(_) => findings::judge_version(&view.state, &self.config.root, verdict),
             None => Loads::Ours,

@@ -1,52 +1,79 @@
 //! The leader watches over the sessions of every Milvus, whoever its query coordinator is. It logs
-//! who has hung up and what trouble the group had, and may end the lease of a dead query node.
+//! who has hung up and what trouble the group had, and may end the leases of dead processes.
+
+mod processes;
+mod query_nodes;
+mod signs;
+mod tether;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use coordinator::Core;
-use coordinator::greeting::Greeting;
 use coordinator::leader::LeaderTerm;
 use coordinator::leases::attendance::Census;
-use futures::future::join_all;
+use milvus_keys::session::{Leased, Session, leased};
+use milvus_keys::shown;
 use state::command::{Command, Request};
 use state::epoch::Timestamp;
 use state::ids::Text;
 use state::keys::command::KeysCommand;
 use state::keys::diary::{Trouble, TroubleKind};
-use state::keys::record::{Entry, LeaseRef};
+use state::keys::record::{KeyRevision, LeaseRef};
 use state::keys::{AlarmKind, Keys, Observation};
 use state::{State, level};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use crate::session::Session;
+use self::processes::Processes;
+use self::query_nodes::QueryNodes;
+use super::Revoking;
 
 const EVERY: Duration = Duration::from_millis(250);
 /// Keys that are looked at in one round; further sessions only have their leases.
 const SESSIONS_MAX: usize = 20_000;
-/// Query nodes that are connected to at a time.
-const CONNECTS_MAX: usize = 128;
-const SESSION_BYTES_MAX: usize = 4_096;
 
-/// By lease, with the value if it is a query node's.
-type Sessions = BTreeMap<LeaseRef, Option<Arc<Entry>>>;
+type Sessions = BTreeMap<LeaseRef, Registered>;
+
+/// One role of a process.
+struct Registered {
+    lease: LeaseRef,
+    root: String,
+    role: String,
+    created: KeyRevision,
+    modified: KeyRevision,
+    /// Empty if the value is none.
+    session: Session,
+}
+
+impl Registered {
+    fn address(&self) -> &str {
+        &self.session.address
+    }
+
+    /// The same for all its roles.
+    fn process(&self) -> (&str, &str, Result<i64, LeaseRef>) {
+        (&self.root, &self.session.host, self.session.server_id.ok_or(self.lease))
+    }
+}
 
 struct Vigil {
     core: Arc<Core>,
     term: Arc<LeaderTerm>,
-    query_nodes: BTreeMap<LeaseRef, Greeting>,
 }
 
-/// Never returns. Without `ends_dead_leases` it connects to no Milvus.
-pub(super) async fn keep(core: Arc<Core>, term: Arc<LeaderTerm>, ends_dead_leases: bool) {
-    let mut vigil = Vigil { core, term, query_nodes: BTreeMap::new() };
+/// Never returns.
+pub(super) async fn keep(core: Arc<Core>, term: Arc<LeaderTerm>, revoking: Revoking) {
+    let (vigil, mut sessions) = (Vigil { core, term }, Sessions::new());
+    let (mut query_nodes, mut processes) = (QueryNodes::default(), Processes::default());
     let mut elected_at = Some(vigil.now());
     loop {
-        let sessions = sessions(&vigil.core.views.now().state);
-        if ends_dead_leases {
-            vigil.greet(&sessions);
+        sessions = read_sessions(&vigil.core.views.now().state, sessions);
+        match revoking {
+            Revoking::Nothing => {}
+            Revoking::QueryNodes => query_nodes.follow(&sessions),
+            Revoking::Processes => processes.follow(&sessions),
         }
         if sessions.is_empty() {
             elected_at = None;
@@ -64,32 +91,48 @@ pub(super) async fn keep(core: Arc<Core>, term: Arc<LeaderTerm>, ends_dead_lease
                 found.push(Observation::Trouble(Trouble { kind, member, until, lasted_ms }));
             }
             vigil.record(found).await;
-            vigil.record(vigil.dead(&census).await).await;
+            let dead = match revoking {
+                Revoking::Nothing => Vec::new(),
+                Revoking::QueryNodes if !census.is_complete => Vec::new(),
+                Revoking::QueryNodes => query_nodes.dead(&census).await,
+                Revoking::Processes => {
+                    processes.dead(vigil.core.views.now().state.keys(), &sessions, &census)
+                }
+            };
+            if census.is_complete && !dead.is_empty() {
+                vigil.revoke(dead, &sessions).await;
+            }
         }
         sleep(EVERY).await;
     }
 }
 
-fn sessions(state: &State) -> Sessions {
-    let (keys, mut found, mut left) = (state.keys(), Sessions::new(), SESSIONS_MAX);
-    if state.level() < level::WHOLE_ETCD || keys.is_importing() {
-        return found;
+/// Only what has changed since `known` is decoded.
+fn read_sessions(state: &State, mut known: Sessions) -> Sessions {
+    if state.level() < level::WHOLE_ETCD || state.keys().is_importing() {
+        return Sessions::new();
     }
-    for root in keys.milvus_roots().take(SESSIONS_MAX) {
-        let prefix = [root, b"/session/"].concat();
-        for (key, entry) in keys.with_prefix(&prefix).take(left) {
-            left -= 1;
-            let named = |lease| Some(LeaseRef { lease, granted: keys.lease(lease)?.granted });
-            let Some(lease) = entry.lease().and_then(named) else { continue };
-            let value = found.entry(lease).or_default();
-            if key[prefix.len()..].starts_with(b"querynode-")
-                && entry.value.len() <= SESSION_BYTES_MAX
-            {
-                *value = Some(Arc::clone(entry));
-            }
-        }
-    }
-    found
+    // Of the keys on one lease, a coordinator has the oldest from its start, also as a standby.
+    let mut all = Vec::from_iter(leased(state.keys(), SESSIONS_MAX));
+    all.sort_by_key(|it| (it.lease, it.role != b"querynode", it.entry.created));
+    all.dedup_by_key(|it| it.lease);
+    let read = |Leased { root, role, lease, entry }| {
+        let (created, modified) = (entry.created, entry.modified);
+        let found =
+            known.remove(&lease).filter(|it| it.modified == modified).unwrap_or_else(|| {
+                let session = Session::read(&entry.value).unwrap_or_default();
+                Registered {
+                    lease,
+                    root: shown(root),
+                    role: shown(role),
+                    created,
+                    modified,
+                    session,
+                }
+            });
+        (lease, found)
+    };
+    all.into_iter().map(read).collect()
 }
 
 fn connections(
@@ -127,45 +170,21 @@ impl Vigil {
         self.core.time(&self.core.views.now())
     }
 
-    fn greet(&mut self, sessions: &Sessions) {
-        let mut known = std::mem::take(&mut self.query_nodes);
-        let mut waiting = known.values().filter(|it| !it.was_answered()).count();
-        for (lease, entry) in sessions {
-            let session = entry.as_ref().and_then(|it| Session::read(&[], &it.value));
-            let Some(Session { address, .. }) = session else { continue };
-            if let Some(known) = known.remove(lease).filter(|it| it.address == address) {
-                self.query_nodes.insert(*lease, known);
-            } else if waiting < CONNECTS_MAX {
-                waiting += 1;
-                self.query_nodes.insert(*lease, Greeting::begin(address));
-            }
-        }
-    }
-
-    /// A wrong verdict kills a living process, so it takes three signs: it hung up, no member has
-    /// heard it since, and its address, which once answered, refuses.
-    async fn dead(&self, census: &Census) -> Vec<Observation> {
-        if !census.is_complete || self.core.views.now().state.keys().has_alarm(AlarmKind::Corrupt) {
-            return Vec::new();
-        }
-        let mut knocks = Vec::new();
-        for (lease, node) in &self.query_nodes {
-            if census.hung_up.contains_key(&lease.lease) && node.was_answered() {
-                knocks.push(async move { node.is_refused_now().await.then_some(*lease) });
-            }
-        }
-        knocks.truncate(CONNECTS_MAX);
-        let mut refusing = Vec::from_iter(join_all(knocks).await.into_iter().flatten());
-        if refusing.is_empty() {
-            return Vec::new();
+    /// The leases of a process end together or not at all.
+    async fn revoke(&self, mut dead: Vec<Vec<LeaseRef>>, sessions: &Sessions) {
+        if self.core.views.now().state.keys().has_alarm(AlarmKind::Corrupt) {
+            return;
         }
         // The first roll call is as old as the write after it took.
-        let again = self.term.leases.roll_call(&refusing).await;
-        refusing.retain(|it| again.is_complete && again.hung_up.contains_key(&it.lease));
-        for node in refusing.iter().filter_map(|it| self.query_nodes.get(it)) {
-            info!(address = node.address, "a Milvus query node is dead; revoking its lease");
+        let again = self.term.leases.roll_call(&dead.concat()).await;
+        let is_away = |it: &LeaseRef| again.is_complete && again.hung_up.contains_key(&it.lease);
+        dead.retain(|leases| leases.iter().all(is_away));
+        let dead = dead.concat();
+        for it in dead.iter().filter_map(|lease| sessions.get(lease)) {
+            let role = if it.role == "querynode" { "query node" } else { &it.role };
+            info!(address = it.address(), "a Milvus {role} is dead; revoking its lease");
         }
-        refusing.into_iter().map(Observation::Dead).collect()
+        self.record(dead.into_iter().map(Observation::Dead).collect()).await;
     }
 
     /// What fails is found again by the next round.

@@ -2,6 +2,7 @@
 //! query coordinator, and its key is freed. Each is written before it is released, so the next
 //! leader can go on from any step, in either direction.
 
+use milvus_keys::records::Records;
 use state::catalog::CatalogChange;
 use state::command::Command;
 use state::groups::GroupConfig;
@@ -15,7 +16,6 @@ use crate::catalogue::is_ours;
 use crate::cluster::OURS;
 use crate::host::{Host, Unavailable};
 use crate::place;
-use crate::records::Records;
 use crate::session::{nodes, sessions};
 
 /// Hands everything back if we have the place and Milvus is stopped.

@@ -61,8 +61,8 @@ impl<H: Host> Leader<H> {
     async fn adopt_all(&self) -> Waiting {
         let state = self.cluster.host.state();
         let records = self.cluster.records(&state);
-        let has_work = records.is_adopting() || records.has_stored();
-        if !has_work || !is_held(&state, records.root) || !records.is_served() {
+        let has_work = handover::is_adopting(records) || records.has_stored();
+        if !has_work || !is_held(&state, records.root) || !handover::is_served(records) {
             return Waiting::new();
         }
         let mut waiting = self.adopt_groups().await;
@@ -80,7 +80,9 @@ impl<H: Host> Leader<H> {
         // A collection also stops waiting when we lose the place; then its records must stay.
         if waiting.is_empty() && is_held(&self.cluster.host.state(), records.root) {
             match self.write_keys(&records.erase_all()).await {
-                Ok(()) if records.is_adopting() => info!("took over all loads from Milvus"),
+                Ok(()) if handover::is_adopting(records) => {
+                    info!("took over all loads from Milvus")
+                }
                 Ok(()) => info!("deleted outdated records of Milvus' own query coordinator"),
                 Err(failure) => waiting.extend([("leftover records".to_owned(), failure.why())]),
             }
@@ -93,7 +95,7 @@ impl<H: Host> Leader<H> {
         let pending = || {
             let state = self.cluster.host.state();
             let records = self.cluster.records(&state);
-            let is_due = records.is_adopting() && records.is_served();
+            let is_due = handover::is_adopting(records) && handover::is_served(records);
             if is_due { records.stored_groups() } else { Vec::new() }
         };
         let mut waiting = Waiting::new();
@@ -141,13 +143,13 @@ impl<H: Host> Leader<H> {
     async fn adopt(&self, collection: CollectionId) -> Done {
         let state = self.cluster.host.state();
         let records = self.cluster.records(&state);
-        if !records.is_pending(collection) {
+        if !handover::is_pending(records, collection) {
             return Ok(());
         }
         if !records.exists(collection) {
             info!(%collection, "skipped the load record of a dropped collection");
         } else if state.load(collection).is_none() {
-            records.adoptable(collection)?;
+            handover::adoptable(records, collection)?;
             self.catch_up(collection).await?;
             self.cleared(collection).await?;
             self.load_stored(collection).await?;
@@ -161,7 +163,7 @@ impl<H: Host> Leader<H> {
     pub(super) async fn release_pending(&self, of: CollectionId, gone: &[PartitionId]) -> Done {
         let state = self.cluster.host.state();
         let records = self.cluster.records(&state);
-        if !records.is_pending(of) {
+        if !handover::is_pending(records, of) {
             return Ok(());
         }
         if !gone.is_empty() && state.load(of).is_none() {
@@ -182,7 +184,8 @@ impl<H: Host> Leader<H> {
     pub(super) async fn extend_pending(&self, of: CollectionId, new: PartitionId) -> Done {
         let state = self.cluster.host.state();
         let records = self.cluster.records(&state);
-        let is_whole = records.is_pending(of) && records.stored_load(of).is_ok_and(|it| it.whole);
+        let is_whole =
+            handover::is_pending(records, of) && records.stored_load(of).is_ok_and(|it| it.whole);
         if is_whole && !records.stored_partitions(of).is_empty() {
             self.write_keys(&[records.store_partition(of, new)]).await?;
         }
@@ -207,7 +210,7 @@ impl<H: Host> Leader<H> {
     async fn load_stored(&self, collection: CollectionId) -> Done {
         let state = self.cluster.host.state();
         let records = self.cluster.records(&state);
-        let (stored, name) = (records.adoptable(collection)?, records.name(collection));
+        let (stored, name) = (handover::adoptable(records, collection)?, records.name(collection));
         let found = state.collection(collection);
         let found =
             found.ok_or(Rejection::from(QueryRejection::CollectionNotFound { collection }))?;

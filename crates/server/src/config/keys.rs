@@ -18,6 +18,7 @@ pub(super) enum Kind {
     Choice(&'static [&'static str]),
     Filter,
     Names,
+    Hosts,
     Networks,
     Paths,
 }
@@ -57,6 +58,7 @@ pub const KEYS: &[Key] = &[
     key("peer_listen", Kind::Socket, "127.0.0.1:7421", "where the other members connect"),
     key("http_listen", Kind::Socket, "127.0.0.1:7422", "metrics, health and the web page"),
     key("page", Kind::Choice(&["local", "open", "off"]), "local", "who sees it without a token"),
+    optional("page_hosts", Kind::Hosts, "host names that an open page answers to; unset: all"),
     optional("etcd_listen", Kind::Socket, "where etcd clients connect; unset: nowhere"),
     optional("advertise_client", Kind::Address, "address told to clients; unset: the bound one"),
     optional("advertise_peer", Kind::Address, "address told to members; unset: the bound one"),
@@ -71,6 +73,12 @@ pub const KEYS: &[Key] = &[
     key("milvus.allow", Kind::Networks, "127.0.0.0/8,::1", "networks that may call milvus.listen"),
     key("milvus.require_consent", Kind::Switch, "false", "a new Milvus needs `quorate milvus new`"),
     key("milvus.revoke_dead_nodes", Kind::Switch, "false", "end a dead query node's lease at once"),
+    key(
+        "milvus.revoke_dead_processes",
+        Kind::Switch,
+        "false",
+        "end a dead process' leases at once",
+    ),
     optional("backup.to", Kind::Path, "directory or s3://BUCKET/PREFIX of the continuous backup"),
     key("backup.interval_ms", MS, "750", "least time between two uploads of the log"),
     key("backup.keep_hours", HOURS, "72", "how far back the continuous backup reaches"),
@@ -171,6 +179,7 @@ impl Key {
                 last.map_or(listed.clone(), |(others, last)| format!("{others} or {last}"))
             }
             Kind::Names => "one or more names, separated by commas".to_owned(),
+            Kind::Hosts => "host names or IP addresses without a port, such as db1,::1".to_owned(),
             Kind::Networks => "networks or IP addresses, such as 10.0.0.0/8,::1".to_owned(),
             Kind::Paths => format!("none, or some of {}", PUBLIC_PATHS.join(",")),
             Kind::Filter => "a log filter, such as info or info,raft=debug".to_owned(),
@@ -188,6 +197,10 @@ impl Key {
             Kind::Switch => matches!(value, "true" | "false"),
             Kind::Choice(choices) => choices.contains(&value),
             Kind::Names => items(value).next().is_some(),
+            Kind::Hosts => {
+                items(value).next().is_some()
+                    && items(value).all(|item| page::Host::parse(item).is_some())
+            }
             Kind::Networks => items(value).all(|item| network(item).is_some()),
             Kind::Paths => {
                 let value = value.to_lowercase();

@@ -40,6 +40,8 @@ pub struct Options {
     pub backup_keep: u16,
     /// The setting `etcd_quota_bytes` at a take-over; none: its default.
     pub quota_bytes: Option<u64>,
+    /// Whether a take-over ends the sessions of Milvus.
+    pub milvus_is_stopped: bool,
 }
 
 /// As [`crate::run`], with `data_dir` as the volume.

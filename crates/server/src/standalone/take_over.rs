@@ -14,15 +14,16 @@ use state::outcome::Outcome;
 use state::settings::Setting;
 use state::{Context, State, level};
 
-use super::Refusal;
+use super::{Options, Refusal};
+use crate::stopped_milvus::end_sessions;
 
 const KEYS_PER_STEP: usize = 1_000;
 const TERM: Term = Term(1);
 
-pub(super) fn seed(store: &Store, quota_bytes: Option<u64>) -> Result<Seed, Refusal> {
+pub(super) fn seed(store: &Store, options: &Options) -> Result<Seed, Refusal> {
     let mut draft = Draft { state: State::new(0), steps: 0 };
     draft.apply(Command::SetLevel { level: level::KNOWN })?;
-    if let Some(bytes) = quota_bytes {
+    if let Some(bytes) = options.quota_bytes {
         let quota = (Text::cut(Setting::EtcdQuotaBytes.name()), Text::cut(&bytes.to_string()));
         draft.apply(Command::SetPolicy { values: [quota].into() })?;
     }
@@ -37,6 +38,9 @@ pub(super) fn seed(store: &Store, quota_bytes: Option<u64>) -> Result<Seed, Refu
     let leases = store.leases().into_iter().map(|(id, ttl_s)| (LeaseId(id), ttl_s)).collect();
     for step in [Step::Listed, Step::Seal { leases }, Step::Open { is_stale: false }] {
         draft.step(step)?;
+    }
+    if options.milvus_is_stopped {
+        end_sessions(&mut draft.state).map_err(Refusal::Rejected)?;
     }
     Ok(Seed { job: coordinator::machine::job(draft.state), term: TERM.0, lineage: None })
 }

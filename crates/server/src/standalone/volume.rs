@@ -158,7 +158,7 @@ impl Volume {
             false => Refusal::Etcd(source),
         })?;
         let Directory { store, last_index, revisions_replayed } = found;
-        self.found(take_over::seed(&store, self.options.quota_bytes)?, Some(last_index))?;
+        self.found(take_over::seed(&store, &self.options)?, Some(last_index))?;
         let (keys, leases, revision) = (store.key_count(), store.leases().len(), store.revision());
         info!(keys, leases, revision, revisions_replayed, "took over etcd's data");
         warn!(

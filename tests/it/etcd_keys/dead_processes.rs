@@ -1,0 +1,107 @@
+//! `milvus.revoke_dead_processes`, and sessions across a restart or restore of the group. The real
+//! Milvus goes through the same in `tests/milvus`, but has no streaming node.
+
+use tests::members::played::{Port, leases, register, renew};
+
+use super::*;
+
+fn states(group: &mut Group) -> Vec<String> {
+    let rows = group.must("milvus processes");
+    let state =
+        |it: &serde_json::Value| format!("{} {}", it["server_id"], it["state"].as_str().unwrap());
+    rows.as_array().unwrap().iter().map(state).collect()
+}
+
+fn revoking() -> Group {
+    Group::found(None, |it| it.flags.push("--milvus-revoke-dead-processes".into()))
+}
+
+#[test]
+fn a_streaming_node_loses_both_leases_and_those_that_only_look_dead_keep_theirs() {
+    let group = &mut revoking();
+    let [walled, stopped, shared, half, log, shards] =
+        [1, 2, 4, 6, 7, 8].map(|id| Port::open(group, id));
+    // A firewall rejects, and a load balancer restarts.
+    let line = walled.register(group, "rootcoord", 1, "h");
+    walled.listening.cancel();
+    line.relay.abort();
+    // After the balancer's restart, a twin has even its host name.
+    stopped.register(group, "proxy", 2, "h").relay.abort();
+    let _twin = stopped.register(group, "proxy", 3, "h");
+    // The address of two hosts leads to the one that dies.
+    let [here, elsewhere] =
+        [4, 5].map(|id| shared.register(group, "datanode", id, &id.to_string()));
+    elsewhere.relay.abort();
+    shared.exit(&here);
+    let _other_role = register(group, "querynode", 106, "h", "");
+    half.exit(&half.register(group, "indexnode", 6, "h"));
+
+    let lines = [
+        log.register(group, "streamingnode", 7, "h"),
+        shards.register(group, "querynode", 107, "h"),
+    ];
+    [log, shards].iter().zip(&lines).for_each(|(port, line)| port.exit(line));
+    wait_for("the end of the lease", || !leases(group, 1).contains(&7));
+    assert_eq!(leases(group, 1), [1, 2, 3, 4, 5, 6, 106]);
+}
+
+#[test]
+fn a_restart_ends_the_old_session_only_with_the_same_role_and_host_name() {
+    let group = &mut revoking();
+    let mut kept = Vec::new();
+    for (id, role, host) in [(11, "proxy", "other"), (13, "datanode", "h"), (15, "proxy", "h")] {
+        let port = Port::open(group, id);
+        port.register(group, "proxy", id, "h").relay.abort();
+        port.connections.send(()).unwrap();
+        wait_for("the hang-up", || states(group).contains(&format!("{id} disconnected")));
+        kept.push((register(group, role, id + 1, host, &port.address), port));
+    }
+    // Addresses that never accept. The renewals come from the second.
+    let taken = ["127.31.0.21:0", "127.0.0.1:0"].map(|at| {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(at.parse().unwrap()).unwrap();
+        socket
+    });
+    let _successors = [(21, &taken[0]), (23, &taken[1])].map(|(id, socket)| {
+        let address = socket.local_addr().unwrap().to_string();
+        register(group, "proxy", id, "h", &address).relay.abort();
+        wait_for("the hang-up", || states(group).contains(&format!("{id} disconnected")));
+        register(group, "proxy", id + 1, "h", &address)
+    });
+    wait_for("the end of the lease", || !leases(group, 1).contains(&23));
+    assert_eq!(leases(group, 1), [11, 12, 13, 14, 16, 21, 22, 24]);
+    group.says("health --milvus", 6, "was replaced, but still has its session");
+}
+
+#[test]
+fn sessions_are_unheard_after_a_restart_and_a_new_leader_knows_which() {
+    let group = &mut Group::found(None, |_| {});
+    let _lines = [1, 2].map(|id| register(group, "proxy", id, "h", ""));
+    assert_eq!(states(group), ["1 running", "2 running"]);
+    (1..=3).for_each(|member| group.member(member).kill());
+    group.start(&[1, 2, 3]);
+    let leader = group.agreed().0;
+    group.says("health --milvus", 6, "2 of 2 sessions were not heard since Quorate started");
+    let _line = renew(group, tests::members::others(leader)[0], 1);
+    wait_for("the renewal", || states(group) == ["1 running", "2 unheard"]);
+    group.member(leader).kill();
+    group.start(&[leader]);
+    group.agreed();
+    // Acknowledged only once the new leader has told a majority what it knows.
+    let _line = register(group, "proxy", 3, "h", "");
+    wait_for("the new leader's word", || states(group) == ["1 running", "2 unheard", "3 running"]);
+}
+
+#[test]
+fn a_restore_ends_the_sessions_only_if_milvus_is_stopped_and_can_be_repeated() {
+    let group = &mut Group::alone();
+    let _line = register(group, "proxy", 1, "h", "");
+    group.must("snapshot save one.snap");
+    for (flag, left) in [("", &["1 unheard"][..]), (" --milvus-is-stopped", &[])] {
+        group.member(1).wipe();
+        group.start(&[1]);
+        let line = format!("snapshot restore one.snap {}{flag}", group.listed(&[1]));
+        assert_eq!([(); 2].map(|()| group.must(&line)["created"].clone()), [true, false]);
+        assert_eq!(states(group), left);
+    }
+}
