@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use coordinator::view::View;
-use milvus_keys::{Milvus, Placed, Space, remarks, shown};
+use milvus_keys::{Census, Milvus, Placed, Space, remarks, shown};
 use prost::Message;
 use proto::v1;
 use proto::v1::milvus_service_server::MilvusService;
@@ -30,6 +30,8 @@ pub(crate) struct Inspector {
     threads: Arc<Semaphore>,
     /// Held by the thread that scans, so that there is one even if callers give up.
     last_scan: Arc<Mutex<Option<Scan>>>,
+    /// Of the present, and of the past moment that was last asked for.
+    censuses: [Arc<Mutex<Census>>; 2],
 }
 
 #[derive(Debug)]
@@ -43,7 +45,8 @@ struct Scan {
 
 impl Inspector {
     pub(crate) fn new(api: Arc<ApiContext>) -> Self {
-        Self { api, threads: Arc::new(Semaphore::new(THREADS_MAX)), last_scan: Arc::default() }
+        let threads = Arc::new(Semaphore::new(THREADS_MAX));
+        Self { api, threads, last_scan: Arc::default(), censuses: Default::default() }
     }
 
     /// Makes an answer off the runtime's threads.
@@ -57,10 +60,12 @@ impl Inspector {
     ) -> Answer<T> {
         let view = self.api.reads.view(read.as_ref()).await?;
         let (header, now) = (self.api.reads.header(&view), self.api.core.time(&view));
+        let hearing = view.past.is_none().then(|| self.api.core.hearing());
         let turn = Arc::clone(&self.threads).acquire_owned().await;
         let done = net::host::spawn_blocking(move || {
             let _turn = turn;
-            work(Some(header), &view.state, &find(&view, now, &root)?)
+            let all = find(&view, now, &root)?.into_iter().map(|it| it.heard(hearing.as_ref()));
+            work(Some(header), &view.state, &Vec::from_iter(all))
         });
         done.await.map_err(|_| status::stopping())?.map(Response::new)
     }
@@ -88,9 +93,8 @@ impl MilvusService for Inspector {
         let page = Page::new(asked.page_size, &asked.page_token)?;
         let is_present = past::asked().is_none();
         let answer = self.inspect(asked.read, asked.root, move |header, state, all| {
-            let renewed = |lease| core.renewed_ago_ms(lease).filter(|_| is_present);
             let (processes, next_page_token) =
-                page.fill(all, |milvus, _| milvus.processes(asked.ended, &renewed));
+                page.fill(all, |milvus, _| milvus.processes(asked.ended));
             let mut remarks = remarks(state, true);
             // The diary has a stall only once it is over.
             for (member, stall) in core.raft.probed().disk_stalls {
@@ -135,12 +139,32 @@ impl MilvusService for Inspector {
     ) -> Answer<v1::ListMilvusCollectionsResponse> {
         let asked = request.into_inner();
         let page = Page::new(asked.page_size, &asked.page_token)?;
-        let answer = self.inspect(asked.read, asked.root, move |header, state, all| {
-            let (collections, next_page_token) = page.fill(all, |milvus, _| milvus.collections());
+        let view = self.api.reads.view(asked.read.as_ref()).await?;
+        let is_past = view.past.is_some();
+        let mut census = Arc::clone(&self.censuses[usize::from(is_past)]).lock_owned().await;
+        // A caller with a newer view may have come first, and going back takes a whole scan.
+        let view = if is_past { view } else { self.api.core.views.now() };
+        let header = Some(self.api.reads.header(&view));
+        let listed = net::host::spawn_blocking(move || {
+            let (state, all) = (&view.state, find(&view, view.state.now(), &asked.root)?);
+            let totals = all.iter().map(|milvus| census.count(milvus).totals()).collect();
+            let (collections, next_page_token) = page.fill(&all, |milvus, after| {
+                let (counted, mut rows) = (census.count(milvus), milvus.collections());
+                for (_, row) in rows.iter_mut().filter(|it| *it.0 > *after).take(page.rows) {
+                    row.contents = Some(counted.contents(row.collection_id));
+                }
+                rows
+            });
             let remarks = remarks(state, false);
-            Ok(v1::ListMilvusCollectionsResponse { header, collections, next_page_token, remarks })
+            Ok(v1::ListMilvusCollectionsResponse {
+                header,
+                collections,
+                next_page_token,
+                remarks,
+                totals,
+            })
         });
-        answer.await
+        listed.await.map_err(|_| status::stopping())?.map(Response::new)
     }
 
     async fn get_milvus_space(
@@ -219,7 +243,7 @@ impl Page {
     fn fill<Row: Message>(
         &self,
         all: &[Milvus<'_>],
-        rows_of: impl Fn(&Milvus<'_>, &str) -> Vec<Placed<Row>>,
+        mut rows_of: impl FnMut(&Milvus<'_>, &str) -> Vec<Placed<Row>>,
     ) -> (Vec<Row>, String) {
         let found = all.iter().filter(|milvus| milvus.root >= self.root).flat_map(|milvus| {
             let after = if milvus.root == self.root { &self.after } else { "" };

@@ -65,14 +65,19 @@ pub(crate) fn contents_text(contents: &Contents) -> String {
     } else {
         format!("{keys} at revision {key_revision}, {leases} leases")
     };
+    let milvus = contents.milvus.iter().map(|it| format!("{}: {}", it.root, it.summary));
+    // Beside a Milvus, zeros for what it does not use would read as a total loss.
+    let is_used = contents.workers + contents.channels + collections > 0;
+    let own = |text| if is_used || contents.milvus.is_empty() { text } else { String::new() };
     pairs([
         ("of group", format!("{cluster_id}, generation {generation}")),
         ("revision", contents.revision.to_string()),
         ("last write", render::time(contents.now_ms)),
-        ("workers", contents.workers.to_string()),
-        ("channels", contents.channels.to_string()),
-        ("collections", format!("{collections}, {collections_loaded} loaded")),
-        ("segments", contents.segments.to_string()),
+        ("workers", own(contents.workers.to_string())),
+        ("channels", own(contents.channels.to_string())),
+        ("collections", own(format!("{collections}, {collections_loaded} loaded"))),
+        ("segments", own(contents.segments.to_string())),
+        ("Milvus", Vec::from_iter(milvus).join("; ")),
         ("keys", keys),
     ])
 }

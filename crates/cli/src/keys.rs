@@ -1,9 +1,9 @@
 //! `keys`: what lies under a prefix and how large it is, and the history of a key.
 
 use clap::Subcommand;
-use client::proto::{DescribeKeyRequest, ListKeysRequest};
+use client::proto::{DecodedValue, DescribeKeyRequest, ListKeysRequest};
 use console::{Code, Failure, Global, Output, connect, render, table};
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Of a value in the table; the JSON has all that the member sent.
 const SHOWN_CHARACTERS: usize = 200;
@@ -73,6 +73,10 @@ fn typed(text: &str) -> Vec<u8> {
     bytes
 }
 
+fn fields(decoded: &DecodedValue) -> impl Iterator<Item = (&str, String)> {
+    decoded.fields.iter().map(|it| (&*it.name, render::moments(&it.value)))
+}
+
 async fn list(asked: ListKeysRequest, global: &Global, output: &Output) -> Result<(), Failure> {
     let found = connect(global)?.list_keys(asked).await?;
     let rows = Vec::from_iter(found.rows.iter().map(|it| {
@@ -103,6 +107,8 @@ async fn show(key: String, global: &Global, output: &Output) -> Result<(), Failu
     if found.versions.is_empty() {
         return Err(Failure::new(Code::NotFound, "there is no such key: see `quorate keys list`"));
     }
+    let decoded =
+        |it: &DecodedValue| json!({ "kind": it.kind, "fields": Value::from_iter(fields(it)) });
     let rows = Vec::from_iter(found.versions.iter().map(|it| {
         json!({
             "mod_revision": it.mod_revision,
@@ -111,20 +117,27 @@ async fn show(key: String, global: &Global, output: &Output) -> Result<(), Failu
             "lease": (it.lease != 0).then(|| format!("{:016x}", it.lease)),
             "value": text(&it.value),
             "value_bytes": it.value_bytes,
+            "at_ms": it.at_ms,
+            "decoded": it.decoded.as_ref().map(decoded),
         })
     }));
     if found.more {
         output.note("older versions are kept too: read them with `etcdctl get --rev`");
     }
     output.show(&rows, |_| {
-        let mut table = table(["mod revision", "size", "value"]);
+        let mut table = table(["mod revision", "written", "size", "value"]);
         for it in &found.versions {
             let size = if it.deleted { "deleted".into() } else { render::bytes(it.value_bytes) };
             let mut value = text(&it.value);
             if let Some((end, _)) = value.char_indices().nth(SHOWN_CHARACTERS) {
                 value.replace_range(end.., "…");
             }
-            table.add_row([it.mod_revision.to_string(), size, value]);
+            if let Some(decoded) = &it.decoded {
+                value.clone_from(&decoded.kind);
+                value.extend(fields(decoded).map(|(name, text)| format!("\n  {name}: {text}")));
+            }
+            let written = render::time(it.at_ms()).replace(".000", "");
+            table.add_row([it.mod_revision.to_string(), written, size, value]);
         }
         table.to_string()
     })

@@ -117,6 +117,16 @@ pub(crate) async fn describe(
     operator.describe_milvus(proto::DescribeMilvusRequest { read, root: String::new() }).await
 }
 
+/// Answers without a quorum too.
+pub(crate) async fn totals(
+    operator: &Operator,
+    global: &Global,
+) -> Result<Vec<proto::MilvusTotals>, Error> {
+    let read = global.read_or(Consistency::Stale);
+    let asked = proto::ListMilvusCollectionsRequest { read, page_size: 1, ..Default::default() };
+    Ok(operator.list_milvus_collections(asked).await?.totals)
+}
+
 /// For commands that are about the group, and must not fail because of this addition.
 pub(crate) fn optional<T: Default>(answer: Result<T, Error>, output: &Output) -> T {
     answer.unwrap_or_else(|error| {
@@ -125,6 +135,14 @@ pub(crate) fn optional<T: Default>(answer: Result<T, Error>, output: &Output) ->
         }
         T::default()
     })
+}
+
+/// For an empty list of the group's own, which a user of Milvus would read as a loss.
+pub(crate) async fn point_to(list: &str, operator: &Operator, global: &Global, output: &Output) {
+    if !output.json() && describe(operator, global).await.is_ok_and(|it| !it.clusters.is_empty()) {
+        output
+            .note(&format!("Quorate manages none itself; for Milvus see `quorate milvus {list}`"));
+    }
 }
 
 /// For `channel list`, whose JSON stays a list of channels that the other `channel` commands take.

@@ -1,6 +1,8 @@
 //! `status`: the group in one page, with the verdict of `health` and its exit code.
 
-use client::proto::{GetStatusRequest, GetStatusResponse, ListMembersRequest, MilvusOverview};
+use client::proto::{
+    GetStatusRequest, GetStatusResponse, ListMembersRequest, MilvusOverview, MilvusTotals,
+};
 use console::{Consistency, Failure, Global, Output, Progress, connect, pairs, render, table};
 use serde::Serialize;
 
@@ -79,6 +81,12 @@ struct Decision {
     text: String,
 }
 
+struct Cluster {
+    overview: MilvusOverview,
+    /// None from a member of an older release.
+    totals: Option<MilvusTotals>,
+}
+
 /// Shows it.
 pub(crate) async fn run(
     arguments: Strictness,
@@ -102,8 +110,16 @@ pub(crate) async fn run(
     };
     let (verdict, (rows, equal)) = tokio::try_join!(Verdict::ask(&operator, global), members)?;
     let described = milvus::describe(&operator, global).await;
+    let has_milvus = described.as_ref().is_ok_and(|it| !it.clusters.is_empty());
+    let totals = if has_milvus { milvus::totals(&operator, global).await } else { Ok(Vec::new()) };
     drop(progress);
-    let clusters = milvus::optional(described, output).clusters;
+    let totals = milvus::optional(totals, output);
+    let cluster = |overview: MilvusOverview| Cluster {
+        totals: totals.iter().find(|it| it.root == overview.root).cloned(),
+        overview,
+    };
+    let clusters =
+        Vec::from_iter(milvus::optional(described, output).clusters.into_iter().map(cluster));
     let shown = shown(status, rows, equal, verdict.with(&arguments), &clusters);
     if is_past {
         let mut fields = serde_json::json!(shown);
@@ -114,6 +130,28 @@ pub(crate) async fn run(
     }
     // Scripts wait for `status` before they restart the next member.
     shown.verdict.end(|reason| arguments.strict || reason == MEMBER_AWAY)
+}
+
+impl Cluster {
+    fn json(&self) -> serde_json::Value {
+        let mut shown = milvus::overview(&self.overview);
+        if let Some(totals) = &self.totals {
+            shown["collections_loaded"] = totals.collections_loaded.into();
+            (shown["segments"], shown["rows"]) = (totals.segments.into(), totals.rows.into());
+        }
+        shown
+    }
+
+    fn text(&self) -> String {
+        let mut text = format!("Milvus {}: {}", self.overview.root, self.overview.summary);
+        text.extend(self.totals.iter().map(|it| format!("\n  {}", it.summary)));
+        for it in self.overview.incidents.iter().filter(|it| it.until_ms.is_none()) {
+            text += &format!("\n  down since {}: {}", render::time(it.from_ms), it.name);
+            let told = [&it.effect, &it.next].into_iter().filter(|it| !it.is_empty());
+            text.extend(told.map(|it| format!("\n    {}", render::moments(it))));
+        }
+        text
+    }
 }
 
 fn row(member: client::proto::Member, witnesses: &Witnesses) -> MemberRow {
@@ -135,7 +173,7 @@ fn shown(
     members: Vec<MemberRow>,
     witnesses_equal: bool,
     verdict: Verdict,
-    clusters: &[MilvusOverview],
+    clusters: &[Cluster],
 ) -> Shown {
     let header = status.header.unwrap_or_default();
     let decision = |decision: client::proto::DecisionSummary| Decision {
@@ -172,7 +210,7 @@ fn shown(
             watched: status.channels_watched,
             to_release: status.channels_to_release,
         },
-        milvus: clusters.iter().map(milvus::overview).collect(),
+        milvus: clusters.iter().map(Cluster::json).collect(),
         members,
         witnesses_equal,
         last_decisions: status.last_decisions.into_iter().map(decision).collect(),
@@ -182,7 +220,7 @@ fn shown(
     }
 }
 
-fn text(shown: &Shown, clusters: &[MilvusOverview], is_past: bool) -> String {
+fn text(shown: &Shown, clusters: &[Cluster], is_past: bool) -> String {
     let present = |value| if is_past { String::new() } else { value };
     let leader = match shown.leader {
         0 => "none known".to_owned(),
@@ -191,7 +229,15 @@ fn text(shown: &Shown, clusters: &[MilvusOverview], is_past: bool) -> String {
     };
     let yes_no = |value| if value { "yes" } else { "no" }.to_owned();
     let witnesses = if shown.witnesses_equal { "equal" } else { "not known to be equal" };
-    let (nodes, channels) = (&shown.nodes, &shown.channels);
+    let Nodes { up, stopping, down } = shown.nodes;
+    let Channels { total, buffered, to_watch, watched, to_release } = shown.channels;
+    let channels = format!(
+        "{total}: {buffered} buffered, {to_watch} to watch, {watched} watched, \
+        {to_release} to release"
+    );
+    // Beside a Milvus, zeros for what it does not use would read as a total loss.
+    let is_used = clusters.is_empty() || [up, stopping, down, total] != [0; 4];
+    let own = |value| if is_used { value } else { String::new() };
     let mut parts = vec![pairs([
         ("group", shown.cluster_id.clone()),
         ("leader", leader),
@@ -207,21 +253,11 @@ fn text(shown: &Shown, clusters: &[MilvusOverview], is_past: bool) -> String {
         ("snapshot", render::number(shown.snapshot_index)),
         ("restored from", render::number(shown.restored_from_index)),
         ("backup", shown.verdict.backup.as_ref().map(|it| it.text()).unwrap_or_default()),
-        ("nodes", format!("{} up, {} stopping, {} down", nodes.up, nodes.stopping, nodes.down)),
-        (
-            "channels",
-            format!(
-                "{}: {} buffered, {} to watch, {} watched, {} to release",
-                channels.total,
-                channels.buffered,
-                channels.to_watch,
-                channels.watched,
-                channels.to_release
-            ),
-        ),
+        ("nodes", own(format!("{up} up, {stopping} stopping, {down} down"))),
+        ("channels", own(channels)),
         ("witnesses", present(witnesses.to_owned())),
     ])];
-    parts.extend(clusters.iter().map(|it| format!("Milvus {}: {}", it.root, it.summary)));
+    parts.extend(clusters.iter().map(Cluster::text));
     if !shown.members.is_empty() {
         let mut table = table(["member", "state", "client", "applied", "witness", "at"]);
         for member in &shown.members {

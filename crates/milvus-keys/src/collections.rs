@@ -58,6 +58,17 @@ impl<'a> Catalogue<'a> {
         self.collections.values().map(|it| u64::from(!says_dropped(it.1))).sum()
     }
 
+    /// Those that are not dropped, or on their way there.
+    pub(crate) fn kept(&self) -> impl Iterator<Item = i64> {
+        self.collections.iter().filter(|(_, it)| !says_dropped(it.1)).map(|(id, _)| *id)
+    }
+
+    /// Id and value of those whose creation is complete.
+    pub(crate) fn created(&self) -> impl Iterator<Item = (i64, &'a [u8])> {
+        let all = self.collections.iter().map(|(id, it)| (*id, it.1));
+        all.filter(|it| read(it.1).is_some_and(|it: CollectionState| it.state == 0))
+    }
+
     /// Or on its way there. One that cannot be read is not.
     pub(crate) fn is_dropped(&self, id: i64) -> bool {
         self.collections.get(&id).is_none_or(|it| says_dropped(it.1))

@@ -59,6 +59,38 @@ fn a_missing_data_node_is_told_everywhere_and_fails_only_who_asks_about_milvus()
 }
 
 #[test]
+fn rows_follow_the_segments_through_a_compacted_history_and_into_the_past() {
+    const FIRST: &str = "a/datacoord-meta/s/7/1/1";
+    let group = &mut Group::alone();
+    standalone(group, "a", 1);
+    let segment = |group: &mut Group, path, value| {
+        write(group, format!("a/datacoord-meta/s/{path}"), value, 0);
+    };
+    segment(group, "7/1/1", "\x22\x01c\x28\x09\x30\x02");
+    segment(group, "7/1/2", "\x22\x01c\x28\x14\x30\x04");
+    segment(group, "77/1/3", "\x28\x64\x30\x04");
+    let then = group.must("status")["revision"].clone();
+    segment(group, "7/1/1", "\x22\x01c\x28\x0a\x30\x04");
+    write(group, "a/querycoord-collection-loadinfo/7".into(), "\x20\x02", 0);
+    let totals = &group.must("status")["milvus"][0];
+    assert_eq!(["rows", "segments", "collections_loaded"].map(|it| &totals[it]), [30, 2, 1]);
+    let shards = json!([{ "channel": "c", "segments": 2, "growing": 1, "rows": 29 }]);
+    assert_eq!(group.must(&format!("milvus collections --at {then}"))[0]["channels"], shards);
+    let changed = &group.must(&format!("diff {then}"))["sections"][0]["rows"][0];
+    assert_eq!(changed["was"], "segment: state Growing, rows 9");
+    let older = &group.must(&format!("keys show {FIRST}"))[1];
+    assert!(older["decoded"]["fields"]["rows"] == "9" && older["at_ms"].is_u64(), "{older}");
+
+    segment(group, "7/1/2", "\x22\x01c\x28\x14\x30\x06");
+    let mut keys = kv(&connect(group, 1));
+    let written = group.runtime.block_on(keys.put(put("later", 0))).unwrap().into_inner();
+    let revision = written.header.unwrap().revision;
+    let compacted = keys.compact(pb::CompactionRequest { revision, physical: true });
+    group.runtime.block_on(compacted).unwrap();
+    assert_eq!(group.must("status")["milvus"][0]["rows"], 10);
+}
+
+#[test]
 fn pages_go_on_across_roots_whose_names_stay_text() {
     let group = &mut Group::alone();
     standalone(group, "a", 1);

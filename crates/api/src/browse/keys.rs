@@ -77,14 +77,14 @@ pub(super) fn describe(keys: &Keys, key: &[u8]) -> v1::DescribeKeyResponse {
     let limits = [NEWEST_BYTES_MAX].into_iter().chain([OLDER_BYTES_MAX; VERSIONS_MAX - 1]);
     let versions =
         Vec::from_iter(limits.zip(all.by_ref()).map(|(most, (at, entry))| match entry {
-            Some(entry) => version(entry, most),
+            Some(entry) => version(key, entry, most),
             None => v1::KeyVersion { mod_revision: at.0, deleted: true, ..Default::default() },
         }));
     let (more, kept_from) = (all.next().is_some(), keys.kept_from().0);
     v1::DescribeKeyResponse { header: None, versions, more, kept_from }
 }
 
-fn version(entry: &Entry, bytes_max: usize) -> v1::KeyVersion {
+fn version(key: &[u8], entry: &Entry, bytes_max: usize) -> v1::KeyVersion {
     v1::KeyVersion {
         mod_revision: entry.modified.0,
         deleted: false,
@@ -93,5 +93,7 @@ fn version(entry: &Entry, bytes_max: usize) -> v1::KeyVersion {
         create_revision: entry.created.0,
         version: entry.version,
         lease: entry.lease().map_or(0, |lease| lease.0),
+        at_ms: None,
+        decoded: milvus_keys::decode::value(key, &entry.value),
     }
 }

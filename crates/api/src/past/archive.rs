@@ -10,11 +10,12 @@ use coordinator::view::View;
 use coordinator::{Core, memory};
 use net::host;
 use parking_lot::Mutex;
+use proto::v1::KeyVersion;
 use raft::PastError;
 use state::State;
 use state::epoch::{Revision, Timestamp};
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
 use super::cache::{Bounds, Cache, Moment};
@@ -28,6 +29,8 @@ const CHECKPOINT_EVERY: Duration = Duration::from_secs(2);
 const IDLE: Duration = Duration::from_secs(120);
 /// A revision that another member has named arrives here within this time.
 const LAG_WAIT: Duration = Duration::from_secs(1);
+/// The first reading of the event files can take long, and a key is shown without its times then.
+const DATE_WAIT: Duration = Duration::from_secs(2);
 /// Records at a time: apply waits while those in memory are copied, and a file is read whole.
 const FROM_MEMORY: usize = 1_024;
 const FROM_FILES: usize = 65_536;
@@ -78,6 +81,15 @@ impl Archive {
             return Err(status::bad_field("revision", revision, &allowed));
         }
         self.present().await
+    }
+
+    /// Fills in when they were written.
+    pub(crate) async fn date(self: &Arc<Self>, versions: &mut [KeyVersion]) {
+        let _as_far_as_it_got = timeout(DATE_WAIT, self.present()).await;
+        let timeline = self.timeline.lock();
+        for version in versions {
+            version.at_ms = timeline.written_ms(version.mod_revision, super::asked());
+        }
     }
 
     /// The log index from which on states can be made.

@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use milvus_keys::{Milvus, shown};
+use milvus_keys::{Milvus, decode, shown};
 use proto::v1::{DiffRow, DiffSection};
 use state::State;
 use state::ids::NodeId;
 use state::items::{Item, ItemKey, Place};
+use state::keys::record::Entry;
 use state::overrides::switch::CHECKERS;
 
 /// A small table in words: what there is, and how it is.
@@ -27,9 +28,9 @@ pub fn between(was: &State, now: &State, rows: usize) -> Vec<DiffSection> {
         "keys",
         |state| state.keys().with_prefix(b""),
         |one, other| Arc::ptr_eq(one, other) || one == other,
-        |_, key, entry| {
-            let (size, written) = (counted(entry.value.len(), "byte"), entry.modified.0);
-            (shown(key), format!("{size}, version {}, mod revision {written}", entry.version))
+        |state, key, entry| {
+            let other = if std::ptr::eq(state, was) { now } else { was };
+            (shown(key), value(key, entry, other))
         },
     );
     let sections = [
@@ -92,6 +93,16 @@ impl<'a> Pair<'a> {
             }
         }
     }
+}
+
+fn value(key: &[u8], entry: &Entry, other: &State) -> String {
+    let numbers = format!("version {}, mod revision {}", entry.version, entry.modified.0);
+    let Some(decoded) = decode::value(key, &entry.value) else {
+        return format!("{}, {numbers}", counted(entry.value.len(), "byte"));
+    };
+    let other = other.keys().get(key).and_then(|it| decode::value(key, &it.value));
+    let line = decode::line(&decoded, other.as_ref());
+    if other == Some(decoded) { format!("{line}; {numbers}") } else { line }
 }
 
 fn name_of(state: &State, id: NodeId) -> String {
@@ -181,7 +192,7 @@ fn settings(state: &State) -> Facts {
 
 fn milvus_processes(state: &State) -> Facts {
     let all = Milvus::find(state, state.now(), "");
-    let processes = all.iter().flat_map(|milvus| milvus.processes(false, &|_| None));
+    let processes = all.iter().flat_map(|milvus| milvus.processes(false));
     Facts::from_iter(processes.map(|(_, it)| {
         let id = it.server_id.map(|id| format!(" {id}")).unwrap_or_default();
         let standby = if it.standby { " as a standby" } else { "" };

@@ -1,5 +1,6 @@
 //! The notable records. A burst of one sort becomes one mark, and routine never pushes out trouble.
 
+mod outages;
 mod sentences;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -15,6 +16,7 @@ use state::ids::NodeId;
 use state::keys::KeysEvent;
 use state::node::Registration;
 
+pub(super) use self::outages::outages;
 use self::sentences::{Names, Sentence};
 use crate::events::audit;
 
@@ -54,6 +56,8 @@ pub(super) struct Marks {
     ranks: BTreeMap<Rank, VecDeque<Mark>>,
     sessions: BTreeMap<NodeId, Registration>,
     ended: VecDeque<Ended>,
+    /// When a Milvus process hung up, and the revision that says so.
+    pub(super) disconnects: BTreeMap<u64, u64>,
 }
 
 impl Marks {
@@ -117,7 +121,7 @@ impl Marks {
             text: text + &from.unwrap_or_default(),
             actor: if has_caller { actor.into() } else { String::new() },
             reason: record.events.iter().find_map(audit::reason).unwrap_or_default(),
-            more: 0,
+            ..v1::TimelineMark::default()
         };
         if marks.len() >= MARKS_MAX {
             marks.pop_front();
@@ -140,6 +144,12 @@ impl Marks {
             }
             let (revision, at) = (record.revision, record.at);
             self.ended.push_back(Ended { node: node.node, registration, revision, at, cause });
+        } else if let Event::Keys(KeysEvent::LeaseConnectionChanged { disconnected_at, .. }) = event
+        {
+            self.disconnects.extend(disconnected_at.map(|at| (at.0, record.revision.0)));
+            if self.disconnects.len() > ENDED_MAX {
+                self.disconnects.pop_first();
+            }
         }
     }
 
@@ -153,13 +163,21 @@ impl Marks {
         span_ms: &RangeInclusive<u64>,
         most: usize,
         hides_users: bool,
+        outages: &[v1::TimelineMark],
     ) -> (Vec<v1::TimelineMark>, usize) {
         let all = self.ranks.values().flat_map(|marks| marks.iter().rev());
         let allowed = all.filter(|it| !(hides_users && it.is_about_users)).map(|it| &it.shown);
-        let mut found = allowed.filter(|mark| span_ms.contains(&mark.at_ms));
+        // The ends of sessions remain only where they are older than all outages that are known.
+        let known_from_ms = outages.last().map_or(u64::MAX, |it| it.at_ms);
+        let is_told = |it: &v1::TimelineMark| {
+            it.kind == "milvus" && it.severity == "error" && it.at_ms >= known_from_ms
+        };
+        let mut found = outages.iter().chain(allowed.filter(|it| !is_told(it))).filter(|it| {
+            it.at_ms <= *span_ms.end() && it.until_ms.unwrap_or(it.at_ms) >= *span_ms.start()
+        });
         let mut marks = Vec::from_iter(found.by_ref().take(most).cloned());
         marks.reverse();
-        marks.sort_by_key(|mark| mark.revision);
+        marks.sort_by_key(|mark| (mark.revision, mark.at_ms));
         (marks, found.count())
     }
 }

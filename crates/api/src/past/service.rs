@@ -9,7 +9,7 @@ use proto::v1::history_service_server::HistoryService;
 use state::epoch::Revision;
 use tonic::{Code, Request, Response, Status};
 
-use super::diff;
+use super::{diff, marks};
 use crate::{ApiContext, status};
 
 const COUNT_MAX: u16 = 1_000;
@@ -38,15 +38,22 @@ impl HistoryService for History {
             return Err(status::bad_field("from_ms", asked.from_ms, "must not be after to_ms"));
         }
         let (index, revision) = (archive.oldest_index(), core.oldest_kept());
+        let outages = net::host::spawn_blocking(move || marks::outages(&view.state, now_ms));
+        let mut outages = outages.await.map_err(|_| status::stopping())?;
         let timeline = archive.timeline.lock();
+        timeline.place(&mut outages);
         let from_ms = match (asked.from_ms, asked.span_ms) {
             (0, 0) => timeline.first_from(0, Revision(0)).map_or(to_ms, |it| it.at_ms.min(to_ms)),
             (0, span_ms) => to_ms.saturating_sub(span_ms),
             (from_ms, _) => from_ms,
         };
         let (bucket_ms, buckets) = timeline.buckets(from_ms, to_ms, buckets.into());
-        let (marks, left_out) =
-            timeline.marks.within(&(from_ms..=to_ms), most.into(), core.gate.hides_users());
+        let (marks, left_out) = timeline.marks.within(
+            &(from_ms..=to_ms),
+            most.into(),
+            core.gate.hides_users(),
+            &outages,
+        );
         let oldest = timeline.first_from(index, revision);
         Ok(Response::new(v1::GetTimelineResponse {
             present: Some(present),

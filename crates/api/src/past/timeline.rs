@@ -2,12 +2,15 @@
 //! what the event files no longer hold.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 
 use coordinator::history::Recorded;
 use coordinator::history::ended::EndedSessions;
 use proto::v1;
 use state::State;
 use state::epoch::Revision;
+use state::event::{Event, EventRecord};
+use state::keys::KeysEvent;
 
 use super::marks::Marks;
 
@@ -30,6 +33,10 @@ pub(super) struct Timeline {
     ticks: VecDeque<Tick>,
     /// Records before those of the first tick.
     forgotten: u64,
+    /// For each second with writes to the keys: its time, and their revisions.
+    writes: VecDeque<(u64, RangeInclusive<i64>)>,
+    /// The revision at which an import last began those numbers anew.
+    renumbered: u64,
     pub(super) marks: Marks,
 }
 
@@ -48,7 +55,45 @@ impl Timeline {
                 self.forgotten = self.ticks.pop_front().map_or(0, |tick| tick.total);
             }
             self.ticks.push_back(Tick { moment, index: *index, total: last.total + 1 });
+            self.follow_writes(record);
             self.marks.take(record, present, ended);
+        }
+    }
+
+    fn follow_writes(&mut self, record: &EventRecord) {
+        use KeysEvent::{KeyPut, KeySpaceEmptied, KeysDeleted, KeysReverted};
+        let second = record.at.0 - record.at.0 % SECOND_MS;
+        for event in &record.events {
+            let Event::Keys(event) = event else { continue };
+            if let KeyPut { at, .. } | KeysDeleted { at, .. } | KeysReverted { at, .. } = event {
+                match self.writes.back_mut().filter(|it| it.0 == second) {
+                    Some((_, written)) => *written = *written.start()..=at.revision.0,
+                    None => self.writes.push_back((second, at.revision.0..=at.revision.0)),
+                }
+            } else if matches!(event, KeySpaceEmptied) {
+                (self.writes, self.renumbered) = (VecDeque::new(), record.revision.0);
+            }
+        }
+        if self.writes.len() > TICKS_MAX {
+            self.writes.pop_front();
+        }
+    }
+
+    /// The second of a revision of the keys, as they are numbered now or were at `as_of`.
+    pub(super) fn written_ms(&self, revision: i64, as_of: Option<Revision>) -> Option<u64> {
+        let (second, written) =
+            self.writes.get(self.writes.partition_point(|it| *it.1.end() < revision))?;
+        (written.contains(&revision) && as_of.is_none_or(|it| it.0 >= self.renumbered))
+            .then_some(*second)
+    }
+
+    /// Gives each the revision at which it began. Those that ended before the records are left out.
+    pub(super) fn place(&self, outages: &mut Vec<v1::TimelineMark>) {
+        let first = self.ticks.front().copied().unwrap_or_default().moment;
+        outages.retain(|mark| mark.until_ms() >= first.at_ms);
+        for mark in outages {
+            let in_force = self.last_until(mark.at_ms).unwrap_or(first).revision;
+            mark.revision = self.marks.disconnects.get(&mark.at_ms).copied().unwrap_or(in_force);
         }
     }
 

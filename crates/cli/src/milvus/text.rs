@@ -10,7 +10,12 @@ pub(super) fn processes(rows: &[MilvusProcess]) -> String {
     let mut table = table(["root", "role", "id", "address", "host", "version", "state", "renewed"]);
     let mut sentences = String::new();
     for row in rows {
-        let marks = [(true, &*row.state), (row.standby, ", standby"), (row.replaced, ", replaced")];
+        let marks = [
+            (true, &*row.state),
+            (row.standby, ", standby"),
+            (row.embedded, ", embedded"),
+            (row.replaced, ", replaced"),
+        ];
         let state = String::from_iter(marks.into_iter().filter(|it| it.0).map(|it| it.1));
         let (id, renewed) = (id(row.server_id), ago(row.renewed_ago_ms));
         let MilvusProcess { root, role, address, host, version, why, .. } = row;
@@ -57,13 +62,35 @@ pub(super) fn histories(rows: &[MilvusChannel]) -> String {
 }
 
 pub(super) fn collections(rows: &[MilvusCollection]) -> String {
-    let mut table = table(["root", "database", "collection", "id", "state", "shards", "created"]);
+    let mut table = table([
+        "root",
+        "database",
+        "collection",
+        "id",
+        "state",
+        "shards",
+        "created",
+        "load",
+        "segments",
+        "rows",
+    ]);
     for row in rows {
         let (id, shards) = (row.collection_id.to_string(), render::number(row.shards.into()));
         let created = render::time(row.created_at_ms());
-        table.add_row([&row.root, &row.database, &row.name, &id, &row.state, &shards, &created]);
+        let contents = row.contents.as_ref().map(|it| {
+            let load = match it.replicas.len() {
+                0 | 1 => it.load.clone(),
+                count => format!("{}, {count} replicas", it.load),
+            };
+            [load, it.segments.to_string(), it.rows.to_string()]
+        });
+        let cells = [&row.root, &row.database, &row.name, &id, &row.state, &shards, &created];
+        table.add_row(Vec::from_iter(cells.into_iter().chain(contents.iter().flatten())));
     }
-    table.to_string()
+    if rows.iter().all(|it| it.contents.is_none()) {
+        return table.to_string();
+    }
+    format!("{table}\n\nUnflushed rows may be missing, and deleted ones count until a compaction.")
 }
 
 pub(super) fn space(space: &GetMilvusSpaceResponse) -> String {

@@ -103,6 +103,9 @@ impl Names<'_> {
             Event::Keys(KeysEvent::MilvusLossAccepted { .. }) => {
                 String::from("the loss of Milvus' keys was accepted")
             }
+            Event::Keys(KeysEvent::MilvusAllowed { is_open: true }) => {
+                String::from("a new Milvus was allowed to start")
+            }
             Event::NodeFroze { name } => format!("node {name} was frozen"),
             Event::NodeThawed { name } => format!("node {name} was thawed"),
             Event::LevelRaised { level } => format!("the group was raised to level {level}"),
