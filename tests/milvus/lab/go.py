@@ -5,9 +5,11 @@ import shutil
 from pathlib import Path
 
 from lab.network import LeftOut
-from lab.tools import NotInstalled, conda_forge, make, run
+from lab.tools import NotInstalled, conda_forge, make, make_alone, run
 
 GO = "go-nocgo=1.26"
+PKG = Path(__file__).parents[1] / "pkg"
+PKG_TAGS = {"2.6.20": "", "3.0.0": "v3"}  # the build tags, by version of Milvus
 
 
 def go_release(text: str) -> list[int]:
@@ -29,13 +31,27 @@ def go(target: Path, module: Path) -> str | Path:
     return target / "go/usr/bin/go"
 
 
-def go_build(folder: Path, module: Path, program: str, package: str) -> None:
+def go_build(folder: Path, module: Path, program: str, package: str, tags: str = "") -> None:
     compiler = ("env", "-u", "GOROOT", "CGO_ENABLED=0", "GOWORK=off", go(folder.parent, module))
     flags = ("-mod=readonly", "-buildvcs=false", "-o", folder / "usr/bin" / program)
-    run(*compiler, "build", *flags, package, cwd=module)
+    run(*compiler, "build", f"-tags={tags}", *flags, package, cwd=module)
 
 
 def sources(module: Path) -> str:
     """What a build of it is made from."""
     files = [module / "go.mod", module / "go.sum", *sorted(module.glob("*.go"))]
     return "".join(file.read_text() for file in files)
+
+
+def pkg_program(target: Path, version: str) -> Path:
+    return target / "pkg/usr/bin" / version
+
+
+def install_pkg(target: Path) -> None:
+    """A program for each version: both register the same protos."""
+
+    def build(folder: Path) -> None:
+        for version, tags in PKG_TAGS.items():
+            go_build(folder, PKG, version, ".", tags)
+
+    make_alone(target / "pkg", build, sources(PKG))

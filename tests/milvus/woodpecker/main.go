@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zilliztech/woodpecker/common/config"
+	"github.com/zilliztech/woodpecker/common/werr"
 	"github.com/zilliztech/woodpecker/woodpecker"
 	wal "github.com/zilliztech/woodpecker/woodpecker/log"
 )
@@ -85,9 +86,14 @@ func (s *server) route(path string, call func(openLog, request) (any, error)) {
 	})
 }
 
-func write(opened openLog, asked request) (any, error) {
+// As Milvus does, it opens a log again once its writer is fenced, and after no other error.
+func (s *server) write(opened openLog, asked request) (any, error) {
 	message := &wal.WriteMessage{Payload: []byte(asked.Text)}
 	result := opened.writer.Write(context.Background(), message)
+	if result.Err != nil && werr.ErrLogWriterLockLost.Is(result.Err) {
+		s.logs.Delete(asked.Log)
+		return nil, errors.Join(result.Err, opened.writer.Close(context.Background()))
+	}
 	return result.LogMessageId, result.Err
 }
 
@@ -132,7 +138,7 @@ func main() {
 	}
 	s := &server{client: client}
 	s.route("/open", func(it openLog, _ request) (any, error) { return it.handle.GetId(), nil })
-	s.route("/write", write)
+	s.route("/write", s.write)
 	s.route("/read", read)
 	s.route("/truncate", truncate)
 	log.Fatal(http.ListenAndServe(os.Args[2], nil))

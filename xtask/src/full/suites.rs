@@ -54,10 +54,12 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("milvus/kills", Light, "milvus kills --kills 2 --only quorate --only both"),
     ("milvus/survivors", Light, "milvus survivors"),
     ("milvus/roles", Light, "milvus roles"),
+    ("milvus/protos", Light, "milvus protos"),
     ("milvus/members", Light, "milvus members"),
     ("milvus/stall", Light, "milvus stall --on quorate-1 quorate-3"),
 
     ("moving/migrate", Light, "milvus migrate --rounds 1 --separate"),
+    ("moving/woodpecker", Light, "milvus migrate-woodpecker --seeds 1-2"),
     ("moving/standalone", Light, "milvus standalone"),
     ("moving/embedded", Light, "milvus standalone --embedded"),
     ("moving/restore", Light, "milvus restore"),

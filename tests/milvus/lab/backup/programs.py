@@ -27,14 +27,23 @@ def woodpecker(folder: Path) -> None:
     go.go_build(folder, MODULE, "woodpecker", ".")
 
 
+def install_minio() -> None:
+    if "LAB_MINIO" not in os.environ:
+        make_alone(TOOLS / "minio", minio, MINIO_SHA256)
+
+
+def install_woodpecker() -> None:
+    make_alone(TOOLS / "woodpecker", woodpecker, go.sources(MODULE))
+
+
 def install(options: argparse.Namespace) -> None:
     """To be called while there is still a network."""
-    if (options.command != "wipes" or options.bucket) and "LAB_MINIO" not in os.environ:
-        make_alone(TOOLS / "minio", minio, MINIO_SHA256)
+    if options.command != "wipes" or options.bucket:
+        install_minio()
     if options.command != "wipes":
         make_alone(TOOLS / "faketime", lambda folder: debian(folder, "libfaketime"), "libfaketime")
     if options.command == "woodpecker":
-        make_alone(TOOLS / "woodpecker", woodpecker, go.sources(MODULE))
+        install_woodpecker()
 
 
 class Clock:

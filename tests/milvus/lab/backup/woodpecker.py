@@ -35,7 +35,7 @@ class Scene:
         self.written = defaultdict[str, list[str]](list)
         self.retention_seconds = 72 * 3600
 
-    def start(self) -> None:
+    def start(self, endpoints: str = "") -> None:
         # Milvus' settings, except that segments are short and are looked after every second.
         sync = {"maxInterval": "200ms", "maxIntervalForLocalStorage": "10ms", "maxEntries": 10_000}
         own = {
@@ -49,7 +49,8 @@ class Scene:
         minio = {"address": "127.0.0.1", "port": PORT, "bucketName": BUCKET, "rootPath": "wp"}
         minio |= {"accessKeyID": ADMIN, "secretAccessKey": self.store.secret if self.store else ""}
         minio |= {"requestTimeoutMs": 10_000}
-        etcd, file = {"endpoints": self.group.endpoints.split(",")}, self.data / "woodpecker.yaml"
+        etcd = {"endpoints": (endpoints or self.group.endpoints).split(",")}
+        file = self.data / "woodpecker.yaml"
         settings = {"woodpecker": own, "minio": minio, "etcd": etcd, "log": {"level": "error"}}
         file.write_text(json.dumps(settings))
         command = [str(WOODPECKER), str(file), f"127.0.0.1:{OWN_PORT}"]

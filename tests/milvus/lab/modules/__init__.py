@@ -1,0 +1,42 @@
+"""Milvus 2.6 and 3.0, as far as their Go modules go: they have no whole server."""
+
+import argparse
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from lab import go
+from lab.backup import Case, programs, run_each
+from lab.command import seeds
+from lab.groups import TOOLS
+
+COMMANDS = ["migrate-woodpecker", "protos"]
+
+
+def add_commands(plain: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    log = plain("migrate-woodpecker", "lets Woodpecker write through a switch and five elections")
+    protos = plain("protos", "decodes drawn values that the protos of Milvus 2.6 and 3.0 made")
+    for either in (log, protos):
+        either.add_argument("--seeds", type=seeds, default=[1], help="such as 1-20 or 3,5,8-10")
+
+
+def install(options: argparse.Namespace) -> None:
+    """To be called while there is still a network."""
+    if options.command == "protos":
+        go.install_pkg(TOOLS)
+    else:
+        programs.install_minio()
+        programs.install_woodpecker()
+
+
+def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
+    # Only now: they need packages that are not installed where help is read.
+    from lab.modules import protos, writers
+
+    cases = dict[str, Case]()
+    for seed in options.seeds:
+        if options.command == "protos":
+            cases |= {f"{it}-seed-{seed}": partial(protos.play, it, seed) for it in go.PKG_TAGS}
+        else:
+            cases[f"seed-{seed}"] = partial(writers.play, seed)
+    run_each(cases, list(cases), data, found)
