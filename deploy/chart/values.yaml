@@ -12,9 +12,11 @@ tls:
 # Whether `helm install` bootstraps the group; an upgrade never does. Turn it off to restore.
 bootstrap: true
 
-# Revoke the lease of a dead Milvus query node at once: docs/milvus-dead-nodes.md. The members must
-# be able to connect to the query nodes.
+# Revoke the leases of a dead Milvus process at once: docs/milvus-dead-nodes.md. The members must
+# be able to connect to Milvus' pods. False: none is revoked.
 revokeDeadNodes: true
+# False: only those of query nodes, as for an image that lacks --milvus-revoke-dead-processes.
+revokeDeadProcesses: true
 
 storage:
   size: 25Gi

@@ -13,9 +13,14 @@ services:
       - --backup-dir=/backups
       - --etcd-listen=0.0.0.0:2379
       - --advertise-etcd=etcd:2379
-      - --milvus-revoke-dead-nodes
-      # No TLS and no login, so publish none of its ports.
+      - --milvus-revoke-dead-processes
+      - --http-listen=0.0.0.0:7422
+      - --page=open
+      - --page-hosts=localhost,127.0.0.1
+      # No TLS and no login, so publish no other port, and this one only on loopback.
       - --insecure
+    # The page, which shows every value: http://localhost:7422/ui/
+    ports: ["127.0.0.1:7422:7422"]
     # The continuous backup goes to /backups. For a bucket instead, set these in the file .env.
     environment: [QUORATE_BACKUP__TO, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY]
     volumes:
@@ -24,6 +29,9 @@ services:
       - ${BACKUP_DIRECTORY:-./quorate-backups}:/backups
     read_only: true
     restart: unless-stopped
+    logging: &limited
+      driver: json-file
+      options: {max-size: 50m, max-file: "4"}
     stop_grace_period: 30s
     healthcheck:
       test: [CMD, /usr/local/bin/quorate, status]
@@ -40,6 +48,7 @@ services:
     volumes:
       - ${DOCKER_VOLUME_DIRECTORY:-.}/volumes/minio:/minio_data
     restart: unless-stopped
+    logging: *limited
 
   standalone:
     image: milvusdb/milvus:v2.6.20
@@ -56,3 +65,4 @@ services:
     ports: ["127.0.0.1:19530:19530", "127.0.0.1:9091:9091"]
     security_opt: ["seccomp:unconfined"]
     restart: unless-stopped
+    logging: *limited

@@ -67,6 +67,7 @@ spec:
             - --tls-cert=/tls/member.pem
             - --tls-key=/tls/member.key
             - --log-format=json
+            - --milvus-revoke-dead-processes
           env:
             - name: QUORATE_MEMBER
               valueFrom:

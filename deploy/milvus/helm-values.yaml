@@ -9,18 +9,28 @@ externalEtcd:
     - quorate-2.quorate:2379
     - quorate-3.quorate:2379
 
-# Leave out `volumes`, `volumeMounts` and `etcd.ssl` if the group has no TLS.
+# Helm does not merge lists: if your values have `volumes` or `volumeMounts`, add these entries to
+# yours, and pass your file last. Without TLS, leave out those named `quorate`, and `etcd.ssl`.
 volumes:
   - name: quorate
     secret: {secretName: milvus-quorate}
 volumeMounts:
   - {name: quorate, mountPath: /quorate, readOnly: true}
+  # A user.yaml here would replace yours. This is the only other file that Milvus 2.6 and 3.0 read
+  # and the chart leaves free; yours overrides it. With an older Milvus or with `customConfigMap`,
+  # leave out this entry, and copy the settings below into your own.
+  - name: milvus-config
+    subPath: quorate.yaml
+    mountPath: /milvus/configs/_test.yaml
+    readOnly: true
 extraConfigFiles:
-  user.yaml: |
+  quorate.yaml: |
     # Lets every call give up on a dead query node at once: docs/milvus-dead-nodes.md.
     grpc:
       client: {minSessionCheckInterval: 0}
     etcd:
+      # Milvus 3.0 would log in as etcdadmin, which a secured group refuses.
+      auth: {enabled: false}
       ssl:
         enabled: true
         tlsCACert: /quorate/ca.pem

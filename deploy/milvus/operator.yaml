@@ -27,6 +27,8 @@ spec:
     grpc:
       client: {minSessionCheckInterval: 0}
     etcd:
+      # Milvus 3.0 would log in as etcdadmin, which a secured group refuses.
+      auth: {enabled: false}
       ssl:
         enabled: true
         tlsCACert: /quorate/ca.pem

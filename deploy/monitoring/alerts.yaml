@@ -35,11 +35,12 @@ groups:
       # About Milvus, not the group: silence it while Milvus is stopped on purpose.
       - alert: QuorateMilvusUnhealthy
         expr: >-
-          max by (job, reason) (quorate_health_findings{reason=~"milvus_(process|role|channel|checkpoint)_.*"}) > 0
+          max by (job, reason) (quorate_health_findings{
+          reason=~"milvus_(process|role|session|only|channel|broadcast|checkpoint)_.*"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.reason }}: `quorate health --milvus` names the process or channel."
+          summary: "{{ $labels.reason }}: `quorate health --milvus` names the cause."
       - alert: QuorateMemberAway
         expr: up{job="quorate"} == 0 or quorate_raft_has_leader == 0
         for: 5m

@@ -4,6 +4,7 @@ import shutil
 import sys
 from pathlib import Path
 
+from lab.go import install_pkg
 from lab.tools import conda_forge, debian, install
 
 # From Debian 13 on, promtool is a package of its own.
@@ -38,3 +39,5 @@ if __name__ == "__main__":
     usual = [helm, grpcurl] if shutil.which("micromamba") else []
     more = [helm, grpcurl, etcd, compose, kubernetes] if "--all" in sys.argv[2:] else usual
     install(Path(__file__), programs, *more)
+    if "--all" in sys.argv[2:]:
+        install_pkg(Path(sys.argv[1]).absolute())

@@ -1,24 +1,22 @@
-"""The Helm chart, and the values that point Milvus at it."""
+"""The Helm chart."""
 
 import json
+import re
 import subprocess
-from pathlib import Path
 from signal import SIGTERM
 
 import pytest
-import yaml
 
-from cluster import NAMESPACE, Cluster
+from chart import CHART, HELM, NEEDS_HELM, PLAIN, installed, milvus_settings, rendered
+from cluster import NAMESPACE
 from etcd_client import EtcdClient
 from hosts import Site
 from lab.apiserver import ApiServer
 from lab.backed_up import until_backed_up
-from lab.groups import TOOLS, Quorate
+from lab.groups import Quorate
 from programs import run
-from samples import FORMER_SAMPLES, SAMPLES, Tree, by_kind, documented, resources
+from samples import FORMER_SAMPLES, Tree, by_kind, resources
 
-HELM, CHART = TOOLS / "helm/usr/bin/helm", SAMPLES / "chart"
-PLAIN = "--set=tls.enabled=false"
 BUCKET = "s3://backups/quorate?endpoint=http://127.0.0.1:9000&region=here"
 CONTINUOUS = f"--set=continuousBackup.to={BUCKET}"
 EVERY_OPTION = (
@@ -28,11 +26,7 @@ EVERY_OPTION = (
     f"continuousBackup.to={BUCKET},continuousBackup.secret=keys"
 )
 
-pytestmark = pytest.mark.skipif(not HELM.exists(), reason="no `micromamba` to install Helm with")
-
-
-def rendered(*flags: str, release: str = "quorate") -> dict[str, Tree]:
-    return by_kind(run(HELM, "template", release, CHART, "--namespace", NAMESPACE, *flags))
+pytestmark = NEEDS_HELM
 
 
 def repair(*flags: str) -> Tree:
@@ -41,7 +35,7 @@ def repair(*flags: str) -> Tree:
 
 def test_the_chart_gives_the_plain_manifests_and_demands_consent() -> None:
     """So what test_kubernetes.py shows of those holds for the chart."""
-    chart = rendered("--set=revokeDeadNodes=false")
+    chart = rendered()
     (container,) = chart["StatefulSet"]["spec"]["template"]["spec"]["containers"]
     container["args"].remove("--milvus-require-consent")
     kept = chart["PersistentVolumeClaim"]["metadata"].pop("annotations")
@@ -53,11 +47,15 @@ def test_the_chart_gives_the_plain_manifests_and_demands_consent() -> None:
     assert "--yes" in json.dumps(repair("--set=repair.survivor=2,repair.confirmed=true"))
 
 
-def test_dead_nodes_are_revoked_and_the_policy_lets_the_leader_reach_them() -> None:
-    chart = rendered()
-    (container,) = chart["StatefulSet"]["spec"]["template"]["spec"]["containers"]
-    assert "--milvus-revoke-dead-nodes" in container["args"]
-    assert chart["NetworkPolicy"]["spec"]["policyTypes"] == ["Ingress"]
+def test_dead_processes_are_revoked_and_the_policy_lets_the_leader_reach_them() -> None:
+    def revoked(*flags: str) -> list[str]:
+        return re.findall(r"--milvus-revoke-dead-(\w+)", json.dumps(rendered(*flags)))
+
+    assert revoked() == ["processes"]
+    assert revoked("--set=revokeDeadNodes=false") == []
+    # As under `--reuse-values` of an older release, whose image may not know the wider flag.
+    assert revoked("--set=revokeDeadProcesses=null") == ["nodes"]
+    assert rendered()["NetworkPolicy"]["spec"]["policyTypes"] == ["Ingress"]
 
 
 def test_members_and_restore_get_the_bucket_and_its_secret() -> None:
@@ -127,45 +125,6 @@ def test_a_real_api_server_takes_install_upgrade_and_uninstall(site: Site) -> No
         server.ask("POST", f"{jobs}?fieldValidation=Strict", from_bucket, 201)
         run(*helm, "uninstall", "meta")
         server.ask("GET", f"/api/v1/namespaces/{name}/persistentvolumeclaims/meta-backups")
-
-
-def installed(site: Site, chart: dict[str, Tree]) -> Cluster:
-    cluster = Cluster(site, chart)
-    cluster.complete(chart["Job"])
-    cluster.until_ready()
-    return cluster
-
-
-def milvus_settings(name: str) -> Tree:
-    text = (SAMPLES / f"milvus/{name}.yaml").read_text().replace("NAMESPACE", NAMESPACE)
-    return dict(yaml.safe_load(text))
-
-
-def tls_flags(site: Site, pod: Tree, config: Tree) -> list[str]:
-    """The files that Milvus' settings name, if the documented Secret puts them there."""
-    (volume,), (mount,), ssl = pod["volumes"], pod["volumeMounts"], config["etcd"]["ssl"]
-    assert ssl["enabled"] and volume["name"] == mount["name"]
-    words = documented(f"kubectl create secret generic {volume['secret']['secretName']}")
-    names = [Path(word).name for word in words[1::2]]
-    files = {f"{mount['mountPath']}/{name}": site.certs / name for name in names}
-    keys = {"cacert": "tlsCACert", "cert": "tlsCert", "key": "tlsKey"}
-    return [f"--{flag}={files[ssl[key]]}" for flag, key in keys.items()]
-
-
-@pytest.mark.slow
-def test_the_settings_for_milvus_reach_every_member_over_tls(site: Site) -> None:
-    cluster = installed(site, rendered())
-    run(site.binary, "cert", "client", *documented("quorate cert client")[:-1], site.certs)
-    adding = ["user", "add", "milvus"]
-    cluster.ask(*adding, *documented(f"kubectl exec quorate-1 -- quorate {' '.join(adding)}"))
-    values, operator = milvus_settings("helm-values"), milvus_settings("operator")["spec"]
-    config = yaml.safe_load(values["extraConfigFiles"]["user.yaml"])
-    by_helm = values["externalEtcd"]["endpoints"], tls_flags(site, values, config)
-    flags = tls_flags(site, operator["components"], operator["config"])
-    by_operator = operator["dependencies"]["etcd"]["endpoints"], flags
-    EtcdClient(site, *by_helm).begins_only_after(lambda: cluster.ask("milvus", "new"))
-    for endpoints, flags in (by_helm, by_operator):
-        assert [EtcdClient(site, [it], flags).has_begun() for it in set(endpoints)] == [True] * 3
 
 
 @pytest.mark.slow

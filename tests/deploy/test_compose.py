@@ -1,8 +1,10 @@
 """The service `etcd` of the compose file, as Docker Compose reads it, played in a namespace."""
 
+import http.client
 import json
 import shutil
 import subprocess
+from contextlib import closing
 from pathlib import Path
 from signal import SIGTERM
 
@@ -11,8 +13,10 @@ import pytest
 from etcd_client import EtcdClient
 from hosts import Host, Site, get, succeeded
 from lab.backed_up import until_backed_up
+from lab.go import PKG_TAGS
 from lab.groups import TOOLS
 from lab.processes import Process, wait_for
+from milvus_pod import MilvusPod, put_setting, read_and_poll
 from programs import run
 from samples import FORMER_SAMPLES, SAMPLES, documented, instructions
 
@@ -26,6 +30,7 @@ class Service:
         file = shutil.copy(SAMPLES / "compose/compose.yaml", site.folder)
         services = json.loads(run(COMPOSE, "-f", file, "config", "--format=json"))["services"]
         self.spec, self.host = services["etcd"], Host(site, "etcd")
+        self.services = services
         self.mounts = {it["target"]: Path(it["source"]) for it in self.spec["volumes"]}
         site.publish({"etcd": self.host})
         self.milvus = EtcdClient(site, [services["standalone"]["environment"]["ETCD_ENDPOINTS"]])
@@ -64,14 +69,46 @@ def test_the_released_path_keeps_its_project_and_volumes() -> None:
 
 def test_a_new_milvus_needs_consent_and_outlasts_a_restart(site: Site) -> None:
     service = Service(site)
-    assert service.spec["user"] == "0:0" and "ports" not in service.spec
-    assert "--milvus-revoke-dead-nodes" in service.spec["command"]
+    assert service.spec["user"] == "0:0"
+    assert "--milvus-revoke-dead-processes" in service.spec["command"]
     process, consent = service.up(), documented("docker compose exec etcd quorate")
     service.milvus.begins_only_after(lambda: service.host.ask(consent, {}, service.mounts))
     stop(process)
     assert not service.is_healthy()
     service.up()
     assert service.milvus.has_begun()
+
+
+def test_the_page_answers_the_hosts_browser_and_no_other_name(site: Site) -> None:
+    service = Service(site)
+    (port,) = service.spec["ports"]
+    assert port["host_ip"] == "127.0.0.1"
+    service.up()
+
+    def status(name: str) -> int:
+        """Docker forwards a published port from the bridge, as this call comes."""
+        headers = {"Host": f"{name}:{port['published']}", "Content-Type": "application/json"}
+        connection = http.client.HTTPConnection(service.host.address, port["target"], timeout=30)
+        with closing(connection):
+            connection.request("POST", "/ui/api/GetStatus", "{}", headers)
+            return connection.getresponse().status
+
+    assert get("HTTP", service.host.address, port["target"], "/ui/")
+    assert [status(it) for it in ("localhost", "127.0.0.1", "other.example")] == [200, 200, 401]
+
+
+def test_every_log_is_limited(site: Site) -> None:
+    assert all(it["logging"]["options"]["max-size"] for it in Service(site).services.values())
+
+
+def test_milvus_starts_with_the_variables_of_its_service(site: Site) -> None:
+    """3.0 keeps its default login here, which a group without TLS accepts."""
+    service = Service(site)
+    service.up()
+    service.host.ask(["milvus", "new"], {}, service.mounts)
+    put_setting(service.milvus, "by-dev", "false")
+    env = service.services["standalone"]["environment"]
+    read_and_poll([MilvusPod(site, it, {}, env) for it in PKG_TAGS], service.milvus, "by-dev")
 
 
 def test_the_volume_of_etcd_is_taken_over_and_restored_after_its_loss(site: Site) -> None:

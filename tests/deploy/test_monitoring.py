@@ -12,6 +12,7 @@ import yaml
 
 from cluster import HOSTS, Cluster
 from hosts import Site, get
+from lab.groups import ROOT
 from lab.processes import wait_for
 from programs import ENVIRONMENT, run
 from samples import SAMPLES
@@ -51,6 +52,15 @@ def test_every_alert_fires_when_it_should() -> None:
     assert set(re.findall(r'alertname="(\w+)"', cases.read_text())) == set(RULES)
 
 
+def test_alert_and_dashboard_have_every_note_that_fails_health_for_milvus() -> None:
+    source = (ROOT / "crates/cli/src/health.rs").read_text()
+    reasons = set(re.findall(r'^ +"(milvus_\w+)",$', source, re.M))
+    (pattern,) = re.findall(r'reason=~"(.*?)"', RULES["QuorateMilvusUnhealthy"])
+    # That one is a warning, which QuorateWarning has.
+    assert {it for it in reasons if not re.fullmatch(pattern, it)} == {"milvus_segments_lost"}
+    assert pattern in (SAMPLES / "monitoring/dashboard.json").read_text()
+
+
 def test_every_metric_of_alerts_and_dashboard_exists(site: Site) -> None:
     cluster = Cluster(site)
     site.files["/bucket"] = site.volume("bucket")
@@ -58,7 +68,7 @@ def test_every_metric_of_alerts_and_dashboard_exists(site: Site) -> None:
     cluster.reconcile()
     scrape(site, cluster)  # early, because Prometheus needs five seconds to find its targets
     cluster.found()
-    token = site.file("token", cluster.ask("user", "add", "prometheus", "--role", "read"))
+    token = site.file("token", cluster.ask("user", "add", "prometheus", "--role", "metrics"))
     cluster.ask("member", "witness")  # now all know the user; a refusal would raise an alert
     token.rename(site.folder / "prometheus.token")
     text = (SAMPLES / "monitoring/dashboard.json").read_text()

@@ -47,7 +47,9 @@ spec:
             {{- end }}
             - --log-format=json
             - --milvus-require-consent
-            {{- if .Values.revokeDeadNodes }}
+            {{- if and .Values.revokeDeadNodes .Values.revokeDeadProcesses }}
+            - --milvus-revoke-dead-processes
+            {{- else if .Values.revokeDeadNodes }}
             - --milvus-revoke-dead-nodes
             {{- end }}
             {{- with include "quorate.bucket" . }}

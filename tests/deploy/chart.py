@@ -1,0 +1,30 @@
+"""Renders our Helm chart, and plays its installation."""
+
+import pytest
+import yaml
+
+from cluster import NAMESPACE, Cluster
+from hosts import Site
+from lab.groups import TOOLS
+from programs import run
+from samples import SAMPLES, Tree, by_kind
+
+HELM, CHART = TOOLS / "helm/usr/bin/helm", SAMPLES / "chart"
+NEEDS_HELM = pytest.mark.skipif(not HELM.exists(), reason="no `micromamba` to install Helm with")
+PLAIN = "--set=tls.enabled=false"
+
+
+def rendered(*flags: str, release: str = "quorate") -> dict[str, Tree]:
+    return by_kind(run(HELM, "template", release, CHART, "--namespace", NAMESPACE, *flags))
+
+
+def installed(site: Site, chart: dict[str, Tree]) -> Cluster:
+    cluster = Cluster(site, chart)
+    cluster.complete(chart["Job"])
+    cluster.until_ready()
+    return cluster
+
+
+def milvus_settings(name: str) -> Tree:
+    text = (SAMPLES / f"milvus/{name}.yaml").read_text().replace("NAMESPACE", NAMESPACE)
+    return dict(yaml.safe_load(text))
