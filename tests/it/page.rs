@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 use tests::members::Group;
 
-use crate::etcd_http::{Http, alone};
+use crate::etcd_http::{Http, KEY, alone};
 
 fn call(group: &Group, header: &str, name: &str, body: &str) -> (u16, String) {
     let http = Http::at(&group.members[0].addresses.http);
@@ -53,6 +53,49 @@ fn it_only_reads_and_only_for_those_who_may() {
         restart(group, &[flag]);
         assert_eq!(call(group, far, "ListKeys", "{}").0, code);
     }
+}
+
+#[test]
+fn a_local_page_refuses_what_a_proxy_forwards() {
+    let (group, _) = &alone();
+    let token = &group.must("user add bo --role read")["token"];
+    for name in ["X-Forwarded-For", "X-Forwarded-Host", "Forwarded", "X-Real-IP", "Via"] {
+        let headers = format!("Host: localhost\r\n{name}: 127.0.0.1");
+        let (code, text) = call(group, &headers, "ListKeys", "{}");
+        assert!(code == 401 && text.contains("proxy") && text.contains("--page open"), "{text}");
+        let login = format!("{headers}\r\nAuthorization: Bearer {}", token.as_str().unwrap());
+        assert_eq!(call(group, &login, "ListKeys", "{}").0, 200);
+    }
+}
+
+#[test]
+fn an_open_page_answers_only_to_its_hosts() {
+    let (group, _) = &mut alone();
+    restart(group, &["--page=open", "--page-hosts=DB.example, [2001:db8:0::1]"]);
+    for (headers, code) in [
+        ("Host: db.EXAMPLE:8080\r\nX-Forwarded-For: 192.0.2.1", 200),
+        ("Host: [2001:db8::1]:7422", 200),
+        ("Host: localhost", 200),
+        ("Host: db.example.test", 401),
+        ("Host: other.example\r\nX-Forwarded-Host: db.example", 401),
+        ("Accept: */*", 401),
+    ] {
+        assert_eq!(call(group, headers, "ListKeys", "{}").0, code, "{headers}");
+    }
+    for wrong in ["db:7422", "http://db", "*.example", ","] {
+        group.says(&format!("config show --page-hosts {wrong}"), 2, "without a port");
+    }
+}
+
+#[test]
+fn the_role_metrics_gets_no_key_from_the_page_or_the_gateway() {
+    let (group, etcd) = &alone();
+    let token = &group.must("user add scraper --role metrics")["token"];
+    let login = format!("Authorization: Bearer {}", token.as_str().unwrap());
+    let codes = ["GetCaller", "ListKeys"].map(|name| call(group, &login, name, "{}").0);
+    assert_eq!(codes, [200, 403]);
+    assert_eq!(etcd.with(&login).get("/metrics").0, 200);
+    etcd.with(&login).refused("kv/range", KEY, 403, "permission denied");
 }
 
 #[test]

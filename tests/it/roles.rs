@@ -11,7 +11,7 @@ use tests::members::Group;
 use tonic::{Code, Status};
 
 const PAGE: &str = include_str!("../../docs/roles.md");
-const ROLES: [&str; 4] = ["read", "worker", "operate", "administer"];
+const ROLES: [&str; 5] = ["metrics", "read", "worker", "operate", "administer"];
 
 /// The paths of all calls in these files.
 fn calls_in(path: &Path) -> BTreeSet<String> {
@@ -110,6 +110,7 @@ fn every_call_needs_the_role_that_the_table_names() {
                 _ if path.contains('.') => call(&client),
                 _ => match group.get(1, path, credentials) {
                     (200, _) => "served",
+                    (403, _) => "denied",
                     (401, _) => "unknown",
                     (_, page) => panic!("{page}"),
                 },
@@ -128,6 +129,7 @@ fn every_call_needs_the_role_that_the_table_names() {
     group.reconfigure("auth.public_paths = ['/metrics']\nmilvus.allow = '10.0.0.0/8, 10.1.2.3'");
     let codes = ["/metrics", "/livez"].map(|path| group.get(1, path, &group.anonymous()).0);
     assert_eq!(codes, [200, 401]);
+    assert_eq!(group.get(1, "/livez", &group.token("metrics")).0, 200);
     for path in table.keys().filter(|path| path.starts_with("/milvus")) {
         assert_eq!(outcome(&group.call(&milvus, path).unwrap().0), "denied", "{path}");
     }

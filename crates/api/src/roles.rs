@@ -1,6 +1,8 @@
 //! The least role for every call. docs/roles.md has the same for people, and a test holds us to it.
 
-use coordinator::access::rules::{ADMINISTER, Needs, OPERATE, READ, Rule, Rules, Table, WORKER};
+use coordinator::access::rules::{
+    ADMINISTER, METRICS, Needs, OPERATE, READ, Rule, Rules, Table, WORKER,
+};
 
 #[rustfmt::skip]
 const TABLE: Table = &[
@@ -55,7 +57,7 @@ const TABLE: Table = &[
             TransferReplica"),
     ]),
     ("quorate.v1.UserService", &[
-        (READ, "GetCaller"),
+        (METRICS, "GetCaller"),
         (ADMINISTER, "PutUser RemoveUser ListUsers"),
     ]),
     ("grpc.health.v1.Health", &[(Needs::Listed("grpc.health"), "Check Watch")]),

@@ -15,9 +15,9 @@ use tonic::{Request, Response, Status};
 use super::events::audit::PROGRAMS;
 use super::{ApiContext, status};
 
-const ROLES: [UserRole; 4] =
-    [UserRole::Read, UserRole::Worker, UserRole::Operate, UserRole::Administer];
-const ROLES_ALLOWED: &str = "read, worker, operate or administer";
+const ROLES: [UserRole; 5] =
+    [UserRole::Metrics, UserRole::Read, UserRole::Worker, UserRole::Operate, UserRole::Administer];
+const ROLES_ALLOWED: &str = "metrics, read, worker, operate or administer";
 
 /// Serves UserService.
 #[derive(Debug)]
@@ -84,6 +84,7 @@ impl UserService for Users {
 
 fn wire(role: UserRole) -> i32 {
     i32::from(match role {
+        UserRole::Metrics => v1::UserRole::Metrics,
         UserRole::Read => v1::UserRole::Read,
         UserRole::Worker => v1::UserRole::Worker,
         UserRole::Operate => v1::UserRole::Operate,

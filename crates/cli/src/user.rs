@@ -64,6 +64,8 @@ pub(crate) enum User {
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum Role {
+    /// Scrape metrics and use probes, but see no key or value.
+    Metrics,
     /// See everything but the list of users and backups.
     Read,
     /// Hold sessions, commit positions, write etcd's keys.
@@ -171,6 +173,7 @@ async fn confirm_if_last(name: &str, operator: &Operator, output: &Output) -> Re
 fn request(name: &str, role: Option<Role>) -> PutUserRequest {
     let role = match role {
         None => UserRole::Unspecified,
+        Some(Role::Metrics) => UserRole::Metrics,
         Some(Role::Read) => UserRole::Read,
         Some(Role::Worker) => UserRole::Worker,
         Some(Role::Operate) => UserRole::Operate,

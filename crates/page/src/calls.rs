@@ -1,6 +1,5 @@
 //! `POST /ui/api/CALL`: which calls a page may make, and who may make them.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,12 +7,11 @@ use api::ApiContext;
 use api::local::Local;
 use axum::body::to_bytes;
 use axum::extract::{ConnectInfo, Request, State};
-use axum::http::uri::Authority;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use coordinator::access::Pass;
-use coordinator::access::rules::{READ, Rule};
+use coordinator::access::rules::{METRICS, READ, Rule};
 use http_body_util::{BodyExt, Full};
 use net::Remote;
 use prost_reflect::MethodDescriptor;
@@ -61,7 +59,8 @@ impl Calls {
     fn find(&self, name: &str) -> Option<(MethodDescriptor, Rule)> {
         let method = json::method(name)?;
         let rule = self.services.rule(&path(&method))?;
-        (!rule.is_stream && (rule.needs == READ || name == OUTLOOK)).then_some((method, rule))
+        let only_reads = matches!(rule.needs, METRICS | READ) || name == OUTLOOK;
+        (only_reads && !rule.is_stream).then_some((method, rule))
     }
 
     async fn answer(&self, remote: &Remote, request: Request) -> Result<Answer, Status> {
@@ -75,12 +74,8 @@ impl Calls {
             return Err(Status::invalid_argument("send `Content-Type: application/json`"));
         }
         let pass = self.services.admit(rule, remote, &head.headers).await?;
-        let is_stranger = pass.caller.name().is_none() && !is_local(remote, &head.headers);
-        if is_stranger && self.audience == Audience::Local {
-            return Err(Status::unauthenticated(
-                "without a token this page is served only on localhost: forward the port, log in, \
-                 or start the member with `--page open`",
-            ));
+        if pass.caller.name().is_none() {
+            self.audience.admit(remote, &head)?;
         }
         let text = timeout(REQUEST_WAIT, to_bytes(body, REQUEST_BYTES_MAX)).await;
         let Ok(Ok(text)) = text else {
@@ -133,12 +128,4 @@ impl Calls {
 
 fn path(method: &MethodDescriptor) -> String {
     format!("/{}/{}", method.parent_service().full_name(), method.name())
-}
-
-/// By the name too: any site can point one of its own at this machine.
-fn is_local(remote: &Remote, headers: &HeaderMap) -> bool {
-    let named = headers.get(header::HOST).and_then(|it| Authority::try_from(it.as_bytes()).ok());
-    let host = named.as_ref().map_or("", Authority::host).trim_matches(['[', ']']);
-    remote.address.is_loopback()
-        && (host == "localhost" || host.parse::<IpAddr>().is_ok_and(|it| it.is_loopback()))
 }

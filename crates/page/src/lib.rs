@@ -1,6 +1,7 @@
 //! The web page on the HTTP port: its files, which are part of the binary, and the reading calls of
 //! `quorate.v1` as JSON. It has no rules of its own.
 
+mod audience;
 mod calls;
 mod files;
 mod json;
@@ -15,18 +16,11 @@ use axum::middleware::map_response;
 use axum::response::{Redirect, Response};
 use axum::routing::{get, post};
 
+pub use audience::{Audience, Host};
+
 /// Users' names and values stay text even if a script of ours were to slip.
 const POLICY: &str = "default-src 'self'; base-uri 'none'; form-action 'none'; \
     frame-ancestors 'none'; object-src 'none'; require-trusted-types-for 'script'";
-
-/// From where callers without a name get data, in a group that lets them in at all.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Audience {
-    /// This machine: whoever opened the port for monitoring did not mean to hand out the keys.
-    Local,
-    /// Anywhere.
-    Open,
-}
 
 /// Needs `ConnectInfo<Remote>`.
 pub fn router(api: Arc<ApiContext>, audience: Audience) -> Router {

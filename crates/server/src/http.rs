@@ -13,7 +13,7 @@ use axum::routing::get;
 use axum::serve::ListenerExt;
 use coordinator::access::Gate;
 use coordinator::access::refusal::Refusal;
-use coordinator::access::rules::{Needs, Rule};
+use coordinator::access::rules::{Needs, READ, Rule};
 use coordinator::verdict;
 use coordinator::verdict::findings::{Finding, Severity, Verdict};
 use futures::StreamExt;
@@ -79,14 +79,18 @@ async fn guard(
     next: Next,
 ) -> Response {
     let (head, body) = request.into_parts();
-    let (call, listed_as) = match head.uri.path() {
-        "/livez" => ("/livez", "/livez"),
-        // The verdict tells of workers and collections, which is more than a probe needs.
-        "/readyz" if is_verbose(head.uri.query()) => ("/readyz?verbose", "/metrics"),
-        "/readyz" => ("/readyz", "/readyz"),
-        _ => ("/metrics", "/metrics"),
+    let listed = |path| Rule::new(path, Needs::Listed(path));
+    let rule = match head.uri.path() {
+        "/livez" => listed("/livez"),
+        // The verdict names workers, collections and keys, which is more than a probe needs.
+        "/readyz" if is_verbose(head.uri.query()) => {
+            let is_public = gate.config().public_paths.iter().any(|path| path == "/metrics");
+            Rule::new("/readyz?verbose", if is_public { Needs::Listed("/metrics") } else { READ })
+        }
+        "/readyz" => listed("/readyz"),
+        _ => listed("/metrics"),
     };
-    match gate.admit(Rule::new(call, Needs::Listed(listed_as)), &remote, &head.headers).await {
+    match gate.admit(rule, &remote, &head.headers).await {
         Ok(pass) => {
             let response = next.run(Request::from_parts(head, body)).await;
             pass.ticket.charge(0, response.size_hint().lower().try_into().unwrap_or(usize::MAX));

@@ -1,6 +1,7 @@
 //! Users with their roles, and the record of calls that were refused. The server decides who a
 //! caller is; no secret ever gets here, only its hash.
 
+use core::cmp::Ordering;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -12,13 +13,34 @@ use crate::outcome::{Rejection, limit_len};
 use crate::tx::{ALREADY, Handled, Tx, Verdict};
 use crate::{level, limits};
 
-/// What a user may do; each includes those before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// What a user may do; a greater role includes the lesser ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UserRole {
     Read,
     Worker,
     Operate,
     Administer,
+    /// The least of all. It comes last because positions are stored.
+    Metrics,
+}
+
+impl Ord for UserRole {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let rank = |role: &Self| match role {
+            Self::Metrics => 0_u8,
+            Self::Read => 1,
+            Self::Worker => 2,
+            Self::Operate => 3,
+            Self::Administer => 4,
+        };
+        rank(self).cmp(&rank(other))
+    }
+}
+
+impl PartialOrd for UserRole {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 /// The hash of a token. Tokens are long and random, so a fast hash is enough.
@@ -92,6 +114,21 @@ pub enum AccessCommand {
     RecordAttempts(Attempts),
 }
 
+impl AccessCommand {
+    pub(crate) const fn needs_level(&self) -> (&'static str, u32) {
+        match self {
+            Self::AddUser { role: UserRole::Metrics, .. }
+            | Self::UpdateUser { role: Some(UserRole::Metrics), .. } => {
+                ("the role metrics", level::METRICS_ROLE)
+            }
+            Self::AddUser { .. }
+            | Self::UpdateUser { .. }
+            | Self::RemoveUser { .. }
+            | Self::RecordAttempts(_) => ("users", level::USERS),
+        }
+    }
+}
+
 /// What such a command did.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessEvent {
@@ -108,7 +145,8 @@ pub enum AccessEvent {
 
 pub(crate) fn handle(tx: &mut Tx<'_>, command: &AccessCommand) -> Handled {
     let (state, changed_at) = (tx.state(), tx.now());
-    level::need(state, "users", level::USERS)?;
+    let (what, needed) = command.needs_level();
+    level::need(state, what, needed)?;
     let known = |name: &UserName| {
         state.user(name).ok_or_else(|| Rejection::UnknownUser { name: name.clone() })
     };

@@ -132,7 +132,7 @@ impl Gate {
         let (config, address) = (self.config(), remote.address);
         if let Needs::Listed(path) = rule.needs {
             let is_public = config.public_paths.iter().any(|public| public == path);
-            rule.needs = if is_public { Needs::Nothing } else { Needs::Role(UserRole::Read) };
+            rule.needs = if is_public { Needs::Nothing } else { Needs::Role(UserRole::Metrics) };
             if is_public && self.is_strict && !remote.is_encrypted {
                 // A load balancer's probes never stop, and would fill the audit.
                 self.count(&Refusal::Unencrypted);

@@ -3,14 +3,14 @@
 
 use std::collections::HashMap;
 
-use state::access::UserRole::{self, Administer, Operate, Read, Worker};
+use state::access::UserRole::{self, Administer, Metrics, Operate, Read, Worker};
 
 /// Who may make a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Needs {
     Nothing,
     Role(UserRole),
-    /// The role `read`, unless `auth.public_paths` lists this.
+    /// The role `metrics`, unless `auth.public_paths` lists this.
     Listed(&'static str),
     /// An address in `milvus.allow`.
     Network,
@@ -47,6 +47,7 @@ impl Rule {
     }
 }
 
+pub const METRICS: Needs = Needs::Role(Metrics);
 pub const READ: Needs = Needs::Role(Read);
 pub const WORKER: Needs = Needs::Role(Worker);
 pub const OPERATE: Needs = Needs::Role(Operate);

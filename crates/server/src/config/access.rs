@@ -7,6 +7,7 @@ use std::sync::Arc;
 use coordinator::access::config::{AccessConfig, CallerLimits};
 use ipnet::IpNet;
 use net::tls::{FileError, KeyPairFiles, MemberOptions, MemberTls};
+use page::{Audience, Host};
 
 use super::{Config, ConfigError, Layers};
 
@@ -91,6 +92,15 @@ impl Layers {
         ["limits.", "auth.", "milvus.allow", "tls.warn_days", "tls.require_client_cert"]
             .iter()
             .any(|start| name.starts_with(start))
+    }
+
+    pub(super) fn audience(&self) -> Result<Option<Audience>, ConfigError> {
+        Ok(Some(match (self.text("page")?.as_str(), self.optional("page_hosts")?) {
+            ("off", _) => return Ok(None),
+            ("open", None) => Audience::Open,
+            ("open", Some(list)) => Audience::Hosts(items(&list).filter_map(Host::parse).collect()),
+            _ => Audience::Local,
+        }))
     }
 }
 

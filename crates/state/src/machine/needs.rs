@@ -67,7 +67,7 @@ impl Command {
             Self::Query(command) => of_query(command),
             Self::Balance(command) => of_balance(command),
             Self::Keys(command) => of_keys(command),
-            Self::Access(_) => ("users", level::USERS),
+            Self::Access(command) => command.needs_level(),
             Self::NodeExited { .. } => ("the exit of a worker", level::EXITS),
         }
     }

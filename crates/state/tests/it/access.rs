@@ -62,3 +62,21 @@ fn a_user_is_neither_replaced_nor_made_by_accident() {
         ["UNKNOWN_USER", "UNKNOWN_USER", "accepted", "USER_EXISTS", "accepted", "unchanged"]
     );
 }
+
+#[test]
+fn the_role_metrics_is_the_least_and_waits_for_its_level() {
+    let (role, credential) = (UserRole::Metrics, Credential::Certificate);
+    assert!(role < UserRole::Read);
+    for command in [
+        AccessCommand::AddUser { name: name("m"), role, credential },
+        AccessCommand::UpdateUser { name: name("a"), role: Some(role), credential: None },
+    ] {
+        let (mut state, command) = (State::new(0), Command::Access(command));
+        accept(&mut state, 1, Command::SetLevel { level: level::METRICS_ROLE - 1 });
+        accept(&mut state, 1, commands()[0].clone());
+        assert!(state.admits(&command).is_err());
+        assert!(matches!(apply(&mut state, 1, command.clone()), Outcome::Rejected(_)));
+        accept(&mut state, 1, Command::SetLevel { level: level::METRICS_ROLE });
+        accept(&mut state, 1, command);
+    }
+}

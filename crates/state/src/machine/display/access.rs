@@ -8,6 +8,7 @@ use crate::access::{AccessCommand, AccessEvent, Attempts, Credential, User, User
 impl fmt::Display for UserRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
+            Self::Metrics => "metrics",
             Self::Read => "read",
             Self::Worker => "worker",
             Self::Operate => "operate",
