@@ -65,6 +65,9 @@ impl Etcd {
     }
 
     async fn range(&self, asked: pb::RangeRequest, remote: &Remote) -> Result<Message, Status> {
+        if let Some(delay) = self.delay_of(&asked) {
+            Box::pin(tokio::time::sleep(delay)).await;
+        }
         let scanned = self.scan(&asked).await;
         if let Some(root_path) = readers::settings_of(&asked) {
             let seen = scanned.as_ref().ok().map(|(_, scan)| scan.revision());

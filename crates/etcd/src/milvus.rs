@@ -3,11 +3,15 @@
 mod losses;
 pub(crate) mod readers;
 
+use std::time::Duration;
+
 use coordinator::Core;
 use coordinator::verdict::findings::{Reason, Verdict};
+use milvus_keys::names;
+use proto::etcdserverpb::RangeRequest;
 use state::keys::Keys;
 use state::keys::command::{Operand, Operation, Transaction};
-use state::keys::milvus::{collector_root, meta_root, root_path};
+use state::keys::milvus::{QUEUE_TYPE, collector_root, meta_root, queue_type_path, root_path};
 use state::octets::Octets;
 use state::{State, level};
 use tonic::Status;
@@ -16,12 +20,13 @@ use tracing::warn;
 use crate::Etcd;
 
 const DELETES: &str = "if it has data, it deletes those files: Milvus 2.3 within an hour of its \
-    start, later versions within a week";
+    start, later versions within a week, and 3.0 those of TEXT fields after 30 minutes";
 const CHOICES: &str = "if its keys were deleted, `quorate undo` puts them back; for a Milvus that \
     has data elsewhere run `quorate etcd import`, or restore a backup; \
     for a new one run `quorate milvus new`";
 /// By then the files are gone, or there were none.
 const NOTED_MS: u64 = 8 * 24 * 60 * 60 * 1_000;
+const REFUSED_READ_DELAY: Duration = Duration::from_secs(1);
 
 impl Etcd {
     /// Refuses the first writes of a Milvus that would delete files.
@@ -38,13 +43,52 @@ impl Etcd {
             {
                 // A standby reads the segments only when it takes over.
                 Box::pin(self.admit_start(root.into(), true)).await?;
+            } else if let Some(path) = queue_type_path(&put.key)
+                && compares().next().is_some()
+            {
+                Box::pin(self.admit_queue_type(path)).await?;
             }
         }
         Ok(())
     }
 
-    async fn admit_start(&self, root: Octets, is_decisive: bool) -> Result<(), Status> {
+    /// A refused Milvus reads its missing `session/id` in a tight loop and logs every try, even
+    /// after consent is given. One that was admitted has created the key before it reads.
+    pub(crate) fn delay_of(&self, asked: &RangeRequest) -> Option<Duration> {
+        meta_root(&asked.key).filter(|_| asked.range_end.is_empty())?;
+        let state = self.core.views.now().state;
+        let keys = state.keys();
+        let is_guarded = self.needs_consent(keys) || keys.allows_new_milvus();
+        (is_guarded && keys.get(&asked.key).is_none()).then_some(REFUSED_READ_DELAY)
+    }
+
+    fn needs_consent(&self, keys: &Keys) -> bool {
+        self.requires_consent || keys.expects_milvus()
+    }
+
+    /// If Milvus were refused only afterwards, this key would override a corrected `mq.type`.
+    async fn admit_queue_type(&self, path: &[u8]) -> Result<(), Status> {
         let state = self.fresh().await?.state;
+        let (keys, wanted) = (state.keys(), folders(path));
+        if !self.needs_consent(keys)
+            || keys.milvus_roots().any(|it| folders(it).starts_with(&wanted))
+        {
+            return Ok(());
+        }
+        // Its meta root is not known yet. Any other than the default would be new as well.
+        self.check_start(&state, [path, b"meta"].concat().into(), false).await
+    }
+
+    async fn admit_start(&self, root: Octets, is_decisive: bool) -> Result<(), Status> {
+        self.check_start(&self.fresh().await?.state, root, is_decisive).await
+    }
+
+    async fn check_start(
+        &self,
+        state: &State,
+        root: Octets,
+        is_decisive: bool,
+    ) -> Result<(), Status> {
         let (keys, is_new) = (state.keys(), !state.keys().is_milvus(&root));
         if self.requires_consent && (is_decisive || is_new) && keys.has_lost_keys(&root) {
             let found = losses::findings(keys, &[&*root, b"/"].concat()).await.pop();
@@ -52,18 +96,22 @@ impl Etcd {
             return Err(refusal(format!("Quorate holds this start. {text}: {remedy}")));
         }
         if is_new && !keys.allows_new_milvus() {
-            if self.requires_consent || keys.expects_milvus() {
+            if self.needs_consent(keys) {
                 let another = keys.milvus_roots().next().map_or("", |_| " with `--another`");
+                let pinned = Octets::from([root_path(&root), QUEUE_TYPE].concat());
+                let pinned = keys.get(&pinned).map_or(String::new(), |_| {
+                    format!(". The key {pinned} overrides its mq.type until you delete it")
+                });
                 return Err(refusal(format!(
                     "Quorate has no metadata under {root}, and a Milvus that starts without it \
-                     deletes its files: {CHOICES}{another}; then restart Milvus"
+                     deletes its files: {CHOICES}{another}; then restart Milvus{pinned}"
                 )));
             }
             warn!(%root, "a Milvus starts without metadata; {DELETES}");
         }
         if is_decisive
             && keys.cleanup_paused_at(root_path(&root)).is_some()
-            && readers::are_known(&self.core, &state)
+            && readers::are_known(&self.core, state)
             && !self.is_reader(root_path(&root)).await?
         {
             return Err(refusal(format!(
@@ -101,7 +149,7 @@ pub(crate) async fn judge(
     }
     // Such a group has not recorded the start.
     for root in keys.milvus_roots().take_while(|_| state.level() < level::WHOLE_ETCD) {
-        if keys.with_prefix(&[root, b"/datacoord-meta/s/"].concat()).next().is_none() {
+        if keys.with_prefix(&names::key(root, names::SEGMENTS)).next().is_none() {
             let text = format!("Milvus knows no segments under {}; {DELETES}", Octets::from(root));
             verdict.add(Reason::MilvusBeganEmpty, || (text, remedy));
         }
@@ -135,6 +183,11 @@ pub(crate) async fn judge_losses(keys: &Keys, verdict: &mut Verdict) {
     for words in losses::findings(keys, b"").await {
         verdict.add(Reason::MilvusSegmentsLost, || words);
     }
+}
+
+/// Milvus normalises its root path in its meta root, but not in the key of a setting.
+fn folders(path: &[u8]) -> Vec<&[u8]> {
+    path.split(|byte| *byte == b'/').filter(|name| !matches!(name, [] | [b'.'])).collect()
 }
 
 fn refusal(text: String) -> Status {

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 
 use proto::v1::{GetMilvusSpaceResponse, MilvusShare, MilvusShares};
 use state::State;
+use state::keys::milvus::{QUEUE_TYPE, root_path};
 use state::keys::size;
 
-use self::Owner::{Channel, First, Nobody, Second};
-use crate::Milvus;
+use self::Owner::{Channel, First, Nobody, Second, Shard};
 use crate::collections::{Catalogue, IN_DATABASE, WITHOUT_DATABASE};
 use crate::values::{channel_parts, number};
 use crate::words::shown;
+use crate::{Milvus, names, woodpecker};
 
 /// Of each list.
 const ROWS_MAX: usize = 1_000;
@@ -25,6 +26,8 @@ enum Owner {
     First,
     Second,
     Channel,
+    /// `PCHANNEL/vchannel/VCHANNEL`, and what is below it.
+    Shard,
 }
 
 /// The most frequent come first.
@@ -32,7 +35,7 @@ const KINDS: &[(&str, &str, Owner)] = &[
     ("datacoord-meta/binlog/", "insert logs", First),
     ("datacoord-meta/statslog/", "statistics logs", First),
     ("datacoord-meta/deltalog/", "delete logs", First),
-    ("datacoord-meta/s/", "segments", First),
+    (names::SEGMENTS, "segments", First),
     ("segment-index/", "segment indexes", First),
     ("root-coord/fields/", "schemas", First),
     ("root-coord/partitions/", "partitions", First),
@@ -40,10 +43,11 @@ const KINDS: &[(&str, &str, Owner)] = &[
     (WITHOUT_DATABASE, "collections", First),
     ("datacoord-meta/bm25log/", "BM25 logs", First),
     ("datacoord-meta/partition-stats/", "partition statistics", First),
-    ("datacoord-meta/channel-cp/", "channel checkpoints", Channel),
-    ("datacoord-meta/channel-removal/", "channel removal marks", Channel),
-    ("channelwatch/", "channel assignments", Channel),
-    (crate::channels::PHYSICAL, "channel assignments", Nobody),
+    (names::CHECKPOINTS, "channel checkpoints", Channel),
+    (names::REMOVALS, "channel removal marks", Channel),
+    (names::WATCHES, "channel assignments", Channel),
+    (names::PHYSICAL, "channel assignments", Nobody),
+    (names::LOGS, "streaming state", Shard),
     ("field-index/", "indexes", First),
     ("root-coord/functions/", "schemas", First),
     ("root-coord/struct-array-fields/", "schemas", First),
@@ -54,7 +58,7 @@ const KINDS: &[(&str, &str, Owner)] = &[
     ("querycoord-replica/", "replicas", First),
     ("queryCoord-Collection-Target/", "targets", First),
     ("queryCoord-ResourceGroup/", "resource groups", Nobody),
-    ("session/", "sessions", Nobody),
+    (names::SESSIONS, "sessions", Nobody),
 ];
 
 /// The result of a scan. It keeps no key alive.
@@ -74,12 +78,14 @@ struct Tally<'a> {
 }
 
 impl Space {
-    /// `root`: as for [`Milvus::find`]. Without one, keys of no Milvus are counted too.
+    /// `root`: as for [`Milvus::find`]. With one, only Woodpecker's keys are counted outside it.
     #[must_use]
     pub fn scan(state: &State, root: &str) -> Self {
         let (keys, mut all) = (state.keys(), Milvus::find(state, state.now(), root));
         all.sort_by(|one, other| one.prefix.cmp(&other.prefix));
         let mut tallies = Vec::from_iter(all.iter().map(|_| Tally::default()));
+        let logs = Vec::from_iter(all.iter().flat_map(woodpecker_folders));
+        let is_wanted = |key: &[u8]| root.is_empty() || logs.iter().any(|it| key.starts_with(it));
         // `within` is a stack, since one root may lie inside another.
         let (mut outside, mut within, mut next) = (Tally::default(), Vec::new(), 0);
         for (key, entry) in keys.with_prefix(b"") {
@@ -91,7 +97,7 @@ impl Space {
             let bytes = size(&[key, &entry.value]);
             match within.last() {
                 Some(&at) => tallies[at].add(&key[all[at].prefix.len()..], bytes),
-                None if root.is_empty() => outside.add_unknown(key, bytes),
+                None if is_wanted(key) => outside.add_unknown(key, bytes),
                 None => {}
             }
         }
@@ -172,6 +178,16 @@ impl<'a> Tally<'a> {
     }
 }
 
+fn woodpecker_folders(milvus: &Milvus<'_>) -> Vec<Vec<u8>> {
+    let path = root_path(milvus.prefix.strip_suffix(b"/").unwrap_or_default());
+    let queue_type = milvus.keys.get(&[path, QUEUE_TYPE].concat());
+    let mut folders = vec![[path, woodpecker::FOLDER].concat()];
+    if queue_type.and_then(|it| woodpecker::is_chosen(&it.value)) != Some(false) {
+        folders.push(woodpecker::FOLDER.into());
+    }
+    folders
+}
+
 fn collection(rest: &[u8], owner: Owner) -> Option<i64> {
     // The key of a snapshot ends in `_ts` and a number.
     let mut parts = rest.split(|byte| matches!(byte, b'/' | b'_'));
@@ -180,6 +196,11 @@ fn collection(rest: &[u8], owner: Owner) -> Option<i64> {
         First => number(parts.next()?),
         Second => number(parts.nth(1)?),
         Channel => Some(channel_parts(rest)?.1),
+        Shard => {
+            let mut folders = rest.split(|byte| *byte == b'/');
+            folders.nth(1).filter(|it| *it == b"vchannel")?;
+            collection(folders.next()?, Channel)
+        }
     }
 }
 

@@ -1,13 +1,26 @@
-//! What a restore says about Woodpecker. What it does is in `state::keys::woodpecker`.
+//! Where Woodpecker has its keys, and what a restore says about it. What a restore does is in
+//! `state::keys::woodpecker`.
 
 use state::keys::Keys;
 use state::keys::woodpecker::{Lag, Log, Logs};
 
 use crate::words::{counted, span};
 
+/// Up to Milvus 2.6 at the top, whatever the root path. 3.0 has it below its root path, unless
+/// there are keys at the top.
+pub const FOLDER: &[u8] = b"woodpecker/";
+/// Followed by the name of a physical channel.
+pub const LOGS: &[u8] = b"woodpecker/logs/";
+
 /// How long Woodpecker keeps the files of a truncated segment, by default.
 const RETENTION_MS: u64 = 72 * 3_600_000;
 const LISTED_MAX: usize = 64;
+
+/// Whether this value of `config/mqtype` chooses Woodpecker; none: it leaves that open.
+#[must_use]
+pub fn is_chosen(queue_type: &[u8]) -> Option<bool> {
+    (!matches!(queue_type, b"" | b"default")).then(|| queue_type == b"woodpecker")
+}
 
 /// What a restore of these keys does, and what to do first; nothing without Woodpecker.
 #[must_use]

@@ -109,6 +109,25 @@ impl Machine {
 }
 
 #[test]
+fn what_a_refused_milvus_left_does_not_bar_the_right_volume() {
+    let mut machine = Machine::new(Group::default());
+    machine.start();
+    assert!(machine.put("by-dev/config/mqtype") && !machine.put(MILVUS));
+    // A backup that is skipped leaves no trace, so another machine shows when two were due.
+    let mut control = Machine::new(Group::default());
+    control.start();
+    for keys in [1, 2] {
+        assert!(control.put(&keys.to_string()));
+        control.backup_of(keys);
+    }
+    machine.0.member(1).stop();
+    fs::remove_dir_all(machine.path("1")).unwrap();
+    machine.put_etcd("1", 3, &forge::requests());
+    assert_eq!(machine.start().count, 2);
+    assert!(machine.0.member(1).log().contains("overrides its mq.type"));
+}
+
+#[test]
 fn an_etcd_is_taken_over_once_and_a_lost_volume_is_restored() {
     let mut machine = Machine::new(Group::default());
     let mut requests = [forge::requests(), vec![forge::put(MILVUS, "1", 0)]].concat();

@@ -78,9 +78,8 @@ impl Source for Member {
 
 /// Whether a backup of it is worth having.
 pub(crate) fn has_data(state: &State) -> bool {
-    let has_keys = state.keys().with_prefix(&[]).any(|(_, entry)| !entry.is_held());
     let has_more = state.channel_count() > 0 || state.collection_count() > 0;
-    (has_keys || has_more) && !state.keys().is_importing()
+    (state.keys().has_data() || has_more) && !state.keys().is_importing()
 }
 
 /// With every write that was acknowledged before.

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command::KeysCommand;
 use super::events::{KeysEvent, LeaseEnd};
+use super::milvus::queue_type_path;
 use super::record::{ChangeId, Entry, KeyRevision, LeaseId, LeaseRef, Owner};
 use super::reject::{ImportRejection, KeysRejection};
 use super::tables::{Counter, Keys, size};
@@ -141,8 +142,19 @@ impl Keys {
 
     /// Whether clients have nothing here, so that an import can begin.
     #[must_use]
-    pub fn is_vacant(&self) -> bool {
-        self.lease_count() == 0 && self.entries().all(|(_, entry)| entry.is_held())
+    pub fn is_vacant(&self, level: u32) -> bool {
+        let has_keys = if level >= level::LEFT_SETTING {
+            self.has_data()
+        } else {
+            self.entries().any(|(_, entry)| !entry.is_held())
+        };
+        self.lease_count() == 0 && !has_keys
+    }
+
+    /// Whether clients have any key but the setting of a Milvus that got no further.
+    #[must_use]
+    pub fn has_data(&self) -> bool {
+        self.entries().any(|(key, entry)| !entry.is_held() && queue_type_path(key).is_none())
     }
 
     /// The first revision from which a watch misses nothing.
@@ -233,7 +245,7 @@ fn begin(tx: &mut Tx<'_>, source: u64, resumes: bool) -> Result<Import, ImportRe
             return Err(ImportRejection::OtherSource { present: import.source });
         }
         Some(import) if resumes => return Ok(import),
-        None if !keys.is_vacant() => {
+        None if !keys.is_vacant(tx.state().level()) => {
             return Err(ImportRejection::NotEmpty { keys: keys.len(), leases: keys.lease_count() });
         }
         Some(_) | None => {}

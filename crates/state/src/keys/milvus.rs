@@ -25,7 +25,16 @@ const OFF: &[u8] = b"false";
 /// set. An ordinary key works at every level, and moves along to an etcd and back.
 const FORMER: &[u8] = b"quorate-former-config/";
 
-/// `by-dev/meta`, if this is the first key that a Milvus with that meta root writes.
+/// Below the root path. From 2.6.14 on, Milvus pins its message queue here before anything else.
+pub const QUEUE_TYPE: &[u8] = b"config/mqtype";
+
+/// `by-dev/`, if this is the [`QUEUE_TYPE`] under that root path.
+#[must_use]
+pub fn queue_type_path(key: &[u8]) -> Option<&[u8]> {
+    key.strip_suffix(QUEUE_TYPE).filter(|path| path.ends_with(b"/"))
+}
+
+/// `by-dev/meta`, if this is the first key that a Milvus writes under that meta root.
 #[must_use]
 pub fn meta_root(key: &[u8]) -> Option<&[u8]> {
     key.strip_suffix(b"/session/id")

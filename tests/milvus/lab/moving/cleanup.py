@@ -108,6 +108,7 @@ class Cleanup:
             self.kept("empty")
             log = self.milvus.running["standalone"].log.read_text(errors="replace")
             require("quorate milvus new" in log, "Milvus' log does not name the next step")
+            require(log.count("there is no value") < 1000, "the refused Milvus floods its log")
         with self.trial(self.plain):
             self.plain.start()
             Typed(self.plain, "etcd", "import", "--file", self.snapshot).succeeds()

@@ -8,7 +8,7 @@ use crate::dice::Dice;
 use crate::golden::{golden, keeps_the_snapshot};
 use crate::properties::{restore, same, sections};
 use state::command::Command;
-use state::keys::command::KeysCommand;
+use state::keys::command::{KeysCommand, Operation, Part, Put, Transaction};
 use state::keys::import::{Copied, ImportCommand, Phase, Step};
 use state::keys::record::{ChangeId, Entry, KeyRevision, LeaseId, Owner};
 use state::outcome::Outcome;
@@ -118,7 +118,7 @@ fn nothing_else_is_written_and_nothing_opens_before_the_seal() {
         take(&mut aborted, Step::Abort);
         assert!(
             aborted.keys().expects_milvus()
-                && aborted.keys().is_vacant()
+                && aborted.keys().is_vacant(aborted.level())
                 && aborted.keys().is_empty()
         );
     }
@@ -128,6 +128,26 @@ fn nothing_else_is_written_and_nothing_opens_before_the_seal() {
     take(&mut copy, Step::Open { is_stale: false });
     refused(&mut copy, Step::Abort);
     refused(&mut copy, Step::Begin { source: 9, resumes: false });
+}
+
+#[test]
+fn the_setting_of_a_refused_milvus_gives_way_from_level_8() {
+    let put = |key: &[u8]| {
+        let put = Put { key: key.into(), value: Some(key.into()), ..Put::default() };
+        let (compares, failure) = Default::default();
+        let parts = [Part { compares, success: [Operation::Put(put)].into(), failure }].into();
+        Command::Keys(KeysCommand::Transact(Transaction { parts }))
+    };
+    let (mut state, begin) = (group(), next(&group(), Step::Begin { source: 9, resumes: false }));
+    accept(&mut state, 0, put(b"by-dev/config/mqtype"));
+    refusal(&mut state, begin.clone());
+    accept(&mut state, 0, Command::SetLevel { level: 8 });
+    let mut with_more = state.clone();
+    accept(&mut with_more, 0, put(b"by-dev/config/other"));
+    refusal(&mut with_more, begin.clone());
+    accept(&mut state, 0, begin);
+    assert!(state.keys().is_empty());
+    is_sound(&state);
 }
 
 #[test]
