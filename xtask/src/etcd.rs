@@ -9,8 +9,10 @@ use anyhow::Context;
 use crate::milvus::{PROGRAM, install, installer, interpreter, judge, own_program};
 use crate::workspace::Workspace;
 
-pub(crate) const GATE: [&str; 2] =
-    ["compare --seeds 1 --calls 1000 --plant", "import-faults dry-run abort watch damaged"];
+pub(crate) const GATE: [&str; 2] = [
+    "compare --seeds 1 --calls 1000 --plant",
+    "import-faults dry-run abort watch damaged woodpecker",
+];
 
 /// The part that belongs to the gate: a short comparison, which must also find planted faults,
 /// and the quickest imports.

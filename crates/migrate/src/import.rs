@@ -4,17 +4,19 @@ use std::path::PathBuf;
 
 use clap::Args;
 use console::{Failure, Global, Output};
+use milvus_keys::names;
+use milvus_keys::woodpecker::FOLDER;
 use proto::etcdserverpb::alarm_request::AlarmAction;
 use serde_json::json;
 use state::keys::{Alarm, Fingerprint};
 
 use crate::copier::Copier;
 use crate::pages::Span;
-use crate::report::{Report, WOODPECKER, own_prefix};
+use crate::report::{Report, own_prefix};
 use crate::source::{Source, SourceFlags};
 use crate::survey::Survey;
 use crate::target::{KeySpace, Target, behind, check_quota, is_importing};
-use crate::{advised, conflict, file, shown};
+use crate::{advised, conflict, file, shown, woodpecker};
 
 pub(crate) const DRY_RUN: &str = "The group can import this. Nothing was changed.";
 pub(crate) const NO_USERS: &str = "etcd's users are not copied: `quorate user add` makes them, and \
@@ -43,6 +45,9 @@ pub struct Import {
     /// Leave out the keys under woodpecker/, the message log of Milvus 2.6.
     #[arg(long, requires = "prefix")]
     without_woodpecker: bool,
+    /// Leave them out even if this Milvus uses them. It then overwrites its log.
+    #[arg(long, requires = "without_woodpecker")]
+    force: bool,
     /// Drop an unfinished import; with --from, also unfreeze that etcd.
     #[arg(long, conflicts_with_all = ["file", "dry_run", "prefix", "milvus_stopped"])]
     abort: bool,
@@ -142,7 +147,7 @@ impl Import {
         for prefix in &self.prefix {
             for (at, _) in prefix.match_indices('/') {
                 let root = format!("{}/meta", &prefix[..at]);
-                let id = Span::of_prefix(format!("{root}/session/id").as_bytes());
+                let id = Span::of_prefix(&names::key(&root, names::SESSION_ID));
                 roots.extend(matches!(id.count(source).await, Ok((1.., _))).then(|| root.into()));
             }
         }
@@ -151,14 +156,24 @@ impl Import {
             return Err(conflict(format!("this is only a part of a Milvus: use --prefix {own}")));
         }
         // The user may not be allowed to look there.
-        if !covers(WOODPECKER)
-            && !self.without_woodpecker
-            && matches!(Span::of_prefix(WOODPECKER).count(source).await, Ok((1.., _)))
-        {
+        if covers(FOLDER) || !matches!(Span::of_prefix(FOLDER).count(source).await, Ok((1.., _))) {
+            return Ok(());
+        }
+        if !self.without_woodpecker {
             return Err(conflict(
                 "this leaves out the keys under woodpecker/, and they cannot be added later: add \
                  --prefix woodpecker/, or --without-woodpecker if this Milvus does not use it",
             ));
+        }
+        for root in roots.iter().filter(|_| !self.force) {
+            if woodpecker::is_used_by(root, source).await? {
+                return Err(conflict(format!(
+                    "the Milvus under {} uses the keys under woodpecker/, and would overwrite its \
+                     log without them: use --prefix woodpecker/ in place of \
+                     --without-woodpecker, or add --force if they are not its own",
+                    shown(root)
+                )));
+            }
         }
         Ok(())
     }

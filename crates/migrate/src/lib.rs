@@ -1,6 +1,7 @@
 //! `quorate etcd` and `quorate milvus`. The command copies, not the leader: no credentials of an
 //! etcd get into the group, and no member calls one.
 
+mod arrival;
 mod changes;
 mod copier;
 mod file;
@@ -14,6 +15,7 @@ mod status;
 mod survey;
 mod switch;
 mod target;
+mod woodpecker;
 
 use clap::Subcommand;
 use console::{Code, Failure, Global, Output};
@@ -41,7 +43,7 @@ impl Etcd {
         match self {
             Self::Import(import) => import.run(global, output).await,
             Self::Switch(switch) => switch.run(global, output).await,
-            Self::Status => status::show(&console::connect(global)?, output).await,
+            Self::Status => status::show(&console::connect(global)?, None, output).await,
             Self::Freeze => status::freeze(true, global, output).await,
             Self::Unfreeze => status::freeze(false, global, output).await,
         }

@@ -6,9 +6,9 @@ use client::proto::{AcceptLossRequest, AllowCleanupRequest, AllowNewMilvusReques
 use console::{Failure, Global, Output, connect};
 use serde_json::json;
 
-use crate::shown;
 use crate::status::Setting;
 use crate::target::{describe, refused};
+use crate::{shown, woodpecker};
 
 /// Subcommands of `milvus`.
 #[derive(Debug, Subcommand)]
@@ -52,6 +52,9 @@ async fn allow_new(another: bool, operator: &Operator, output: &Output) -> Resul
         .await
         .map_err(refused)?;
     let roots = Vec::from_iter(before.milvus_roots.iter().map(|root| shown(root)));
+    if another && woodpecker::has_keys(operator, &before.milvus_roots).await {
+        output.note(woodpecker::SHARED);
+    }
     let is_allowed = another || before.allows_new_milvus || roots.is_empty();
     let text = if is_allowed {
         String::from("One new Milvus may start. Restart it if it was refused before.")

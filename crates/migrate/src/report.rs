@@ -3,18 +3,20 @@
 use std::collections::{BTreeSet, HashMap};
 
 use console::{Failure, Output, pairs, render};
+use milvus_keys::names;
+use milvus_keys::session::Session;
+use milvus_keys::woodpecker;
 use proto::etcdserverpb::RangeRequest;
 use serde::Serialize;
 use state::keys::milvus::root_path;
 
+use crate::arrival::Arrival;
 use crate::pages::Span;
 use crate::shown;
 use crate::source::Source;
 use crate::survey::Survey;
 use crate::target::KeySpace;
 
-/// The message log of Milvus 2.6 may have its keys outside the root path.
-pub(crate) const WOODPECKER: &[u8] = b"woodpecker/";
 const EXAMPLES: u8 = 3;
 const SESSIONS_MAX: i64 = 10_000;
 
@@ -37,6 +39,12 @@ pub(crate) struct Report {
     /// From the freeze to the opening.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) frozen_ms: Option<u128>,
+    /// After a switch, if the group can tell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) arrival: Option<Arrival>,
+    /// The longest lease of a session.
+    #[serde(skip)]
+    pub(crate) session_ttl_s: Option<i64>,
 }
 
 /// A Milvus.
@@ -79,16 +87,18 @@ impl Report {
         let name = format!("etcd {}, cluster {:x}", source.version, source.cluster_id);
         let mut report = Self::new(name, survey, &leases, group);
         for (found, root) in report.milvus.iter_mut().zip(&survey.milvus) {
-            let sessions = Span::of_prefix(&[root.as_slice(), b"/session/"].concat());
+            let sessions = Span::of_prefix(&names::key(root, names::SESSIONS));
             let sessions = source.range(sessions.first(SESSIONS_MAX)).await?.kvs;
             for session in sessions.iter().filter(|pair| pair.lease != 0) {
-                let told: serde_json::Value =
-                    serde_json::from_slice(&session.value).unwrap_or_default();
-                found.versions.extend(told["Version"].as_str().map(|it| shown(it.as_bytes())));
+                let version = Session::read(&session.value).map(|it| shown(it.version.as_bytes()));
+                found.versions.extend(version.filter(|it| !it.is_empty()));
                 found.sessions += 1;
+                report.session_ttl_s =
+                    report.session_ttl_s.max(leases.get(&session.lease).copied());
             }
         }
-        let own = survey.milvus.iter().flat_map(|root| [own_prefix(root), WOODPECKER]).collect();
+        let own =
+            survey.milvus.iter().flat_map(|root| [own_prefix(root), woodpecker::FOLDER]).collect();
         for gap in Span::around(Span::of_prefixes(own)).iter().filter(|_| is_whole) {
             let asked = RangeRequest { keys_only: true, ..gap.first(EXAMPLES.into()) };
             let first = source.range(asked).await?;
@@ -98,6 +108,14 @@ impl Report {
         }
         report.other_key_examples.truncate(EXAMPLES.into());
         Ok(report)
+    }
+
+    /// Whether a running Milvus has this major and minor version, or a later one.
+    pub(crate) fn runs_at_least(&self, wanted: (u32, u32)) -> bool {
+        self.milvus.iter().flat_map(|found| &found.versions).any(|version| {
+            let mut numbers = version.split('.').map_while(|number| number.parse().ok());
+            numbers.next().zip(numbers.next()) >= Some(wanted)
+        })
     }
 
     /// In words; none: there are none.

@@ -5,6 +5,7 @@ use client::proto::{FreezeKeysRequest, ImportPhase, LoadStatus, PausedCleanup};
 use console::{Failure, Global, Output, connect, pairs, render};
 use serde::Serialize;
 
+use crate::arrival::Arrival;
 use crate::target::{KeySpace, describe, is_importing, refused};
 use crate::{conflict, shown};
 
@@ -13,6 +14,7 @@ const WAY_BACK: &str = "Writes are refused until Milvus has an etcd again:
   2. etcdutl snapshot restore FILE, for each member of a new etcd; start them
   3. point the address that Milvus uses at that etcd
   4. stop all members of the group, before the leases expire in that etcd
+Milvus 2.5 and later panic if a flush is refused for 21 s: be faster, or stop Milvus.
 `quorate etcd unfreeze` cancels this, as long as that etcd has not been used.";
 
 #[derive(Serialize)]
@@ -31,6 +33,9 @@ struct Status {
     /// Only of a freeze: what Milvus' own query coordinator has to load again.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     loaded: Vec<String>,
+    /// Only of a switch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    arrival: Option<Arrival>,
 }
 
 /// One that a restore has set to false.
@@ -68,6 +73,7 @@ impl Status {
             allows_new_milvus: group.allows_new_milvus,
             paused_cleanups: group.paused_cleanups.iter().map(Setting::from).collect(),
             loaded: Vec::new(),
+            arrival: None,
         }
     }
 
@@ -109,8 +115,12 @@ impl Status {
     }
 }
 
-pub(crate) async fn show(operator: &Operator, output: &Output) -> Result<(), Failure> {
-    output.show(&Status::of(&describe(operator).await?), Status::text)
+pub(crate) async fn show(
+    operator: &Operator,
+    arrival: Option<Arrival>,
+    output: &Output,
+) -> Result<(), Failure> {
+    output.show(&Status { arrival, ..Status::of(&describe(operator).await?) }, Status::text)
 }
 
 pub(crate) async fn freeze(frozen: bool, global: &Global, output: &Output) -> Result<(), Failure> {

@@ -19,9 +19,15 @@ use crate::probe::{Probe, may_be_forwarded};
 use crate::report::Report;
 use crate::source::{Source, SourceFlags};
 use crate::target::Target;
-use crate::{advised, conflict, import, shown, status};
+use crate::{advised, arrival, conflict, import, shown, status};
 
 const LOOK_EVERY: Duration = Duration::from_millis(50);
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+/// From this version on, a process of Milvus panics when a flush has been refused for so long.
+const FLUSH_LIMIT_SINCE: (u32, u32) = (2, 5);
+const FLUSH_LIMIT: Duration = Duration::from_secs(21);
+/// Leaves time to compare before it, and to unfreeze after it.
+const SHORT_STOP_TIMEOUT: Duration = Duration::from_secs(15);
 const FINISH: &str = "`quorate etcd switch --from ADDRESSES --etcd-is-stopped`";
 
 /// Arguments of `etcd switch`.
@@ -35,9 +41,14 @@ pub struct Switch {
     /// A shell command that stops all members of the etcd; otherwise you are asked to.
     #[arg(long, value_name = "COMMAND")]
     stop_command: Option<String>,
-    /// If the etcd still answers after this long, it is unfrozen.
-    #[arg(long, default_value = "60s", value_parser = parse::duration)]
-    stop_timeout: Duration,
+    /// If the etcd still answers after this long, it is unfrozen. Default: 60s; with Milvus 2.5 or
+    /// later 15s, unless --stop-command is still running or a member has stopped.
+    #[arg(long, value_parser = parse::duration)]
+    stop_timeout: Option<Duration>,
+    /// How long to wait for Milvus' renewals at the group; 0s: not at all. Default: a third of its
+    /// lease time and 3s, at most 23s.
+    #[arg(long, value_parser = parse::duration)]
+    arrival_timeout: Option<Duration>,
     /// Finish an interrupted switch: the etcd has stayed frozen, and all its members are stopped.
     #[arg(long, conflicts_with = "stop_command")]
     etcd_is_stopped: bool,
@@ -86,7 +97,9 @@ impl Switch {
             }
             (Err(failure), _, false) => return Err(failure),
         }
-        status::show(&console::connect(global)?, output).await
+        let wait = self.arrival_timeout.unwrap_or(arrival::usual_wait(None));
+        let arrival = arrival::watch(&target.operator, wait, output).await;
+        status::show(&console::connect(global)?, arrival, output).await
     }
 
     async fn switch(
@@ -113,6 +126,9 @@ impl Switch {
             "freezing etcd; if this command is killed, repeat it, or go back with `quorate etcd \
              import --abort` and `etcdctl alarm disarm`",
         );
+        let has_flush_limit = report.runs_at_least(FLUSH_LIMIT_SINCE);
+        let usual = if has_flush_limit { SHORT_STOP_TIMEOUT } else { STOP_TIMEOUT };
+        let within = self.stop_timeout.unwrap_or(usual);
         let frozen_at = Instant::now();
         let freeze = async {
             source.alarm(AlarmAction::Activate).await?;
@@ -120,17 +136,21 @@ impl Switch {
             let leases = compared.map_err(Failure::from).and(leases)?;
             report.update(&copier.survey, &leases);
             target.seal(leases, copier.survey.leases()).await?;
-            output.note(&format!(
-                "all keys and leases are equal: stop etcd now, with SIGKILL and within {} s",
-                self.stop_timeout.as_secs()
-            ));
-            self.stopped(&mut probes, copier.survey.revision, forwarded.is_some()).await
+            let next = match self.stop_command {
+                Some(_) => String::from("running --stop-command"),
+                None => format!("stop etcd now, with SIGKILL and within {} s", within.as_secs()),
+            };
+            output.note(&format!("all keys and leases are equal: {next}"));
+            self.stopped(&mut probes, copier.survey.revision, forwarded.is_some(), within).await
         };
         let stopped = tokio::select! {
             biased;
             told = stop::requested(false) => told.and(Err(Failure::failed("interrupted"))),
             stopped = freeze => stopped,
         };
+        if has_flush_limit && frozen_at.elapsed() >= FLUSH_LIMIT {
+            output.note("warning: a flush may have failed in so long a freeze: check Milvus' logs");
+        }
         let command = match stopped {
             Ok(command) => command,
             Err(failure) => return Err(advised(failure, &thaw(source, target).await)),
@@ -138,15 +158,21 @@ impl Switch {
         target.open(false).await.map_err(|it| advised(it, &format!("Finish with {FINISH}")))?;
         let frozen = frozen_at.elapsed();
         (report.open, report.frozen_ms) = (true, Some(frozen.as_millis()));
+        let wait = self.arrival_timeout.unwrap_or(arrival::usual_wait(report.session_ttl_s));
+        report.arrival = arrival::watch(&target.operator, wait, output).await;
         let end = format!(
             "The group serves now, {:.1} s after the freeze. Keep the old etcd stopped.",
             frozen.as_secs_f64()
         );
         report.show(&end, output)?;
         if let Some(mut command) = command {
-            let _it_has_done_its_job = timeout(self.stop_timeout, command.wait()).await;
+            let _it_has_done_its_job = timeout(self.longest_stop(), command.wait()).await;
         }
         Ok(())
+    }
+
+    fn longest_stop(&self) -> Duration {
+        self.stop_timeout.unwrap_or(STOP_TIMEOUT)
     }
 
     fn confirm(
@@ -197,6 +223,7 @@ impl Switch {
         probes: &mut [Probe<'_>],
         revision: i64,
         is_forwarded: bool,
+        within: Duration,
     ) -> Result<Option<Child>, Failure> {
         let start = |text| {
             let mut shell = Command::new("sh");
@@ -213,6 +240,9 @@ impl Switch {
         loop {
             let ended = command.as_mut().and_then(|command| command.try_wait().ok()?);
             let found = try_join_all(probes.iter_mut().map(|it| it.running(revision))).await?;
+            // Giving up on an etcd that is going down would leave Milvus with no server at all.
+            let is_stopping = (command.is_some() && ended.is_none()) || found.contains(&None);
+            let limit = if is_stopping { self.longest_stop() } else { within };
             let is_awaited = is_forwarded && !ended.is_some_and(|status| status.success());
             let left = found.into_iter().chain([is_awaited.then_some("--stop-command")]);
             let left = Vec::from_iter(left.flatten()).join(", ");
@@ -223,7 +253,7 @@ impl Switch {
             if let Some(status) = ended.filter(|status| !status.success() && !left.is_empty()) {
                 return Err(Failure::failed(format!("--stop-command failed ({status})")));
             }
-            if begun.elapsed() >= self.stop_timeout && !left.is_empty() {
+            if begun.elapsed() >= limit && !left.is_empty() {
                 let reason =
                     format!("etcd was not stopped within --stop-timeout: {left} still runs");
                 return Err(Failure::new(Code::Unavailable, reason));

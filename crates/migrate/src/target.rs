@@ -30,7 +30,7 @@ const RAISE_QUOTA: &str = "If all members have the memory, raise it with `quorat
 pub(crate) type KeySpace = DescribeKeySpaceResponse;
 
 pub(crate) struct Target {
-    operator: Operator,
+    pub(crate) operator: Operator,
     global: Global,
     run: u64,
     steps: u64,

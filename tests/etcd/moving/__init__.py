@@ -3,6 +3,7 @@
 # The cases of `import-faults` by module. The help lists them without loading gRPC.
 MODULES = {
     "sources": "dry-run prefix left-behind tls login nospace old-etcd wrong-source has-keys quota",
+    "milvus": "arrived astray flush-limit woodpecker refused",
     "files": "snapshots damaged",
     "switches": "abort foreign members not-stopped forwarded disarmed half watch leases huge",
     "halfway": "compacted restarted unreachable twice kills",

@@ -97,7 +97,7 @@ def forwarded(scene: Scene) -> None:
     for command in ("sleep 60", "sleep 2; false"):
         flags = ("--stop-command", command, "--stop-timeout", "3s", "--timeout", "1s")
         switch = scene.switch(*flags, source=address.endpoint, stops=False)
-        switch.says(STOP)
+        switch.says("running --stop-command")
         address.cut()
         switch.fails("--stop-command", "alarm disarm")
         scene.closed()

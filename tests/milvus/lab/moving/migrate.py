@@ -56,10 +56,12 @@ class Migration:
         Typed(self.group, "etcd", "status").succeeds()
         self.address.targets = self.group.endpoints
         stop = ("--stop-command", self.etcd.stop_command(signal))
-        Typed(self.group, "etcd", "switch", *source, *stop).succeeds()
+        switch = Typed(self.group, "etcd", "switch", *source, *stop)
+        switch.says("the group is open")
         # An etcd that shuts down refuses new calls at once, but keeps its watches for 7 s.
         left = "Milvus' watches to leave etcd, although the group is open"
         wait_for(left, 2, lambda: not self.address.connections(self.etcd.endpoints))
+        switch.succeeds(r"all \d+ arrived")
 
     def move_back(self) -> None:
         Typed(self.group, "etcd", "freeze").succeeds()
