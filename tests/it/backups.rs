@@ -9,6 +9,8 @@ use serde_json::Value;
 use tests::members::{Crowd, Group, MEMBERS, Workers, placement};
 use tests::processes::{quorate, wait_for};
 
+use crate::pipes::shell;
+
 const GAP: i64 = 1_000_000_000;
 
 /// Deletes all data, and makes a group of the same members from a backup.
@@ -124,6 +126,32 @@ fn an_earlier_revision_is_restored_on_other_addresses() {
         assert_eq!(names(&group.must("channel list")), ["a", "b"]);
         group.member(number).stop();
     }
+}
+
+#[test]
+fn a_backup_of_the_past_is_chosen_by_time() {
+    let group = Group::alone();
+    let revision = group.must("rg create early")["revision"].clone();
+    group.must("rg create late");
+    let time = format!("$(q events --from {revision} | awk 'NR == 1 {{ print $2 }}')");
+    shell(&group, &format!("q snapshot save a --at {time}"), 0, &format!("revision {revision},"));
+    group.says("snapshot save b --at 0", 2, "before the first");
+    assert!(!group.run("snapshot save b --at 1h").status.success());
+}
+
+#[test]
+fn revisions_after_a_restore_are_taken_as_they_are_shown() {
+    let mut group = Group::alone();
+    group.must("snapshot save backup");
+    group.member(1).stop();
+    group.start(&[2]);
+    group.must(&format!("snapshot restore backup {}", group.listed(&[2])));
+    let revision = group.must("rg create late")["revision"].as_u64().unwrap();
+    let shown = state::epoch::Revision(revision).to_string();
+    shell(&group, "q events --notable", 0, &format!("{shown}  "));
+    shell(&group, &format!("q events --from {shown}"), 0, &format!("{shown}  "));
+    shell(&group, &format!("q rg list --at {shown}"), 0, "late");
+    shell(&group, &format!("q undo {shown}"), 0, "No key changed");
 }
 
 #[test]

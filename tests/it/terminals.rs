@@ -41,6 +41,27 @@ fn a_terminal_without_a_size_gets_readable_tables() {
 }
 
 #[test]
+fn the_live_view_names_the_settings_for_milvus() {
+    // Prints the first picture on the alternate screen, which ends by hiding the cursor.
+    let line = r#"python3 -c '
+import contextlib, fcntl, os, struct, sys, termios
+pid, terminal = os.forkpty()
+if pid == 0:
+    fcntl.ioctl(1, termios.TIOCSWINSZ, struct.pack("4H", 40, 120, 0, 0))
+    os.execv(sys.argv[1], sys.argv[1:])
+shown = b""
+while b"[?25l" not in (picture := shown.partition(b"[?1049h")[2]):
+    shown += os.read(terminal, 4096)
+os.kill(pid, 15)
+with contextlib.suppress(OSError):
+    while os.read(terminal, 4096):
+        pass
+os.wait()
+print(picture)' "$0" dev --milvus --port 0 --data-dir demo"#;
+    shell(&alone(), line, 0, "demo/milvus.yaml");
+}
+
+#[test]
 fn the_last_administrator_is_asked_first() {
     let group = Group::secured(&[1], |_| {});
     let typed = |answer, line| format!("echo {answer} | {ON_TERMINAL} user {line}");

@@ -13,7 +13,7 @@ use crate::{
     version, worker,
 };
 
-/// A Raft-replicated coordinator for vector-database clusters.
+/// A replacement for Milvus' etcd, and a Raft-replicated coordinator for vector databases.
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version = version::LINE, propagate_version = false)]
 #[command(after_help = EXIT_CODES)]
@@ -27,19 +27,50 @@ pub(crate) struct Arguments {
     pub(crate) at: Option<Moment>,
 }
 
-/// The commands, noun first.
+/// The commands, noun first. Help lists them in this order: Milvus, the group, its own workers.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run one coordinator.
-    Serve(Box<serve::Serve>),
     /// Replace etcd on one machine: take over its data, serve, and save backups.
     Standalone(Box<standalone::Standalone>),
-    /// Run a whole group on this machine, and break it in drills.
-    Dev(dev::Dev),
-    /// Run a demo worker.
-    Worker(worker::Worker),
+    /// Move the keys of an etcd into the group, and back.
+    #[command(subcommand)]
+    Etcd(migrate::Etcd),
+    /// Inspect Milvus; let a new one start, or a restored one collect garbage.
+    #[command(subcommand)]
+    Milvus(crate::milvus::Milvus),
+    /// Check that the group and everything it serves are healthy.
+    Health(health::Health),
     /// Show the group: leader, members, nodes, channels, last decisions.
     Status(health::Strictness),
+    /// Browse the keys of etcd clients.
+    #[command(subcommand)]
+    Keys(crate::keys::Keys),
+    /// Show the history of the group.
+    Events(events::Events),
+    /// Show what changed between two moments.
+    Diff(past::diff::Diff),
+    /// Put deleted keys back, or revert other changes of keys.
+    Undo(past::undo::Undo),
+    /// List and verify the continuous backup.
+    #[command(subcommand)]
+    Backup(crate::backup::Continuous),
+    /// Take, save and verify snapshots.
+    #[command(subcommand)]
+    Snapshot(snapshot::Snapshot),
+    /// Run one coordinator.
+    Serve(Box<serve::Serve>),
+    /// Run a whole group on this machine, and break it in drills.
+    Dev(dev::Dev),
+    /// Manage the members of the coordinator group.
+    #[command(subcommand)]
+    Member(member::Member),
+    /// Manage who may call the group: users, roles and tokens.
+    #[command(subcommand)]
+    User(crate::user::User),
+    /// Make a small certificate authority, and certificates for members and users.
+    Cert(crate::cert::Cert),
+    /// Run a demo worker.
+    Worker(worker::Worker),
     /// List, describe, drain and freeze worker nodes.
     #[command(subcommand)]
     Node(node::Node),
@@ -72,8 +103,6 @@ pub(crate) enum Command {
     /// List and remove pins, which keep items on a worker.
     #[command(subcommand)]
     Pin(moves::Pin),
-    /// Check that the group and everything it serves are healthy.
-    Health(health::Health),
     /// Print a report as JSON: system_info, tasks, distribution, targets, replicas,
     /// resource_groups, segments or channels.
     Report {
@@ -89,35 +118,6 @@ pub(crate) enum Command {
     /// Explain why something is where it is, and what would change that.
     #[command(subcommand)]
     Explain(explain::Explain),
-    /// Show the history of the group.
-    Events(events::Events),
-    /// Show what changed between two moments.
-    Diff(past::diff::Diff),
-    /// Put deleted keys back, or revert other changes of keys.
-    Undo(past::undo::Undo),
-    /// Manage the members of the coordinator group.
-    #[command(subcommand)]
-    Member(member::Member),
-    /// Manage who may call the group: users, roles and tokens.
-    #[command(subcommand)]
-    User(crate::user::User),
-    /// Make a small certificate authority, and certificates for members and users.
-    Cert(crate::cert::Cert),
-    /// Take, save and verify snapshots.
-    #[command(subcommand)]
-    Snapshot(snapshot::Snapshot),
-    /// List and verify the continuous backup.
-    #[command(subcommand)]
-    Backup(crate::backup::Continuous),
-    /// Move the keys of an etcd into the group, and back.
-    #[command(subcommand)]
-    Etcd(migrate::Etcd),
-    /// Browse the keys of etcd clients.
-    #[command(subcommand)]
-    Keys(crate::keys::Keys),
-    /// Inspect Milvus; let a new one start, or a restored one collect garbage.
-    #[command(subcommand)]
-    Milvus(crate::milvus::Milvus),
     /// Inspect the Raft log of a stopped coordinator.
     #[command(subcommand)]
     Log(log::Log),

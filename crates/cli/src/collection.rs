@@ -156,6 +156,9 @@ async fn list(operator: &Operator, global: &Global, output: &Output) -> Result<(
     let request = ListCollectionsRequest { read: global.read(), ..Default::default() };
     let collections = operator.all_collections(request).await?;
     let rows: Vec<Value> = collections.iter().map(summary).collect();
+    if rows.is_empty() {
+        crate::milvus::point_to("collections", operator, global, output).await;
+    }
     output.show(&rows, |rows| {
         columns(
             rows,

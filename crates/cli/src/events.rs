@@ -22,6 +22,7 @@ use crate::timeline::Timeline;
 pub(crate) struct Events {
     /// First revision to show; 0: the oldest kept. Default with --follow: from now on.
     #[arg(long, value_name = "REV")]
+    #[arg(value_parser = console::parse::revision)]
     from: Option<u64>,
     /// Only the newest N records.
     #[arg(long, value_name = "N", conflicts_with = "limit")]
@@ -278,7 +279,7 @@ async fn follow(reader: &Reader<'_>, from_revision: Option<u64>) -> Result<(), F
 
 /// One record of an audit for people: a line for each change, else what was asked for.
 fn audited(record: &EventRecord) -> String {
-    let (revision, at) = (record.revision, render::time(record.at_ms));
+    let (revision, at) = (render::revision(record.revision), render::time(record.at_ms));
     let actor = if record.actor.is_empty() { "unnamed" } else { &record.actor };
     let reason = match record.reason.as_str() {
         "" => String::new(),

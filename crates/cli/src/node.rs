@@ -120,6 +120,9 @@ async fn list(operator: &Operator, global: &Global, output: &Output) -> Result<(
         all(operator, global, |count| progress.set(u64::try_from(count).unwrap_or(0))).await?;
     let gone = ended::all(operator, global).await?;
     drop(progress);
+    if nodes.is_empty() {
+        crate::milvus::point_to("processes", operator, global, output).await;
+    }
     output.show(&ended::with_dead(&nodes, &gone), |_| {
         let mut table = table([
             "node",

@@ -61,7 +61,7 @@ pub(crate) async fn enter(at: Moment, global: &mut Global, output: &Output) -> R
     Ok(())
 }
 
-async fn find(operator: &Operator, moment: Moment) -> Result<proto::Moment, Failure> {
+pub(crate) async fn find(operator: &Operator, moment: Moment) -> Result<proto::Moment, Failure> {
     look_up(operator, moment).await.map_err(failure)
 }
 
@@ -85,7 +85,7 @@ fn failure(error: client::Error) -> Failure {
 }
 
 fn words(moment: proto::Moment) -> String {
-    format!("revision {} ({})", moment.revision, render::time(moment.at_ms))
+    format!("revision {} ({})", render::revision(moment.revision), render::time(moment.at_ms))
 }
 
 fn shown(moment: proto::Moment) -> Value {

@@ -47,6 +47,16 @@ fn file(text: &str) -> tempfile::NamedTempFile {
 }
 
 #[test]
+fn help_begins_with_milvus() {
+    let help = ended(&mut command(&["--help"])).stdout;
+    let top = Vec::from_iter(help.lines().take(8)).concat();
+    assert!(
+        ["Milvus' etcd", "  standalone", "  milvus"].iter().all(|it| top.contains(it)),
+        "{top}"
+    );
+}
+
+#[test]
 fn help_documents_every_exit_code() {
     let ended = ended(&mut command(&["--help"]));
     assert_eq!(ended.code, Some(0));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::parse::duration;
+use crate::parse::{duration, revision};
 
 const ALLOWED: &str = "must be a revision, a time with its zone such as 2026-03-01T14:30:00Z, or \
                        how long ago, such as 10m or \"10 minutes ago\"";
@@ -27,7 +27,7 @@ impl FromStr for Moment {
         if text == "now" {
             return Ok(Self::Ago(Duration::ZERO));
         }
-        if let Ok(revision) = text.parse() {
+        if let Ok(revision) = revision(text) {
             return Ok(Self::Revision(revision));
         }
         if let Ok(time) = text.parse::<Timestamp>() {
@@ -46,13 +46,15 @@ mod tests {
     #[test]
     fn a_moment_is_a_revision_a_time_or_an_age() {
         assert_eq!("12".parse(), Ok(Moment::Revision(12)));
+        assert_eq!("g1.12".parse(), Ok(Moment::Revision((1 << 48) + 12)));
         for text in ["10m", "10 minutes ago", "9 min 60s ago"] {
             assert_eq!(text.parse(), Ok(Moment::Ago(Duration::from_secs(600))), "{text}");
         }
         for text in ["2023-11-14T22:13:20.000Z", "2023-11-14 23:13:20+01:00"] {
             assert_eq!(text.parse(), Ok(Moment::Time(1_700_000_000_000)), "{text}");
         }
-        for wrong in ["", "ago", "10 ago", "-5m", "2023-11-14 22:13", "soon"] {
+        for wrong in ["", "ago", "10 ago", "-5m", "2023-11-14 22:13", "soon", "g1.281474976710656"]
+        {
             assert!(wrong.parse::<Moment>().is_err(), "{wrong}");
         }
     }

@@ -46,6 +46,18 @@ pub fn bytes(text: &str) -> Result<u64, String> {
         .map_err(|_error| "must be a number of bytes such as 512MiB or 16GiB".to_owned())
 }
 
+/// Accepts a revision, also as events write it after a restore: `g1.37`.
+pub fn revision(text: &str) -> Result<u64, String> {
+    let with_generation = || {
+        let (generation, count) = text.strip_prefix(['g', 'G'])?.split_once('.')?;
+        let (generation, count) = (generation.parse::<u16>().ok()?, count.parse::<u64>().ok()?);
+        let bits = crate::render::REVISION_COUNT_BITS;
+        (count >> bits == 0).then_some((u64::from(generation) << bits) | count)
+    };
+    let revision = text.parse().ok().or_else(with_generation);
+    revision.ok_or_else(|| "must be a revision such as 37 or g1.37".to_owned())
+}
+
 /// Accepts the id of a replica, also as events write it: `r1`.
 pub fn replica(text: &str) -> Result<u64, String> {
     let number = text.strip_prefix(['r', 'R']).unwrap_or(text);

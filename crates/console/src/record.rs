@@ -96,7 +96,7 @@ impl EventRecord {
         };
         let mut lines = vec![format!(
             "{:>8}  {}  {}{actor}",
-            self.revision,
+            render::revision(self.revision),
             render::time(self.at_ms),
             self.caused_by
         )];

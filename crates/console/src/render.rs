@@ -15,6 +15,17 @@ pub fn time(ms: u64) -> String {
     timestamp.map_or_else(|| format!("{ms} ms"), |timestamp| format!("{timestamp:.3}"))
 }
 
+/// The bits of a revision below its generation.
+pub(crate) const REVISION_COUNT_BITS: u32 = 48;
+
+/// `37`, or after the first restore `g1.37`.
+pub fn revision(revision: u64) -> String {
+    match revision >> REVISION_COUNT_BITS {
+        0 => revision.to_string(),
+        generation => format!("g{generation}.{}", revision % (1 << REVISION_COUNT_BITS)),
+    }
+}
+
 /// The years 2001 to 2286; other numbers of milliseconds are durations.
 const MOMENTS_MS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
 

@@ -196,14 +196,15 @@ async fn work(
             let loads = arguments.has_query_side().then_some(loads);
             drill::run(drill, arguments.storm_for, loads, group, output).await
         }
-        None => show(group, output).await,
+        None => show(group, None, output).await,
     }
 }
 
 /// Shows the group until it is told to stop: redrawn on a terminal, else line by line.
-async fn show(group: &mut Group, output: &Output) -> Result<(), Failure> {
+/// The live view hides what was printed before, so it repeats `note`.
+async fn show(group: &mut Group, note: Option<String>, output: &Output) -> Result<(), Failure> {
     if !output.json() && std::io::stdout().is_terminal() {
-        live::run(group).await
+        live::run(group, note).await
     } else {
         plain::run(group, output).await
     }

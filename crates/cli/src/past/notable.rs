@@ -58,12 +58,15 @@ fn shown(mark: &TimelineMark) -> Value {
         "actor": mark.actor,
         "reason": mark.reason,
         "more": mark.more,
+        "until_ms": mark.until_ms,
+        "ongoing": mark.ongoing,
     })
 }
 
 fn line(mark: &TimelineMark) -> String {
     let (time, text) = (render::time(mark.at_ms), render::moments(&mark.text));
-    let mut line = format!("{:>7}  {time}  {:<7}  {text}", mark.revision, mark.severity);
+    let revision = render::revision(mark.revision);
+    let mut line = format!("{revision:>7}  {time}  {:<7}  {text}", mark.severity);
     line.extend((!mark.actor.is_empty()).then(|| format!(", by {}", mark.actor)));
     line.extend((!mark.reason.is_empty()).then(|| format!(": {:?}", mark.reason)));
     line.extend((mark.more > 0).then(|| format!(" (and {} more like it)", mark.more)));

@@ -26,7 +26,7 @@ const PATIENCE: Duration = Duration::from_secs(300);
 pub(crate) struct Undo {
     /// The revision to undo, as `quorate health` and `quorate events` name it; not etcd's.
     #[arg(required_unless_present = "to", conflicts_with = "to")]
-    #[arg(value_parser = clap::value_parser!(u64).range(2..))]
+    #[arg(value_parser = undoable)]
     revision: Option<u64>,
     /// Instead, put --prefix back to this moment: a revision, 10m or 2026-03-01T14:30:00Z.
     #[arg(long, value_name = "WHEN", requires = "prefix")]
@@ -181,4 +181,10 @@ fn text(plan: &UndoPlan, written: Option<u64>) -> String {
         None => "Nothing was changed.".into(),
     });
     lines.join("\n")
+}
+
+/// There must be a state before it.
+fn undoable(text: &str) -> Result<u64, String> {
+    let revision = console::parse::revision(text)?;
+    if revision < 2 { Err(String::from("must be at least 2")) } else { Ok(revision) }
 }

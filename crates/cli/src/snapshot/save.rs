@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use clap::Args;
 use client::proto::{BackupRequest, DescribeKeySpaceRequest, ImportPhase};
-use console::{Code, Consistency, Failure, Global, Output, Progress, connect, render, stop};
+use console::{
+    Code, Consistency, Failure, Global, Moment, Output, Progress, connect, render, stop,
+};
 use serde::Serialize;
 use server::backup_dir::{new_name, prune, prune_surplus};
 use tempfile::PersistError;
@@ -31,10 +33,10 @@ pub(crate) struct Save {
     #[arg(long, requires = "dir", value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     keep: Option<u16>,
-    /// Save the state as it was at this revision, as far back as the member's history reaches.
+    /// Save the state as it was then, if the member's history reaches that far: a revision, 10m or
+    /// 2026-03-01T14:30:00Z.
     #[arg(long, value_name = "REVISION", conflicts_with = "dir")]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
-    at: Option<u64>,
+    at: Option<Moment>,
 }
 
 #[derive(Serialize)]
@@ -47,6 +49,15 @@ struct Saved {
 
 pub(super) async fn run(arguments: Save, global: &Global, output: &Output) -> Result<(), Failure> {
     let Save { file, dir, keep, at } = arguments;
+    let at = match at {
+        None => None,
+        Some(Moment::Revision(revision)) => Some(revision),
+        Some(time) => Some(crate::past::find(&connect(global)?, time).await?.revision),
+    };
+    // The call would take it for the present.
+    if at == Some(0) {
+        return Err(Failure::usage("--at is before the first revision of the group"));
+    }
     if let Some(pipe) = file.as_ref().filter(|it| is_stdout(it) || super::source::is_stream(it)) {
         stream(pipe, at, global, output).await?;
         warn_if_importing(at, global, output).await;

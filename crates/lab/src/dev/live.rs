@@ -87,7 +87,7 @@ impl Drop for Screen {
 }
 
 /// Until it is dropped.
-pub(super) async fn run(group: &mut Group) -> Result<(), Failure> {
+pub(super) async fn run(group: &mut Group, note: Option<String>) -> Result<(), Failure> {
     let broken = |error| Failure::failed(format!("cannot draw on the terminal: {error}"));
     let options = WatchOptions { from_revision: Some(0), ..WatchOptions::default() };
     let mut watch = group.operator.watch_events(options);
@@ -106,8 +106,9 @@ pub(super) async fn run(group: &mut Group) -> Result<(), Failure> {
     });
     let addresses =
         exports.fold(group.addresses().join(","), |text, line| format!("{text}\n{line}"));
-    let addresses =
+    let mut addresses =
         format!("{addresses}\netcd clients at {}\n{}", group.etcd_address(), group.page());
+    addresses.extend(note.map(|note| format!("\n{note}")));
     loop {
         tokio::select! {
             item = watch.next() => {

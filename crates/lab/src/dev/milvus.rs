@@ -52,7 +52,7 @@ async fn serve(directory: &Path, group: &mut Group, output: &Output) -> Result<(
     if !output.json() {
         output.text(&format!("# for milvus.yaml; also in {}\n{text}", path.display()))?;
     }
-    show(group, output).await
+    show(group, Some(format!("settings for Milvus in {}", path.display())), output).await
 }
 
 /// What a new Milvus on this machine has to know.
