@@ -41,7 +41,8 @@ impl Signs {
     fn exit(&self, hung_up_at: Instant) -> Option<Closed> {
         self.port.closed.filter(|it| {
             let apart = it.at.max(hung_up_at) - it.at.min(hung_up_at);
-            apart <= if it.was_announced { SHUTDOWN } else { TOGETHER }
+            // Without a successor, a process that is still shutting down would look the same.
+            apart <= if it.was_announced && self.has_successor { SHUTDOWN } else { TOGETHER }
         })
     }
 
@@ -93,6 +94,6 @@ mod tests {
             assert!(!is_dead(&[living]), "{living:?}");
         }
         later.port.closed.as_mut().unwrap().was_announced = true;
-        assert!(is_dead(&[later]));
+        assert!(!is_dead(&[later]) && is_dead(&[Signs { has_successor: true, ..later }]));
     }
 }

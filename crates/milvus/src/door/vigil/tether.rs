@@ -18,6 +18,8 @@ const HOLD: Duration = Duration::from_secs(10);
 const HOLD_UNGREETED: Duration = Duration::from_secs(2);
 /// An exit closes the connections and the listener one after the other, in no certain order.
 const EXIT: Duration = Duration::from_millis(100);
+/// Milvus' servers then ping, and close a connection that does not answer.
+const PINGED_AFTER: Duration = Duration::from_secs(60);
 const AGAIN: Duration = Duration::from_secs(1);
 /// HTTP/2's client preface, empty settings, and the acknowledgement of the server's.
 const HANDSHAKE: &[u8] =
@@ -68,7 +70,7 @@ impl Tether {
 async fn keep(address: String, port: Arc<Mutex<Port>>) {
     let mut pause = EXIT;
     loop {
-        let (began, mut next) = (Instant::now(), connect(&address).await.ok());
+        let (began, mut next) = (Instant::now(), Link::open(&address).await);
         let was_reached = next.is_some() || port.lock().was_reached == Some(true);
         port.lock().was_reached = Some(was_reached);
         while let Some(connection) = next {
@@ -82,26 +84,32 @@ async fn keep(address: String, port: Arc<Mutex<Port>>) {
 }
 
 /// Returns the connection that replaces this one.
-async fn hold(connection: Connection, address: &str, port: &Mutex<Port>) -> Option<Connection> {
+async fn hold(mut link: Link, address: &str, port: &Mutex<Port>) -> Option<Link> {
     let began = Instant::now();
     let replace = async {
         sleep(HOLD_UNGREETED).await;
         if port.lock().has_spoken {
             sleep(HOLD - HOLD_UNGREETED).await;
         }
-        let next = connect(address).await.ok();
+        let mut next = Link::open(address).await;
+        // A stopped process accepts nothing, and only the old connection would show its exit.
+        if let Some(link) = next.as_mut().filter(|_| port.lock().has_spoken)
+            && link.frame(port).await.is_err()
+        {
+            next = None;
+        }
         sleep(EXIT).await;
         next
     };
     let end = tokio::select! {
-        end = listen(connection, port) => end.map_err(|error| error.kind()),
+        end = link.listen(port) => end.map_err(|error| error.kind()),
         next = replace => return next,
     };
+    drop(link);
     // Firewalls reset connections. An exit does so only where nobody has accepted them.
     let is_exit = end == Err(ErrorKind::UnexpectedEof)
         || (end == Err(ErrorKind::ConnectionReset) && !port.lock().has_spoken);
-    // After a pause of this member, the other side may have given up on us long ago.
-    if (is_exit || end.is_ok()) && began.elapsed() < HOLD + AGAIN {
+    if (is_exit || end.is_ok()) && began.elapsed() < PINGED_AFTER {
         let at = Instant::now();
         let is_refused =
             async || connect(address).await.err() == Some(ErrorKind::ConnectionRefused);
@@ -115,20 +123,60 @@ async fn hold(connection: Connection, address: &str, port: &Mutex<Port>) -> Opti
     None
 }
 
-/// Returns when the server says that it shuts down, for which it would otherwise wait for us.
-async fn listen(mut connection: Connection, port: &Mutex<Port>) -> io::Result<()> {
-    for number in 0..FRAMES_MAX {
-        let mut head = [0; 9];
-        connection.read_exact(&mut head).await?;
-        let [0, 0, length, kind, ..] = head else { break };
-        connection.read_exact(&mut vec![0; length.into()]).await?;
-        if kind == GO_AWAY {
-            return Ok(());
-        } else if (number, kind) == (0, SETTINGS) {
-            port.lock().has_spoken = true;
-            connection.write_all(HANDSHAKE).await?;
-            connection.flush().await?;
-        }
+struct Link {
+    connection: Connection,
+    frames: usize,
+}
+
+impl Link {
+    async fn open(address: &str) -> Option<Self> {
+        Some(Self { connection: connect(address).await.ok()?, frames: 0 })
     }
-    Err(ErrorKind::InvalidData.into())
+
+    /// Returns when the server says that it shuts down, for which it would otherwise wait for us.
+    async fn listen(&mut self, port: &Mutex<Port>) -> io::Result<()> {
+        while self.frame(port).await? != GO_AWAY {}
+        Ok(())
+    }
+
+    /// The kind of the next frame. The first is answered with the handshake.
+    async fn frame(&mut self, port: &Mutex<Port>) -> io::Result<u8> {
+        let mut head = [0; 9];
+        self.connection.read_exact(&mut head).await?;
+        self.frames += 1;
+        let ([0, 0, length, kind, ..], ..=FRAMES_MAX) = (head, self.frames) else {
+            return Err(ErrorKind::InvalidData.into());
+        };
+        self.connection.read_exact(&mut vec![0; length.into()]).await?;
+        if (self.frames, kind) == (1, SETTINGS) {
+            port.lock().has_spoken = true;
+            self.connection.write_all(HANDSHAKE).await?;
+            self.connection.flush().await?;
+        }
+        Ok(kind)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_exit_of_a_process_that_has_stopped_answering_is_seen() {
+        let listener = TcpListener::bind("127.32.0.1:0").await.unwrap();
+        let tether = Tether::begin(listener.local_addr().unwrap().to_string());
+        let (mut first, _) = listener.accept().await.unwrap();
+        first.write_all(&[0, 0, 0, SETTINGS, 0, 0, 0, 0, 0]).await.unwrap();
+        first.read_exact(&mut [0; HANDSHAKE.len()]).await.unwrap();
+        let _unanswered = listener.accept().await.unwrap();
+        let left = tokio::time::timeout(5 * EXIT, first.read_u8()).await;
+        assert!(left.is_err(), "the connection that was answered stays");
+        drop((listener, first));
+        while tether.port().is_held {
+            sleep(EXIT).await;
+        }
+        assert!(tether.port().closed.unwrap().then_refused);
+    }
 }
