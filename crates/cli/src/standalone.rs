@@ -97,7 +97,7 @@ async fn restore(
     chosen.record = Record::Folder(options.backup_dir.clone());
     point.read_record(&mut chosen).await?;
     let outlook = point.announce(&chosen, file, output)?;
-    let backup = point.beginning(&chosen)?;
+    let backup = point.beginning(&chosen, output)?;
     let Some(restore) = restore else { return output.show(&outlook, Outlook::text) };
     chosen.record.note(outlook.generation, output).await;
     let progress = Progress::spinner(output, "restoring the backup");

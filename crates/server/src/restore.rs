@@ -274,7 +274,7 @@ impl Backup {
     ///
     /// # Errors
     /// When its keys were frozen.
-    pub fn end_sessions(&mut self) -> Result<(), String> {
+    pub fn end_sessions(&mut self) -> Result<usize, String> {
         crate::stopped_milvus::end_sessions(&mut self.state)
     }
 

@@ -137,10 +137,11 @@ impl Point {
     }
 
     /// What the new group is made of.
-    pub(crate) fn beginning(&self, chosen: &Chosen) -> Result<Backup, Failure> {
+    pub(crate) fn beginning(&self, chosen: &Chosen, output: &Output) -> Result<Backup, Failure> {
         let mut backup = chosen.backup.clone();
         if self.milvus_is_stopped {
-            backup.end_sessions().map_err(|why| Failure::new(Code::Conflict, why))?;
+            let count = backup.end_sessions().map_err(|why| Failure::new(Code::Conflict, why))?;
+            output.note(&format!("sessions of the stopped Milvus that the restore ends: {count}"));
         }
         Ok(backup)
     }

@@ -57,7 +57,7 @@ pub(super) async fn run(
     let point = &arguments.point;
     let mut chosen = point.read(&arguments.backup, output).await?;
     point.read_record(&mut chosen).await?;
-    let backup = point.beginning(&chosen)?;
+    let backup = point.beginning(&chosen, output)?;
     if let Some(shown) = done_before(&arguments, &chosen, backup.witness(), global).await {
         output.note(DONE_BEFORE);
         return output.show(&shown, text);

@@ -40,7 +40,8 @@ pub(super) fn seed(store: &Store, options: &Options) -> Result<Seed, Refusal> {
         draft.step(step)?;
     }
     if options.milvus_is_stopped {
-        end_sessions(&mut draft.state).map_err(Refusal::Rejected)?;
+        let sessions = end_sessions(&mut draft.state).map_err(Refusal::Rejected)?;
+        tracing::info!(sessions, "ended the sessions of the stopped Milvus");
     }
     Ok(Seed { job: coordinator::machine::job(draft.state), term: TERM.0, lineage: None })
 }
