@@ -14,7 +14,7 @@ use crate::{member, milvus};
 pub(crate) const MEMBER_AWAY: &str = "member_away";
 const ROLE_MISSING: &str = "milvus_role_missing";
 /// The notes that count with `--milvus`.
-const OF_MILVUS: [&str; 11] = [
+const OF_MILVUS: [&str; 12] = [
     "milvus_segments_lost",
     "milvus_process_down",
     "milvus_session_stale",
@@ -26,6 +26,7 @@ const OF_MILVUS: [&str; 11] = [
     "milvus_checkpoint_held",
     "milvus_channel_orphaned",
     "milvus_checkpoint_stalled",
+    "milvus_recovering",
 ];
 /// The code of gRPC for a call that a coordinator does not know.
 const UNIMPLEMENTED: i32 = 12;

@@ -132,7 +132,10 @@ async fn show(key: String, global: &Global, output: &Output) -> Result<(), Failu
             if let Some((end, _)) = value.char_indices().nth(SHOWN_CHARACTERS) {
                 value.replace_range(end.., "…");
             }
-            if let Some(decoded) = &it.decoded {
+            // Text stays as it is, with the fields that are not decoded.
+            let is_text =
+                !it.value.is_empty() && it.value.iter().all(|byte| (b' '..=b'~').contains(byte));
+            if let Some(decoded) = it.decoded.as_ref().filter(|_| !is_text) {
                 value.clone_from(&decoded.kind);
                 value.extend(fields(decoded).map(|(name, text)| format!("\n  {name}: {text}")));
             }

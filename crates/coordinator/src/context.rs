@@ -210,10 +210,11 @@ impl Core {
             && self.views.now().state.level() >= state::level::HEARING;
         let (memory, clock) = (Arc::clone(&self.memory), Arc::clone(&self.clock));
         move |lease| {
-            let (silent_ms, is_unheard) =
-                memory.lock().silence(lease, leases::local_ms(&clock)).unzip();
-            let is_unheard = is_told && is_unheard != Some(false);
-            Hearing { silent_ms, unheard_ms: is_unheard.then(|| clock.local_ms()) }
+            memory.lock().hearing(
+                lease,
+                is_told.then(|| clock.local_ms()),
+                leases::local_ms(&clock),
+            )
         }
     }
 

@@ -220,7 +220,8 @@ impl Shards {
         let growing = i64::from(segment.state < FLUSHED);
         tally.segments = tally.segments.wrapping_add_signed(sign);
         tally.growing = tally.growing.wrapping_add_signed(sign * growing);
-        tally.rows = tally.rows.wrapping_add_signed(sign * segment.rows.max(0));
+        // Bounded, so that no sum wraps.
+        tally.rows = tally.rows.wrapping_add_signed(sign * segment.rows.clamp(0, 1 << 40));
         if tally.segments > 0 {
             self.0.insert(shard, tally);
         }

@@ -34,6 +34,7 @@ pub enum Concern {
     BroadcastStuck,
     CheckpointStalled,
     CheckpointHeld,
+    Recovering,
 }
 
 /// Something for the operator of a Milvus to fix.
@@ -83,6 +84,7 @@ impl Concern {
                 "look for this channel in the logs of the coordinator and of its node; \
                 `quorate milvus space` lists what dropped collections left"
             }
+            Self::Recovering => "check with a search of your own; this note ends within a minute",
             Self::RoleMissing => {
                 "start it; `quorate milvus processes --ended` says what ran before"
             }
@@ -116,6 +118,13 @@ impl Milvus<'_> {
             checkup.unfinished(self, &channels);
         }
         checkup.overview.incidents = incidents::rows(incidents, &roster, &roles);
+        for what in
+            self.recoveries(&roster, &checkup.overview.incidents).iter().filter(|_| is_running)
+        {
+            let doubt =
+                "calls may still fail or miss rows, and the keys do not show when that ends";
+            checkup.add(Concern::Recovering, &format!("{what}; {doubt}"));
+        }
         checkup.overview.blind_spots = self.blind_spots(&checkup.overview.incidents);
         checkup.overview.summary = summary(&checkup.overview);
         if self.keys.is_importing() {

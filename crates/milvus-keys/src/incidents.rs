@@ -120,6 +120,9 @@ impl<'a> Incident<'a> {
             return (roles.effect(&vacant), next.into());
         };
         let next = match (vacant.is_empty(), has_standby) {
+            _ if self.parts.iter().all(|it| it.row.standby) => {
+                format!("it is only a standby, and its session expires in {left}")
+            }
             _ if duties.is_empty() => format!("its session expires in {left}"),
             (true, _) => format!("Milvus waits for it until its session expires in {left}"),
             (false, true) => format!("the standby takes over in {left}, when its session expires"),

@@ -11,6 +11,7 @@ pub mod names;
 pub mod notes;
 mod processes;
 pub mod records;
+mod recovery;
 mod roles;
 pub mod session;
 pub mod since;

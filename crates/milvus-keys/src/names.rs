@@ -10,6 +10,7 @@ pub const DATA_COORDINATOR: &str = "datacoord-meta/";
 pub const SEGMENTS: &str = "datacoord-meta/s/";
 pub const CHECKPOINTS: &str = "datacoord-meta/channel-cp/";
 pub const REMOVALS: &str = "datacoord-meta/channel-removal/";
+pub const LOADS: &str = "querycoord-collection-loadinfo/";
 pub const WATCHES: &str = "channelwatch/";
 pub const PHYSICAL: &str = "streamingcoord-meta/pchannel/";
 pub const BROADCASTS: &str = "streamingcoord-meta/broadcast-task/";

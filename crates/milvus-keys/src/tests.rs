@@ -232,7 +232,7 @@ fn a_restart_of_the_group_is_no_renewal_and_is_named_when_the_lease_expires() {
     play.observe(Observation::Trouble(Trouble { kind, member: 1, until, lasted_ms: 40_000 }));
     play.now += 700;
     let [soon, late] = [600, 20_000].map(|ms| {
-        let hearing = Hearing { silent_ms: Some(ms), unheard_ms: None };
+        let hearing = Hearing { silent_ms: Some(ms), ..Hearing::default() };
         play.milvus().heard(Some(|_| hearing)).processes(false).remove(0).1
     });
     assert_eq!((soon.renewed_ago_ms, &*late.state), (None, "silent"));

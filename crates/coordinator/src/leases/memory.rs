@@ -11,10 +11,13 @@ use proto::members::to_member::Call;
 use proto::members::{FromMember, Heard, HeardLease, Noted, Recalled, Roll, RollCall, ToMember};
 use raft::AnswerError;
 use state::epoch::Revision;
-use state::keys::record::{LeaseId, LeaseRef};
+use state::keys::record::{Hearing, LeaseId, LeaseRef};
 
 use super::local_ms;
 use crate::Core;
+
+/// A leader speaks twice a second.
+const IN_TOUCH_MS: u64 = 3_000;
 
 /// What the last leader said.
 #[derive(Debug)]
@@ -23,8 +26,29 @@ struct Told {
     voters: Vec<u64>,
     number: u64,
     at_ms: u64,
-    /// With whether that is only when the measuring began.
-    last_heard_ms: BTreeMap<LeaseRef, (u64, bool)>,
+    leases: BTreeMap<LeaseRef, Last>,
+}
+
+/// The last renewal of a lease.
+#[derive(Debug, Clone, Copy, Default)]
+struct Last {
+    at_ms: u64,
+    /// There was none, and `at_ms` is only when the measuring began.
+    is_unheard: bool,
+    /// A time without renewals is kept until as much has passed again.
+    gap_ms: u64,
+    gap_ended_ms: u64,
+}
+
+impl Last {
+    fn after(before: Option<&Self>, at_ms: u64, is_unheard: bool) -> Self {
+        let kept = Self { at_ms, is_unheard, ..before.copied().unwrap_or_default() };
+        let gap_ms = before.filter(|_| !is_unheard).map_or(0, |it| at_ms.saturating_sub(it.at_ms));
+        if gap_ms.max(at_ms.saturating_sub(kept.gap_ended_ms)) < kept.gap_ms {
+            return kept;
+        }
+        Self { gap_ms, gap_ended_ms: at_ms, ..kept }
+    }
 }
 
 /// See the head of the file.
@@ -56,26 +80,24 @@ impl Memory {
         let fits = |told: &Told| {
             (told.term, told.number) == (heard.term, heard.from) && told.voters == heard.voters
         };
-        let known = match self.told.take() {
-            _ if heard.from == 0 => BTreeMap::new(),
-            Some(told) if fits(&told) => told.last_heard_ms,
-            other => {
-                self.told = other;
-                return Noted::Behind;
-            }
-        };
-        let mut told = Told {
-            term: heard.term,
-            voters: heard.voters.clone(),
-            number: heard.to,
-            at_ms: now_ms,
-            last_heard_ms: known,
-        };
-        told.last_heard_ms.extend(heard.leases.iter().map(|lease| {
+        if heard.from > 0 && !self.told.as_ref().is_some_and(fits) {
+            return Noted::Behind;
+        }
+        // A member that was cut off has missed renewals, which is no gap of the client's.
+        let was_in_touch =
+            self.told.as_ref().is_some_and(|it| now_ms.saturating_sub(it.at_ms) < IN_TOUCH_MS);
+        let mut leases = self.told.take().map(|told| told.leases).unwrap_or_default();
+        let news = Vec::from_iter(heard.leases.iter().map(|lease| {
             let name = LeaseRef { lease: LeaseId(lease.lease), granted: Revision(lease.granted) };
-            (name, (now_ms.saturating_sub(lease.silent_ms), lease.unheard))
+            let before = leases.get(&name).filter(|_| was_in_touch);
+            (name, Last::after(before, now_ms.saturating_sub(lease.silent_ms), lease.unheard))
         }));
-        self.told = Some(told);
+        if heard.from == 0 {
+            leases.clear();
+        }
+        leases.extend(news);
+        let (term, voters) = (heard.term, heard.voters.clone());
+        self.told = Some(Told { term, voters, number: heard.to, at_ms: now_ms, leases });
         Noted::Done
     }
 
@@ -86,11 +108,11 @@ impl Memory {
         }
         self.term = term;
         let Some(told) = &self.told else { return Recalled::default() };
-        let leases = told.last_heard_ms.iter().map(|(name, &(at_ms, unheard))| HeardLease {
+        let leases = told.leases.iter().map(|(name, last)| HeardLease {
             lease: name.lease.0,
             granted: name.granted.0,
-            silent_ms: told.at_ms.saturating_sub(at_ms),
-            unheard,
+            silent_ms: told.at_ms.saturating_sub(last.at_ms),
+            unheard: last.is_unheard,
         });
         let heard = Heard {
             term: told.term,
@@ -103,11 +125,17 @@ impl Memory {
         Recalled { superseded: false, heard: Some(heard), age_ms }
     }
 
-    /// For how long a lease has been silent, and whether it was never renewed, as far as this member
-    /// was told.
-    pub(crate) fn silence(&self, lease: LeaseRef, now_ms: u64) -> Option<(u64, bool)> {
-        let (at_ms, is_unheard) = *self.told.as_ref()?.last_heard_ms.get(&lease)?;
-        Some((now_ms.saturating_sub(at_ms), is_unheard))
+    /// `running_ms`: for how long this member has run, if leaders tell it who was never heard.
+    pub(crate) fn hearing(&self, lease: LeaseRef, running_ms: Option<u64>, now_ms: u64) -> Hearing {
+        let Some(last) = self.told.as_ref().and_then(|told| told.leases.get(&lease)) else {
+            return Hearing { unheard_ms: running_ms, ..Hearing::default() };
+        };
+        Hearing {
+            silent_ms: Some(now_ms.saturating_sub(last.at_ms)),
+            unheard_ms: running_ms.filter(|_| last.is_unheard),
+            gap_ms: last.gap_ms,
+            gap_ended_ago_ms: now_ms.saturating_sub(last.gap_ended_ms),
+        }
     }
 
     /// Answers an encoded call of a leader.

@@ -326,3 +326,20 @@ fn a_shortened_ttl_holds_though_only_the_silence_reaches_the_log() {
         assert!(world.lives(lease), "{late_s} s late, and promised {promised_s} s");
     }
 }
+
+#[test]
+fn a_member_remembers_a_gap_of_the_client_but_not_one_of_its_own() {
+    use proto::members::{Heard, HeardLease};
+    let lease = LeaseRef { lease: LeaseId(1), granted: state::epoch::Revision(1) };
+    let gap_s = |renewed: &[u64], is_told: fn(&u64) -> bool, now: u64| {
+        let mut memory = Memory::default();
+        for at in (0..=now).filter(is_told) {
+            let silent_ms = (at - renewed.iter().rfind(|it| **it <= at).unwrap()) * 1_000;
+            let leases = vec![HeardLease { lease: 1, granted: 1, silent_ms, unheard: false }];
+            memory.note(&Heard { leases, ..Heard::default() }, at * 1_000);
+        }
+        memory.hearing(lease, None, now * 1_000).gap_ms / 1_000
+    };
+    assert_eq!([45, 51].map(|now| gap_s(&[0, 10, 30, 40, 50], |_| true, now)), [20, 10]);
+    assert_eq!(gap_s(&[0, 10, 20, 30, 40], |at| !(15..35).contains(at), 45), 10);
+}

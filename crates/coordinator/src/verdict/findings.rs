@@ -116,6 +116,7 @@ reasons! {
     MilvusBroadcastStuck "milvus_broadcast_stuck" Note,
     MilvusCheckpointHeld "milvus_checkpoint_held" Note,
     MilvusCheckpointStalled "milvus_checkpoint_stalled" Note,
+    MilvusRecovering "milvus_recovering" Note,
     DiskWasStalled "disk_was_stalled" Note,
     CallerTurnedAway "caller_turned_away" Note,
     MilvusNeedsConsent "milvus_needs_consent" Note,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milvus_keys::names::DATA_COORDINATOR;
 use state::keys::Keys;
 use state::keys::catalogue::Path;
 use state::keys::loss::Loss;
@@ -64,7 +65,9 @@ impl Lost<'_> {
         let is_plain =
             name.to_string().chars().all(|it| it.is_alphanumeric() || "/-_.".contains(it));
         let scope = match self.has_later && is_plain && !self.has_catalogue {
-            true => format!("--prefix={name}/datacoord-meta/ --to {}", revision.saturating_sub(1)),
+            true => {
+                format!("--prefix={name}/{DATA_COORDINATOR} --to {}", revision.saturating_sub(1))
+            }
             false => revision.to_string(),
         };
         let then =

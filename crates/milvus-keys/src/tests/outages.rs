@@ -174,6 +174,7 @@ fn sessions_from_before_our_start_are_unheard_until_they_renew() {
     let hearing = |it: LeaseRef| Hearing {
         silent_ms: Some(4_000),
         unheard_ms: (it.lease.0 > 2).then_some(4_000),
+        ..Hearing::default()
     };
     let [only] = &play.milvus().heard(Some(hearing)).checkup().problems[..] else { panic!() };
     assert!(only.text.contains("7 of 10 sessions") && only.text.contains("26 s more"), "{only:?}");
@@ -221,4 +222,25 @@ fn an_old_checkpoint_of_a_dropped_collection_counts_while_a_node_recovers_from_i
     assert_eq!(play.concerns(), []);
     play.put("streamingnode-meta/wal/dml_0/consume-checkpoint", number(2, old));
     play.says(&[CheckpointHeld], "40 min old");
+}
+
+#[test]
+fn a_milvus_with_loads_is_not_called_healthy_right_after_a_fault() {
+    let mut play = Play::healthy();
+    play.put("querycoord-collection-loadinfo/77", "");
+    for (role, id) in [("querynode", 2), ("proxy", 5), ("indexnode", 9)] {
+        play.kill(id);
+        play.stop(id);
+        play.now += 5_000;
+        play.start(&format!("{role}-1{id}"), 10 + id, id);
+    }
+    play.says(&[Recovering], "querynode 2 at h:2 was lost, and replaced 15 s ago");
+    play.now += 50_000;
+    for (gap_ms, gap_ended_ago_ms, notes) in
+        [(10_500, 0, 0), (20_000, 19_000, 1), (20_000, 20_000, 0)]
+    {
+        let heard = Hearing { gap_ms, gap_ended_ago_ms, ..Hearing::default() };
+        let hearing = |it: LeaseRef| if it.lease.0 == 3 { heard } else { Hearing::default() };
+        assert_eq!(play.milvus().heard(Some(hearing)).checkup().problems.len(), notes);
+    }
 }

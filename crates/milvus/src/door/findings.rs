@@ -94,6 +94,7 @@ pub(super) async fn judge_every_milvus(
             Concern::ChannelStuck => Reason::MilvusChannelStuck,
             Concern::BroadcastStuck => Reason::MilvusBroadcastStuck,
             Concern::CheckpointHeld => Reason::MilvusCheckpointHeld,
+            Concern::Recovering => Reason::MilvusRecovering,
             Concern::RoleMissing => Reason::MilvusRoleMissing,
             Concern::ChannelOrphaned => Reason::MilvusChannelOrphaned,
             Concern::CheckpointStalled => Reason::MilvusCheckpointStalled,

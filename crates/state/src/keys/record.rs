@@ -173,4 +173,7 @@ pub struct Hearing {
     pub silent_ms: Option<u64>,
     /// If no renewal is remembered: for how long the member has been running.
     pub unheard_ms: Option<u64>,
+    /// The longest recent time between two of them, and how long ago it ended.
+    pub gap_ms: u64,
+    pub gap_ended_ago_ms: u64,
 }
