@@ -1,5 +1,5 @@
-// Takes and checks pictures of every view while a real Milvus loses a query node.
-// tests/milvus/lab/page.py runs it, and kills the node when it prints `kill`.
+// Takes and checks pictures of every view while a real Milvus loses a process.
+// tests/milvus/lab/page.py runs it, and kills the process when it prints `kill`.
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -22,7 +22,7 @@ import { flaws } from "./harness/flaws.js";
 /** @import {Page} from "playwright-core" */
 
 const README_PICTURE = fileURLToPath(new URL("../../docs/page.png", import.meta.url));
-const [url = "", folder = ""] = process.argv.slice(2);
+const [url = "", folder = "", scene = ""] = process.argv.slice(2);
 /** @type {string[]} */
 const found = [];
 
@@ -58,8 +58,6 @@ const takeKill = async (page) => {
     assert.ok(step < 50, "no segment was loading after the kill");
     await go(page, `map?at=${before + step}`);
   }
-  await page.mouse.move(0, 0);
-  if (!process.env.PAGE_KEEP_PICTURE) await page.screenshot({ path: README_PICTURE });
   await page.emulateMedia({ colorScheme: "dark" });
   await takeViews(page, "-past-dark");
   await page.emulateMedia({ colorScheme: "light" });
@@ -87,14 +85,54 @@ const takeDetails = async (page) => {
   await take(page, "key");
 };
 
+/** Quorate is the query coordinator. @param {Page} page */
+const takeLostNode = async (page) => {
+  await shows(page.locator("main"), "querynode 2 1 down", "connection closed");
+  await takeViews(page, "");
+  await takeDetails(page);
+  await takeKill(page);
+};
+
+/** Quorate is only the etcd. @param {Page} page */
+const takeFailover = async (page) => {
+  await shows(page.locator(".incident"), "The standby takes over in");
+  // The checks take longer than the outage, so they look at it afterwards.
+  for (const view of ["overview", "timeline", "keys", "milvus", "map"]) {
+    await go(page, view);
+    await page.screenshot({ path: join(folder, `${view}-live.png`), fullPage: true });
+  }
+  if (!process.env.PAGE_KEEP_PICTURE) {
+    await page.screenshot({ path: README_PICTURE, fullPage: true });
+    await shows(page.locator("h1"), "Milvus has an outage");
+  }
+  await go(page, "timeline");
+  const loss = page.locator(".event:has(.dot.error)");
+  await loss.getByText("over after").waitFor({ timeout: 90_000 });
+  assert.equal(await loss.count(), 1);
+  await takeViews(page, "-after");
+  await follow(loss, "Compare");
+  await take(page, "compare");
+  await loss.getByRole("link").first().click();
+  await page.emulateMedia({ colorScheme: "dark" });
+  await takeViews(page, "-past-dark");
+  await page.emulateMedia({ colorScheme: "light" });
+  await follow(page, "Map");
+  await follow(page, "disconnected");
+  await take(page, "process");
+  await follow(card(page, "Collections"), "products");
+  await take(page, "collection");
+  await follow(card(page, "Details"), "Segments");
+  await page.locator(".path").first().click();
+  await page.locator('.path[href*="key="]').first().click();
+  await shows(card(page, "Details"), "State Flushed");
+  await take(page, "segment");
+};
+
 const browser = await launch();
 try {
   const page = await open(browser, `${url}#/milvus`);
   console.log("kill");
-  await shows(page.locator("main"), "1 querynode down", "connection closed");
-  await takeViews(page, "");
-  await takeDetails(page);
-  await takeKill(page);
+  await (scene === "failover" ? takeFailover : takeLostNode)(page);
   await closeTabs(browser);
 } finally {
   for (const flaw of found) console.error(flaw);

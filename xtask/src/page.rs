@@ -33,10 +33,13 @@ fn in_browser(workspace: &Workspace, script: &str) -> anyhow::Result<()> {
 pub(crate) fn pictures(workspace: &Workspace) -> anyhow::Result<()> {
     install_packages(workspace)?;
     install_chromium(workspace)?;
-    let mut command = milvus::interpreter(workspace, "milvus")?;
-    command.args(["-m", "lab.page"]).arg(workspace.target.join("page"));
-    command.envs(milvus::own_program(workspace, false)?.map(|it| (PROGRAM, it)));
-    milvus::judge("page", "pictures", command.status()?)
+    for scene in ["failover", "query-node"] {
+        let mut command = milvus::interpreter(workspace, "milvus")?;
+        command.args(["-m", "lab.page", scene]).arg(workspace.target.join("page").join(scene));
+        command.envs(milvus::own_program(workspace, false)?.map(|it| (PROGRAM, it)));
+        milvus::judge("page", "pictures", command.status()?)?;
+    }
+    Ok(())
 }
 
 fn install_packages(workspace: &Workspace) -> anyhow::Result<()> {

@@ -1,19 +1,27 @@
-"""Sets the scene for `cargo xtask page pictures`: a Milvus with Quorate in both places."""
+"""Sets the scenes for `cargo xtask page pictures`. The arguments are a scene and a folder."""
 
+import json
 import subprocess
 import sys
 from pathlib import Path
 
 from lab import story
+from lab.alive.fleet import ONE_OF_EACH, Fleet
 from lab.alive.revoking import Revoking
 from lab.command import conclude
+from lab.groups import Command, Quorate
 from lab.living.scene import nodes
-from lab.milvus import Separate
+from lab.milvus import BRISK, Milvus, Separate
 from lab.processes import Processes, require
 
 CAMERA = Path(__file__).parents[2] / "page" / "pictures.js"
-SEGMENTS = {"products": 48, "support_articles": 30, "images": 24, "reviews": 18}
+SEGMENTS = {"products": 32, "support_articles": 20, "images": 14, "reviews": 8}
 ROWS = 400  # of each partition
+
+
+class BackedUp(Quorate):
+    def command(self, member: int) -> Command:
+        return [*super().command(member), "--backup-to", self.data / "backup"]
 
 
 def fill(name: str, segments: int) -> None:
@@ -26,7 +34,36 @@ def fill(name: str, segments: int) -> None:
     collection.load()
 
 
-def run(processes: Processes, data: Path, found: dict[str, object]) -> None:
+def photograph(group: Quorate, milvus: Milvus, victim: str) -> str:
+    story.connect()
+    for name, segments in SEGMENTS.items():
+        fill(name, segments)
+    listed = json.loads(group.order("milvus", "collections", "-o", "json"))
+    told = {it["name"]: (it["rows"], it["load"], len(it["replicas"])) for it in listed}
+    written = {name: (count // 2 * ROWS, "loaded", 1) for name, count in SEGMENTS.items()}
+    require(told == written, f"`milvus collections` says {told}")
+    address, (scene, folder) = group.environment(1)["QUORATE_HTTP_LISTEN"], sys.argv[1:]
+    command = ["node", str(CAMERA), f"http://{address}/ui/", folder, scene]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as camera:
+        for line in camera.stdout or []:
+            if line == "kill\n":
+                milvus.kill(victim)
+    require(camera.returncode == 0, "the pictures have flaws; they are listed above")
+    return folder
+
+
+def failover(processes: Processes, data: Path, found: dict[str, object]) -> None:
+    """No lease is revoked, so that the outage lasts long enough to be seen."""
+    group = BackedUp(processes, data / "group", coordinator=False)
+    group.start()
+    group.order("milvus", "new")
+    fleet = Fleet(group, data, [*ONE_OF_EACH, "datanode-2", "querynode-2", "coordinators-2"])
+    fleet.milvus.settings |= BRISK
+    fleet.start()
+    found["pictures"] = photograph(group, fleet.milvus, "coordinators-1")
+
+
+def query_node(processes: Processes, data: Path, found: dict[str, object]) -> None:
     group = Revoking(processes, data / "group", coordinator=True)
     group.start()
     group.order("milvus", "new")
@@ -34,18 +71,8 @@ def run(processes: Processes, data: Path, found: dict[str, object]) -> None:
     milvus.start()
     for node in nodes(milvus):
         milvus.healthy(f"querynode-{node}", 19100 + node)
-    story.connect()
-    for name, segments in SEGMENTS.items():
-        fill(name, segments)
-    address, folder = group.environment(1)["QUORATE_HTTP_LISTEN"], sys.argv[1]
-    command = ["node", str(CAMERA), f"http://{address}/ui/", folder]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as camera:
-        for line in camera.stdout or []:
-            if line == "kill\n":
-                milvus.kill(f"querynode-{max(nodes(milvus))}")
-    require(camera.returncode == 0, "the pictures have flaws; they are listed above")
-    found["pictures"] = folder
+    found["pictures"] = photograph(group, milvus, f"querynode-{max(nodes(milvus))}")
 
 
 if __name__ == "__main__":
-    conclude(run, None)
+    conclude({"failover": failover, "query-node": query_node}[sys.argv[1]], None)

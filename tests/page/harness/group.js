@@ -76,9 +76,12 @@ export class Group {
   put = (key, value) => this.kv("put", { key: btoa(key), value: btoa(value) });
 
   /** @type {(call: string, request: Record<string, string>) => Promise<void>} */
-  kv = async (call, request) => {
+  kv = (call, request) => this.etcd(`kv/${call}`, request);
+
+  /** @type {(call: string, request: Record<string, string>) => Promise<void>} */
+  etcd = async (call, request) => {
     const body = JSON.stringify(request);
-    const answer = await fetch(`http://${this.ports(1).etcd}/v3/kv/${call}`, {
+    const answer = await fetch(`http://${this.ports(1).etcd}/v3/${call}`, {
       method: "POST",
       body,
     });

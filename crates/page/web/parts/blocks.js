@@ -108,6 +108,18 @@ export const figure = (label, value, more) =>
     h("p.muted", {}, more),
   );
 
+/** @type {(entries: Record<string, string>) => Child} */
+export const legend = (entries) =>
+  h(
+    "p.note.row.legend",
+    {},
+    Object.entries(entries).map(([label, kind]) => h("span", {}, h("i", { class: kind }), label)),
+  );
+
+/** Closed at first. @type {(title: Child, content: Child[], key?: string) => Child} */
+export const fold = (title, content, key = "fold") =>
+  content.length > 0 && h("details.fold", { key }, h("summary", {}, title), content);
+
 /** A row of a list. @type {(key: string, head: Child, ...lines: Child[]) => Child} */
 export const entry = (key, head, ...lines) =>
   h(

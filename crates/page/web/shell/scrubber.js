@@ -68,6 +68,11 @@ const track = (line) => {
       h("span.gone", { "--x": x(line.oldest?.at_ms ?? 0) }),
       from &&
         h("span.between", { "--x": Math.min(x(from), x(ms)), "--to": Math.max(x(from), x(ms)) }),
+      line.marks.map(
+        (it) =>
+          it.until_ms &&
+          h("span.outage.error", { "--x": x(it.at_ms), "--to": it.ongoing ? 1 : x(it.until_ms) }),
+      ),
       h("span.handle", { "--x": x(ms) }),
       h("input", {
         type: "range",

@@ -3,7 +3,7 @@
 import { history } from "./history.js";
 import { keys } from "./keys.js";
 import { map } from "./map/map.js";
-import { milvus } from "./milvus.js";
+import { milvus } from "./milvus/milvus.js";
 import { overview } from "./overview.js";
 
 export const VIEWS = [

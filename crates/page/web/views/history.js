@@ -41,6 +41,7 @@ export const event = (mark, action) =>
         "p",
         {},
         prose(mark.text),
+        mark.ongoing && [" ", badge("error", "ongoing")],
         mark.more !== "0" && h("span.muted", {}, ` (+${count(mark.more)}\u00a0similar)`),
       ),
       (mark.actor || mark.reason) &&
@@ -104,6 +105,9 @@ const differences = ({ name, added, removed, changed, rows }) => {
 /** @type {(moment: v1.Moment | undefined) => string} */
 const named = (moment) => (moment ? `${time(moment.at_ms)} (revision ${moment.revision})` : "");
 
+/** @type {(a: v1.DiffSection, b: v1.DiffSection) => number} */
+const keysLast = (a, b) => Number(a.name === "keys") - Number(b.name === "keys");
+
 const comparison = () => {
   const [from, at] = [digits("from"), digits("at")];
   if (!from)
@@ -135,7 +139,9 @@ const comparison = () => {
     ),
     when(answer, (it) => [
       note(`From ${named(it.from)} to ${at ? named(it.to) : "now"}`),
-      it.sections.length ? it.sections.map(differences) : note("Nothing differs."),
+      it.sections.length
+        ? it.sections.toSorted(keysLast).map(differences)
+        : note("Nothing differs."),
     ]),
   );
 };

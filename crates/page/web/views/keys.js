@@ -2,13 +2,15 @@
 
 import { hexDump, keyBytes, keyText, valueText } from "../core/binary.js";
 import { entered, h } from "../core/dom.js";
-import { bytes, count, percent, plural, share } from "../core/format.js";
+import { bytes, capital, count, percent, plural, readable, share, time } from "../core/format.js";
 import { here, param, to } from "../core/route.js";
 import { ask, read } from "../core/store.js";
 import {
   badge,
   card,
   detail,
+  facts,
+  fold,
   headline,
   icon,
   link,
@@ -132,22 +134,45 @@ const browser = ([root, another]) => {
   );
 };
 
-/** @type {(version: v1.KeyVersion) => Child} */
-const keyVersion = ({ mod_revision, deleted, value, value_bytes, version, lease }) => {
-  const title = `Key revision ${mod_revision}`;
+/**
+ * The newest and the oldest version show all; those between, only what has changed.
+ * @type {(now: v1.DecodedValue, was: v1.DecodedValue | undefined, isNewest: boolean) => Child}
+ */
+const fields = (now, was, isNewest) => {
+  const cleared = (was?.fields ?? []).map(({ name }) => ({ name, value: "none" }));
+  const all = [
+    ...now.fields,
+    ...cleared.filter((it) => now.fields.every(({ name }) => name !== it.name)),
+  ];
+  const rows = all.flatMap(({ name, value }) => {
+    const isNew = was && !was.fields.some((it) => it.name === name && it.value === value);
+    if (was && !isNew && !isNewest) return [];
+    const label = capital(name.replaceAll("_", " ").replace(/\bid(?=s?$)/, "ID"));
+    return [[label, isNew ? h("mark.info", {}, readable(value)) : readable(value)]];
+  });
+  return rows.length > 0 && facts(Object.fromEntries(rows));
+};
+
+/** @type {(version: v1.KeyVersion, index: number, all: v1.KeyVersion[]) => Child} */
+const keyVersion = (it, index, all) => {
+  const { mod_revision, deleted, value, value_bytes, version, lease, at_ms, decoded } = it;
+  const title = `Key revision ${mod_revision}${at_ms ? ` · ${time(at_ms)} UTC` : ""}`;
   if (deleted) return part(title, h("p", {}, badge("error", "deleted")));
   const [text, shown] = [valueText(value), atob(value).length];
   const about = [
     `Version ${version}`,
     bytes(value_bytes),
-    text === undefined && "binary",
+    decoded?.kind ?? (text === undefined && "binary"),
     lease !== "0" && `lease ${BigInt(lease).toString(16)}`,
     shown < Number(value_bytes) && `first ${bytes(shown)} shown`,
   ];
+  const raw = value && h("pre", { tabindex: 0 }, text ?? hexDump(value));
   return part(
     title,
     h("p.muted", {}, about.filter(Boolean).join(" · ")),
-    value && h("pre", { tabindex: 0 }, text ?? hexDump(value)),
+    decoded
+      ? [fields(decoded, all[index + 1]?.decoded, index === 0), fold("Stored value", [raw])]
+      : raw,
   );
 };
 

@@ -1,7 +1,7 @@
 // Is all well? What `quorate status` and `quorate health` say, and the rates of this member.
 
 import { h } from "../core/dom.js";
-import { bytes, count, duration, plural, share, variant } from "../core/format.js";
+import { bytes, count, duration, plural, share, time, variant } from "../core/format.js";
 import { isLater, shownMs, timeline } from "../core/moment.js";
 import { digits, to } from "../core/route.js";
 import { ask, askNow, askOnce, isOld, isPast, read } from "../core/store.js";
@@ -20,20 +20,19 @@ import {
 import { curve } from "../parts/curve.js";
 import { table } from "../parts/table.js";
 import { event } from "./history.js";
+import { clusters, isOnlyEtcd, OF_MILVUS, openIncidents, trouble } from "./milvus/cluster.js";
+import { alerts, blindSpots } from "./milvus/incidents.js";
 
 /** @import {Child} from "../core/dom.js" */
 /** @import {Tone} from "../parts/blocks.js" */
 
 /** For each reason, so that a hundred symptoms do not bury their cause. */
 const FINDINGS_MAX = 3;
-/** The notes on which `quorate health --milvus` fails. */
-const OF_MILVUS =
-  /^milvus_(segments_lost|role_missing|process_down|channel_orphaned|checkpoint_stalled)$/;
 
 /** @type {(finding: v1.Finding) => {tone: Tone, word: string, title: string}} */
 const grade = ({ severity, reason }) => {
-  if (OF_MILVUS.test(reason))
-    return { tone: "warning", word: "Milvus", title: "healthy, with trouble in Milvus" };
+  if (OF_MILVUS.has(reason))
+    return { tone: OF_MILVUS.get(reason) ? "error" : "warning", word: "Milvus", title: "healthy" };
   switch (severity) {
     case "SEVERITY_NOTE":
       return { tone: "info", word: "note", title: "healthy" };
@@ -46,12 +45,18 @@ const grade = ({ severity, reason }) => {
   }
 };
 
+/** @type {(finding: v1.Finding) => boolean} */
+const isOutage = ({ text }) =>
+  clusters()
+    .flatMap(openIncidents)
+    .some((it) => it.effect && text.includes(it.name));
+
 /** @type {(finding: v1.Finding) => Child} */
 const finding = (it) =>
   h(
     "div.finding",
     { key: it.reason },
-    badge(grade(it).tone, grade(it).word),
+    badge(isOutage(it) ? "error" : grade(it).tone, grade(it).word),
     entry("text", prose(it.text), it.remedy && ["Remedy: ", prose(it.remedy)]),
   );
 
@@ -73,24 +78,80 @@ const verdict = () => {
       prose(answer.error?.message ?? "The last answer is too old."),
     );
   if (!answer.data) return headline("plain", "Checking health…", leadership());
-  // The line under the headline says what the note `past` says.
-  const findings = answer.data.findings.filter((it) => it.reason !== "past");
+  const { findings } = answer.data;
   const { tone = "good", title = "healthy" } =
-    findings.map(grade).find((it) => it.tone !== "info") ?? {};
+    findings.map(grade).find((it) => it.title !== "healthy") ?? {};
+  const group = `The group ${isPast() ? "was" : "is"} ${title}`;
+  const ofMilvus = trouble(
+    clusters(),
+    findings.filter((it) => OF_MILVUS.has(it.reason)),
+  );
+  // A group that fails is the likelier cause.
+  return ofMilvus && tone !== "error"
+    ? headline(...ofMilvus, `${group} · ${leadership()}`)
+    : headline(tone, group, leadership());
+};
+
+const findingList = () => {
+  const answer = ask("ListFindings");
+  // The line under the headline says what the note `past` says.
+  const findings = answer.data?.findings.filter((it) => it.reason !== "past") ?? [];
   const rows = [...Map.groupBy(findings, (it) => it.reason).values()].map((alike) => [
     alike.slice(0, FINDINGS_MAX).map(finding),
     alike.length > FINDINGS_MAX && note("`quorate health` lists more of this kind."),
   ]);
-  return [
-    headline(tone, `The group ${isPast() ? "was" : "is"} ${title}`, leadership()),
-    rows.length > 0 && card("Findings", count(findings.length), rows),
-  ];
+  return rows.length > 0 && !isOld(answer) && card("Findings", count(findings.length), rows);
 };
 
 /** @type {(status: v1.BackupStatus) => Child} */
-const backupLag = ({ lag_ms, error, timeline }) => {
-  const state = timeline || lag_ms !== "0" ? "continuous backup" : "nothing to back up yet";
+const backupLag = ({ lag_ms, through_ms, error, timeline }) => {
+  const unsaved = lag_ms === "0" ? "nothing to back up yet" : "nothing is uploaded yet";
+  const state = timeline ? `saved up to ${time(through_ms)}` : unsaved;
   return figure("Backup lag", duration(Number(lag_ms)), error ? "uploads are failing" : state);
+};
+
+/** @type {(status: v1.GetStatusResponse) => Child} */
+const ownFigures = (it) => [
+  figure(
+    "Nodes up",
+    count(it.nodes_up),
+    `${count(it.nodes_stopping)} stopping, ${count(it.nodes_down)} down`,
+  ),
+  figure(
+    "Collections loaded",
+    count(it.collections_loaded),
+    `of ${count(it.collections)}, ${count(it.collections_loading)} loading`,
+  ),
+  it.channels > 0 &&
+    figure("Channels watched", count(it.channels_watched), `of ${count(it.channels)}`),
+  figure("Segments", count(it.segments), plural(it.query_nodes, "query node")),
+];
+
+/** @type {<F extends string>(rows: Record<F, string>[], ...fields: F[]) => number} */
+const sum = (rows, ...fields) =>
+  rows.flatMap((row) => fields.map((it) => Number(row[it]))).reduce((a, b) => a + b, 0);
+
+const milvusFigures = () => {
+  const all = clusters();
+  const totals = ask("ListMilvusCollections", { read, page_size: 1 }).data?.totals;
+  if (all.length === 0) return undefined;
+  const down = all.flatMap((it) => it.incidents).filter((it) => it.reported).length;
+  const unwell = sum(all, "channels_orphaned", "channels_stalled", "channels_stuck");
+  return [
+    figure("Milvus processes up", count(sum(all, "processes")), `${count(down)} down`),
+    figure(
+      "Collections",
+      count(sum(all, "collections")),
+      totals && `${count(sum(totals, "collections_loaded"))} loaded`,
+    ),
+    totals &&
+      figure(
+        "Rows",
+        count(sum(totals, "rows")),
+        `in ${plural(sum(totals, "segments"), "segment")}`,
+      ),
+    figure("Data channels", count(sum(all, "channels")), `${count(unwell)} in trouble`),
+  ];
 };
 
 const figures = () => {
@@ -100,19 +161,7 @@ const figures = () => {
     h(
       "div.card.figures",
       {},
-      figure(
-        "Nodes up",
-        count(it.nodes_up),
-        `${count(it.nodes_stopping)} stopping, ${count(it.nodes_down)} down`,
-      ),
-      figure(
-        "Collections loaded",
-        count(it.collections_loaded),
-        `of ${count(it.collections)}, ${count(it.collections_loading)} loading`,
-      ),
-      it.channels > 0 &&
-        figure("Channels watched", count(it.channels_watched), `of ${count(it.channels)}`),
-      figure("Segments", count(it.segments), plural(it.query_nodes, "query node")),
+      isOnlyEtcd() ? milvusFigures() : ownFigures(it),
       space &&
         figure("Keys", count(space.keys), `${bytes(space.bytes)} of ${bytes(space.quota_bytes)}`),
       backup && backupLag(backup),
@@ -196,7 +245,8 @@ const latest = () =>
 
 export const overview = () => [
   verdict(),
-  figures(),
+  alerts(clusters()),
+  isOnlyEtcd() ? [figures(), findingList()] : [findingList(), figures()],
   rates(),
   h(
     "div.halves",
@@ -204,4 +254,5 @@ export const overview = () => [
     card("Members", "", members()),
     card("Latest events", link(to("timeline"), "All events"), latest()),
   ),
+  blindSpots(clusters()),
 ];

@@ -5,6 +5,8 @@ import { digits, param } from "../../core/route.js";
 import { ask, read } from "../../core/store.js";
 import { badge, card, headline, mono, note, split, when } from "../../parts/blocks.js";
 import { pager, table } from "../../parts/table.js";
+import { chosen, described, isOnlyEtcd } from "../milvus/cluster.js";
+import { milvusMap } from "../milvus/map.js";
 import { moving, tasks, waiting } from "./activity.js";
 import { collectionLink, collectionPage, nodePage } from "./cluster.js";
 import { channelDetail, collectionDetail, itemDetail } from "./explain.js";
@@ -19,7 +21,7 @@ const summary = (it) => {
     return headline(
       "plain",
       "There are no nodes",
-      "Workers appear here, and Milvus' query nodes if Quorate is their coordinator.",
+      "Workers appear here, and the processes of a Milvus that keeps its keys in this group.",
     );
   const unsettled = Number(tasks().data?.total ?? 0) + it.channels - it.channels_watched;
   const title = [
@@ -70,6 +72,8 @@ const selection = () => {
 };
 
 export const map = () => {
+  const cluster = chosen();
+  if (isOnlyEtcd()) return when(described(), () => cluster && milvusMap(cluster));
   const status = ask("GetStatus", { read });
   return [
     when(status, summary),

@@ -3,7 +3,7 @@
 import { entered, h } from "../../core/dom.js";
 import { byName, bytes, percent, plural, share, time, variant } from "../../core/format.js";
 import { atRevision, here, param } from "../../core/route.js";
-import { badge, card, meter, note, part, prose, rest } from "../../parts/blocks.js";
+import { badge, card, legend, meter, note, part, prose, rest } from "../../parts/blocks.js";
 import { cells } from "../../parts/cells.js";
 import { pager } from "../../parts/table.js";
 import { distribution, fullness, hue, select, usedBytes } from "./cluster.js";
@@ -154,14 +154,6 @@ const groupOf = (node) => {
   const isDefault = ["", "__default_resource_group"].includes(node.resource_group);
   return isDefault ? "Query nodes" : `Query nodes in ${node.resource_group}`;
 };
-
-/** @type {(entries: Record<string, string>) => Child} */
-const legend = (entries) =>
-  h(
-    "p.note.row.legend",
-    {},
-    Object.entries(entries).map(([label, kind]) => h("span", {}, h("i", { class: kind }), label)),
-  );
 
 /** @type {(event: Event) => void} */
 const filter = (event) => location.replace(here({ filter: entered(event) }));
