@@ -5,7 +5,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from lab import alive, backup
+from lab import alive, backup, modules
 from lab.backup import programs
 from lab.command import conclude, positive, seeds
 from lab.compare import PARTS
@@ -65,6 +65,7 @@ def moving_commands(plain: Callable[[str, str], argparse.ArgumentParser]) -> Non
     flag("--separate", action="store_true", help="a process for each role")
     flag = plain("standalone", "takes over etcd's directory, restores it, and grows").add_argument
     flag("--embedded", action="store_true", help="the directory of Milvus' embedded etcd")
+    flag("--stopped", action="store_true", help="both with --milvus-is-stopped")
     plain("cleanup", "starts Milvus on empty and on old metadata, and counts its files")
     plain("slips", "deletes keys under a Milvus, and undoes that")
     plain("mass-delete", "deletes 100,000 keys, and undoes that")
@@ -103,6 +104,7 @@ def arguments() -> argparse.Namespace:
     restore = with_milvus("restore", "lets Milvus go on from a backup that was taken under load")
     for either in (story, restore):
         either.add_argument("--separate", action="store_true", help="a process for each role")
+    restore.add_argument("--stopped", action="store_true", help="with --milvus-is-stopped")
     members = with_milvus("members", "replaces, adds and removes members while rows are counted")
     faults = with_milvus("faults", "ends and stops processes while all rows are counted")
     faults.add_argument("fault", nargs="*", metavar="FAULT", help=f"of {', '.join(FAULTS)}")
@@ -133,6 +135,7 @@ def arguments() -> argparse.Namespace:
     moving_commands(plain)
     alive.add_commands(plain)
     backup.add_commands(plain)
+    modules.add_commands(plain)
     return parser.parse_args()
 
 
@@ -141,7 +144,7 @@ def run_many(
 ) -> None:
     """Commands that start several clusters. They import late for the reason that `run` has."""
     from lab import fences, stall
-    from lab.alive import kills, roles, survivors
+    from lab.alive import alarms, failovers, kills, ordinary, roles, shutdowns, survivors, suspects
     from lab.compare import metadata
     from lab.compare.rounds import Rounds
     from lab.living import cases
@@ -157,7 +160,7 @@ def run_many(
     elif options.command == "migrate":
         migrate.run(options, data, found)
     elif options.command == "standalone":
-        OneMachine(processes, data, found).run(options.embedded)
+        OneMachine(processes, data, found).run(options.embedded, options.stopped)
     elif options.command == "cleanup":
         Cleanup(processes, data, found).run()
     elif options.command == "slips":
@@ -172,6 +175,16 @@ def run_many(
         kills.run(options, data, found)
     elif options.command == "survivors":
         survivors.run(options.coordinator == "quorate", processes, data, found)
+    elif options.command == "failovers":
+        failovers.run(options, data, found)
+    elif options.command == "suspects":
+        suspects.run(options, processes, data, found)
+    elif options.command == "shutdowns":
+        shutdowns.run(data, found)
+    elif options.command == "alarms":
+        alarms.run(options, processes, data, found)
+    elif options.command == "ordinary":
+        ordinary.run(options, processes, data, found)
     elif options.command == "roles":
         roles.run(options, processes, data, found)
     elif options.command == "fences":
@@ -235,11 +248,12 @@ def run(
     if isinstance(milvus, Separate) and options.command == "faults":
         faults = Faults(group, milvus, data, found)
         possible = [name for name in FAULTS if tls or name != "renewal"]
-        faults.run(options.fault or possible, options.times, options.measure)
+        with faults.judge.watching_unless_timed():
+            faults.run(options.fault or possible, options.times, options.measure)
     elif isinstance(milvus, Separate) and options.command == "members":
         Members(group, milvus, data, found).run(["members"], 1, options.measure)
     elif isinstance(group, Quorate) and options.command == "restore":
-        Restore(group, milvus, data, found).run()
+        Restore(group, milvus, data, found).run(options.stopped)
     else:
         Story(found).run()
         if foreign and isinstance(group, Quorate):
@@ -251,6 +265,9 @@ def main() -> None:
     if options.command in backup.COMMANDS:
         programs.install(options)
         conclude(lambda _, data, found: backup.run(options, data, found), options.keep)
+    if options.command in modules.COMMANDS:
+        modules.install(options)
+        conclude(lambda _, data, found: modules.run(options, data, found), options.keep)
     several = ("stories", "living", "compare", "fences", "stall", "collections")
     many = options.command in (*several, *MOVING, *alive.COMMANDS)
     conclude(partial(run_many if many else run, options), options.keep)

@@ -10,11 +10,13 @@ from pathlib import Path
 from pymilvus import Collection
 
 from lab import story
+from lab.alive.fleet import Session, query_node, sessions
+from lab.alive.judge import Judge
 from lab.groups import Group
 from lab.keys import Client, rpc
 from lab.meter import Meter, Wrong
 from lab.milvus import FIRST_QUERY_NODE, Separate
-from lab.processes import Failed
+from lab.processes import Failed, wait_for
 from lab.secured import Secured
 from lab.speed import IS_JUDGED
 
@@ -32,7 +34,7 @@ class Faults:
     ) -> None:
         self.group, self.milvus, self.data, self.found = group, milvus, data, found
         self.client = Client(group.endpoints, group.identity)
-        self.broken = list[str]()
+        self.broken, self.judge = list[str](), Judge(group, found)
         self.written = dict[bytes, bytes]()
         story.connect()
         self.collection: Collection = story.filled()
@@ -70,11 +72,16 @@ class Faults:
         port = int(json.loads(value)["Address"].rpartition(":")[2])
         return (port - FIRST_QUERY_NODE) // 100 + 1
 
+    def victim(self, fault: str) -> int:
+        node = self.busiest()
+        self.judge.blame(f"{fault} of a query node", query_node(self.client, node))
+        return node
+
     def node(self, times: int, meters: list[Meter]) -> None:
         """kill -9 of the query node that leads most shards, which is then started again."""
         whole = list[float]()
         for _ in range(times):
-            victim, begin = self.busiest(), time.monotonic()
+            victim, begin = self.victim("kill"), time.monotonic()
             self.milvus.kill(f"querynode-{victim}")
             settle(meters, begin)
             whole.append(max(meter.whole_after(begin) for meter in meters))
@@ -87,7 +94,7 @@ class Faults:
         """SIGSTOP: the node is there, and does not answer."""
         whole = list[float]()
         for _ in range(times):
-            name, begin = f"querynode-{self.busiest()}", time.monotonic()
+            name, begin = f"querynode-{self.victim('stop')}", time.monotonic()
             self.milvus.signal(name, signal.SIGSTOP)
             settle(meters, begin)
             whole.append(max(meter.whole_after(begin) for meter in meters))
@@ -114,6 +121,7 @@ class Faults:
             settle(meters, time.monotonic())
             gaps: dict[str, list[float]] = {meter.name: [] for meter in meters}
             for _ in range(times):
+                self.judge.blame("kill of the leader")
                 begin = time.monotonic()
                 killed = self.group.kill_leader()
                 settle(meters, begin)
@@ -146,14 +154,26 @@ class Faults:
         """These parts end in the opposite order of their start."""
         whole = list[float]()
         for _ in range(times):
+            dead = sessions(self.client) if self.milvus in parts else []
+            self.judge.blame(f"restart of {what}", dead)
             begin = time.monotonic()
             for part in reversed(parts):
                 part.stop()
             for part in parts:
                 part.start()
+            self.await_end(dead)
             settle(meters, time.monotonic())
             whole.append(max(meter.whole_after(begin) for meter in meters))
         self.limited(f"until all rows were there after a stop of {what}", whole, ALL_STOPPED)
+
+    def await_end(self, dead: list[Session]) -> None:
+        leases = {it.lease for it in dead if it.role != "querycoord"}  # that may be Quorate
+
+        def are_gone() -> bool:
+            return leases.isdisjoint(it.lease for it in sessions(self.client))
+
+        wait_for("the old sessions to end", 120, are_gone)
+        self.judge.is_repaired = True
 
     def note(self, fault: str, meters: list[Meter]) -> None:
         for meter in meters:
@@ -166,6 +186,7 @@ class Faults:
     def run(self, names: list[str], times: int, only_measure: bool) -> None:
         """These faults, one after the other."""
         for name in names:
+            self.judge.served()
             calls = {"count": self.counted, "search": self.searched}
             meters = [Meter(what, 0.1, 8, call) for what, call in calls.items()]
             try:

@@ -98,6 +98,13 @@ class Meter:
         right = (it.end for it in answers if not it.error and it.begin > failed)
         return round(min(right, default=time.monotonic()) - since, 2)
 
+    def right_after(self, since: float) -> float | None:
+        """Seconds until the first right answer to a call that began after this moment, and after
+        every call that failed. None while there is no such answer."""
+        answers = [it for it in list(self.answers) if it.begin > since]
+        failed = max((it.begin for it in answers if it.error), default=since)
+        return min((round(it.end - since, 2) for it in answers if it.begin > failed), default=None)
+
     def gap(self, since: float) -> float:
         """The longest time without a right answer."""
         answers = list(self.answers)

@@ -75,14 +75,16 @@ class Milvus:
                 "ETCD_SSL_TLSKEY": group.identity.key,
             }
 
-    def start_role(self, name: str, role: str, metrics: int, **settings: str) -> None:
+    def start_role(
+        self, name: str, role: str, metrics: int, *wrapper: str, **settings: str
+    ) -> None:
         """Starts a process; the port for its health distinguishes it on this host."""
         folder = self.data / name
         configuration(folder, self.data)
         env = {**os.environ, **self.settings, **settings, "METRICS_PORT": str(metrics)}
         env |= {"LD_LIBRARY_PATH": str(HOME), "MILVUSCONF": str(folder)}
         env |= {"MILVUS_RUN_DIR": str(folder), "DEPLOY_MODE": "STANDALONE"}
-        command: list[str | Path] = [HOME / "milvus", "run", *role.split()]
+        command: list[str | Path] = [*wrapper, HOME / "milvus", "run", *role.split()]
         self.running[name] = self.processes.start(f"milvus-{name}", command, env, folder)
 
     def healthy(self, name: str, metrics: int) -> None:

@@ -10,6 +10,7 @@ import grpc
 from pymilvus import MilvusException
 
 from lab import story
+from lab.alive.onlooker import check_copied_sessions
 from lab.groups import MEMBERS, Quorate
 from lab.milvus import Separate, Standalone
 from lab.processes import Failed, wait_for
@@ -84,7 +85,7 @@ class Restore:
         if story.nearest(self.collection, max(owed))[:1] != [max(owed)]:
             raise Failed(f"a search does not find row {max(owed)} {when}")
 
-    def run(self) -> None:
+    def run(self, stopped: bool) -> None:
         self.found["rows flushed before the backup"] = owed = self.save()
         self.found["rows flushed before the loss"] = self.flushed
         self.group.stop()
@@ -94,10 +95,12 @@ class Restore:
             self.group.start_empty(member)
 
         begin = time.monotonic()
-        self.group.order("snapshot", "restore", self.file, *map(self.group.addresses, MEMBERS))
+        members, flags = map(self.group.addresses, MEMBERS), ["--milvus-is-stopped"] * stopped
+        self.group.order("snapshot", "restore", self.file, *members, *flags)
         self.found["seconds to restore"] = round(time.monotonic() - begin, 2)
         if not self.group.reports("milvus_cleanup_off"):
             raise Failed("the restore left Milvus' garbage collection on")
+        check_copied_sessions(self.group, stopped)
         self.milvus.start()
         self.expect("after the restore", set(range(owed)))
         self.found["seconds until the rows were there"] = round(time.monotonic() - begin, 2)

@@ -6,12 +6,14 @@ import re
 import time
 import urllib.request
 from collections.abc import Mapping, Sequence
+from contextlib import nullcontext
 from pathlib import Path
 
 import grpc
 from pymilvus import MilvusException, connections
 
 from lab import story
+from lab.alive.judge import Judge
 from lab.disk import Disk
 from lab.groups import Group, Quorate
 from lab.keys import Client, rpc
@@ -166,12 +168,15 @@ class Stall:
         order = sorted(self.group.numbers, key=lambda member: member != leader)
         disks = [store.disks[self.group.members[member]] for member in order]
         meters = [Meter("insert", 0.5, 1, rows.insert), Meter("count", 0.5, 4, rows.count)]
-        with meters[0], meters[1]:
+        judge = Judge(self.group, self.found, options.flush)
+        watching = judge.watching() if isinstance(self.group, Quorate) else nullcontext()
+        with watching, meters[0], meters[1]:
             for meter in meters:
                 meter.settle(time.monotonic(), 60)
             if options.flush:
                 rows.collection.flush(_async=True)
                 time.sleep(0.2)
+            judge.blame("stalled disks", (), "disk_stalled")
             self.hold(disks, options.seconds, options.apart)
             for disk in disks:
                 disk.working.set()

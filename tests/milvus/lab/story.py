@@ -35,15 +35,17 @@ def vector(row: int) -> list[float]:
     return [numbers.random() for _ in range(DIMENSIONS)]
 
 
-def create(name: str = NAME, shards: int = 2) -> Collection:
+def create(
+    name: str = NAME, shards: int = 2, partitions: tuple[str, ...] = ("p1", "p2")
+) -> Collection:
     fields = [
         FieldSchema("id", DataType.INT64, is_primary=True),
         FieldSchema("v", DataType.FLOAT_VECTOR, dim=DIMENSIONS),
     ]
     schema = CollectionSchema(fields)
     collection = Collection(name, schema, shards_num=shards, consistency_level="Strong")
-    collection.create_partition("p1")
-    collection.create_partition("p2")
+    for partition in partitions:
+        collection.create_partition(partition)
     return collection
 
 

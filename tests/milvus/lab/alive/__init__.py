@@ -4,10 +4,19 @@ import argparse
 from collections.abc import Callable
 from pathlib import Path
 
-from lab.command import positive
+from lab.command import positive, seeds
 
 # Here, since the command line lists them where pymilvus is not installed.
-COMMANDS = ["kills", "survivors", "roles"]
+COMMANDS = [
+    "kills",
+    "survivors",
+    "roles",
+    "failovers",
+    "suspects",
+    "shutdowns",
+    "alarms",
+    "ordinary",
+]
 SIDES = {
     "etcd": "etcd 3.5",
     "quorate": "Quorate as etcd",
@@ -17,6 +26,7 @@ SIDES = {
 # together, so only one of them in each round learns that the session is gone.
 CHECK_INTERVAL = "grpc.client.minSessionCheckInterval"
 PARTS = ["contents", "ends"]
+FAILOVERS = ["coordinators", "proxy", "datanode", "standalone", "cluster"]
 
 
 def add_commands(plain: Callable[[str, str], argparse.ArgumentParser]) -> None:
@@ -34,3 +44,19 @@ def add_commands(plain: Callable[[str, str], argparse.ArgumentParser]) -> None:
     flag("--only", choices=PARTS, help="this part")
     flag("--seed", type=int, default=1, help="draws the operations of `contents`")
     flag("--steps", type=positive, default=25, help="how many")
+    flag = plain("failovers", "times the outage after a kill of each role").add_argument
+    flag("--of", nargs="+", choices=FAILOVERS, default=FAILOVERS, help="what is killed")
+    flag("--kills", type=positive, default=3, help="of each on Quorate; etcd gets one")
+    flag("--only", choices=["etcd", "quorate"], help="this store")
+    flag = plain("suspects", "makes living processes of every role look dead").add_argument
+    flag("--hardest", action="store_true", help="only the hardest combinations")
+    flag("--only", default="", metavar="TEXT", help="cases whose title has this text")
+    flag("--direct", action="store_true", help="without a load balancer, and without its cases")
+    plain("shutdowns", "times SIGTERM of each role, with and without revocation")
+    flag = plain("alarms", "holds `health --milvus` against a client under faults").add_argument
+    flag("--seed", type=int, default=1, help="draws the faults")
+    flag("--faults", type=seeds, default="1-30", help="which of them, such as 1-30 or 3,5")
+    flag("--revoke", action="store_true", help="with milvus.revoke_dead_processes")
+    flag = plain("ordinary", "uses Milvus; `health --milvus` must raise no alarm").add_argument
+    flag("--seed", type=int, default=1, help="draws the steps")
+    flag("--seconds", type=positive, default=900, help="at least so long")

@@ -38,6 +38,9 @@ class Firewall:
         nft("add chain ip lab input { type filter hook input priority 0 ; }")
         nft("add set ip lab refused { type inet_service ; }")
         nft("add rule ip lab input tcp dport @refused tcp flags == syn reject with tcp reset")
+        nft("add set ip lab dropped { type inet_service ; }")
+        for end in ("sport", "dport"):
+            nft(f"add rule ip lab input tcp {end} @dropped drop")
         for port in watched:
             nft(f"add rule ip lab input tcp dport {port} {UNUSED} counter")
 
@@ -54,7 +57,15 @@ class Firewall:
         yield
         nft(f"delete {elements}")
 
-    def cut(self, port: int) -> None:
-        """Aborts the server's end of every connection to this port."""
-        killed = tool("ss", "--kill", "-Htn", "state", "established", f"sport = :{port}")
-        require(killed, f"no connection to {port} was cut: the kernel needs INET_DIAG_DESTROY")
+    @contextmanager
+    def dropping(self, ports: list[int]) -> Iterator[None]:
+        elements = f"element ip lab dropped {{ {', '.join(map(str, ports))} }}"
+        nft(f"add {elements}")
+        yield
+        nft(f"delete {elements}")
+
+    def cut(self, *ports: int) -> None:
+        """Aborts the server's end of every connection to these ports."""
+        which = " or ".join(f"sport = :{port}" for port in ports)
+        killed = tool("ss", "--kill", "-Htn", "state", "established", f"( {which} )")
+        require(killed, f"no connection to {ports} was cut: the kernel needs INET_DIAG_DESTROY")

@@ -12,6 +12,8 @@ from pymilvus import connections
 
 from lab import story
 from lab.alive import CHECK_INTERVAL, SIDES, picture
+from lab.alive.fleet import query_node
+from lab.alive.judge import Judge
 from lab.alive.outage import BEFORE, Call, Outage
 from lab.alive.revoking import Revoking
 from lab.groups import Group
@@ -72,11 +74,13 @@ class Turn:
         holders = [node for node in held if held[node].segments]
         return max(holders, key=lambda it: (len(held[it].leader_views), len(held[it].segments)))
 
-    def kill(self, number: int) -> Outage:
+    def kill(self, number: int, judge: Judge) -> Outage:
         # Otherwise every kill would meet Milvus' timers where the last recovery left them.
         time.sleep(number * GOLDEN_RATIO % 1 * TIMERS)
         self.settle()
-        victim, killed = self.victim(), time.monotonic()
+        victim = self.victim()
+        judge.blame(f"kill {number + 1}", query_node(self.inside.keys, victim))
+        killed = time.monotonic()
         self.milvus.kill(f"querynode-{victim}")
         wait_for("its session to end", 60, lambda: not self.inside.server(victim))
         gone = time.monotonic() - killed
@@ -86,10 +90,14 @@ class Turn:
         self.group.check()
         self.milvus.start_query_node(victim)
         self.inside.registered(victim)
+        judge.is_repaired = True
+        judge.served()
         return Outage([Call(it.begin - killed, it.end - killed, it.share) for it in seen], gone)
 
 
-def take_turn(side: str, options: argparse.Namespace, data: Path, outages: list[Outage]) -> None:
+def take_turn(
+    side: str, options: argparse.Namespace, data: Path, outages: list[Outage]
+) -> dict[str, object]:
     kills, rate = min(options.turn, options.kills - len(outages)), options.rate
     every, most = (1 / rate, rate * TIMEOUT) if rate else (0.05, 1)
     # With two shards, an error of the other one often ends a call that would hang.
@@ -101,13 +109,15 @@ def take_turn(side: str, options: argparse.Namespace, data: Path, outages: list[
             turn = Turn(
                 Revoking(processes, data / "group", side == "both"), data, options.tuned, shards
             )
-        with Meter("count", every, most, turn.count) as meter:
+        judge = Judge(turn.group, {})
+        with judge.watching_unless_timed(), Meter("count", every, most, turn.count) as meter:
             for _ in range(kills):
-                outages.append(it := turn.kill(len(outages)))
+                outages.append(it := turn.kill(len(outages), judge))
                 text = f"rows back after {it.rows_back:.1f} s, longest call {it.longest_call:.1f} s"
                 print(f"{SIDES[side]}, kill {len(outages)}: {text}", file=sys.stderr)
         meter.write(data / "calls.jsonl")
         connections.remove_connection("default")
+    return judge.found
 
 
 def summary(outages: list[Outage]) -> dict[str, object]:
@@ -160,8 +170,8 @@ def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> No
     sides = {side: list[Outage]() for side in SIDES if side in (options.only or SIDES)}
     for done in range(0, options.kills, options.turn):
         for side, outages in sides.items():
-            take_turn(side, options, data / f"{side}-{done + 1}", outages)
-            found[SIDES[side]] = summary(outages)
+            judged = take_turn(side, options, data / f"{side}-{done + 1}", outages)
+            found[SIDES[side]] = summary(outages) | judged
             (data / f"{side}.json").write_text(json.dumps([asdict(it) for it in outages]))
     if "etcd" not in sides:
         found["not judged"] = "the time until all rows are back, which needs etcd beside it"

@@ -14,11 +14,20 @@ from lab.processes import Failed, require
 ROOT_PATH = "tenants/blue"
 META = f"{ROOT_PATH}/meta"
 UNHEALTHY = 6
+RECOVERING = "milvus_recovering"  # stays for up to a minute after a process is back
 Row = dict[str, Any]
 
 
 def same(what: str, ours: object, theirs: object) -> None:
     require(ours == theirs, f"{what}: Quorate says {ours}, but it is {theirs}")
+
+
+def check_copied_sessions(group: Quorate, are_ended: bool) -> None:
+    """Right after a restore or a take-over, while Milvus is stopped."""
+    rows = Onlooker(group).rows("processes")
+    # The query coordinator may be Quorate itself.
+    states = {it["state"] for it in rows if it["role"] != "querycoord"}
+    same("the states of the copied sessions", states, set() if are_ended else {"unheard"})
 
 
 class Onlooker:
@@ -46,8 +55,11 @@ class Onlooker:
         require(done.returncode == wanted, f"`health --milvus` exited {done.returncode}: {said}")
         return found
 
+    def troubles(self) -> list[str]:
+        return [it for it in self.notes() if RECOVERING not in it]
+
     def names(self, *words: str) -> bool:
-        return any(all(word in note for word in words) for note in self.notes())
+        return any(all(word in note for word in words) for note in self.troubles())
 
     def no_notes(self) -> None:
         notes = self.notes()

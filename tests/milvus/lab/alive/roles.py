@@ -7,8 +7,11 @@ from pathlib import Path
 
 from lab import story
 from lab.alive.contents import Contents
+from lab.alive.fleet import sessions
+from lab.alive.judge import Judge
 from lab.alive.onlooker import META, ROOT_PATH, Onlooker, Row, same
 from lab.groups import Quorate
+from lab.keys import Client
 from lab.milvus import BRISK, Separate
 from lab.processes import Processes, require, wait_for
 from lab.speed import IS_JUDGED
@@ -32,20 +35,26 @@ ANNOUNCE_THEIR_STOP = ("querynode", "indexnode")
 class Ends:
     def __init__(self, look: Onlooker, milvus: Separate, found: dict[str, object]) -> None:
         self.look, self.milvus, self.found = look, milvus, found
+        self.judge = Judge(look.group, found)
+
+    def blame(self, role: str, number: signal.Signals) -> None:
+        found = sessions(Client(self.look.group.endpoints), f"{META}/session/{role}")
+        self.judge.blame(f"{number.name} of {role}", found)
 
     def start(self, *roles: str) -> None:
         for role in roles:
             self.milvus.start_role(role, *ROLES[role])
         wait_for(f"sessions of {roles}", 60, lambda: all(map(self.has_session, roles)))
+        self.judge.is_repaired = True
         for role in roles:
             self.milvus.healthy(role, ROLES[role][1])
-        wait_for(f"no notes after the start of {roles}", 60, lambda: not self.look.notes())
+        wait_for(f"no notes after the start of {roles}", 60, lambda: not self.look.troubles())
         self.milvus.check()
         rows = self.look.rows("processes")
         ours = [(it["role"], it["server_id"], it["address"], it["version"]) for it in rows]
-        sessions = self.look.sessions()
         theirs = [
-            (it["ServerName"], it["ServerID"], it["Address"], it["Version"]) for it in sessions
+            (it["ServerName"], it["ServerID"], it["Address"], it["Version"])
+            for it in self.look.sessions()
         ]
         same("processes", sorted(ours), sorted(theirs))
         same("their states", {(it["root"], it["state"]) for it in rows}, {(META, "running")})
@@ -82,6 +91,7 @@ class Ends:
         return str(row["why"])
 
     def kill(self, role: str) -> None:
+        self.blame(role, signal.SIGKILL)
         session, begin = self.session(role), time.monotonic()
         self.milvus.kill(role)
         words = ("milvus_process_down", role, session["Address"])
@@ -126,6 +136,7 @@ class Ends:
                 require(name in self.look.group.order(*command), f"{command} lacks {name}")
 
     def stop(self, role: str, number: signal.Signals, cause: str) -> None:
+        self.blame(role, number)
         session = self.session(role)
         self.milvus.signal(role, number)
         self.found[f"{number.name} of {role}"] = self.ended(session, cause)
@@ -137,11 +148,14 @@ class Ends:
         for role in ANNOUNCE_THEIR_STOP:
             self.stop(role, signal.SIGTERM, "stopped")
         story.filled()
-        self.succession()
-        self.stop("indexnode", signal.SIGSTOP, "fell_silent")
-        for role in (it for it in ROLES if it != "datanode"):
-            self.kill(role)
-            self.start(role)
+        with self.judge.watching():
+            self.succession()
+            self.judge.served()
+            self.stop("indexnode", signal.SIGSTOP, "fell_silent")
+            for role in (it for it in ROLES if it != "datanode"):
+                self.judge.served()
+                self.kill(role)
+                self.start(role)
 
 
 def run(

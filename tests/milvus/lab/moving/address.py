@@ -14,12 +14,15 @@ class Address:
     until `released` is set. That keeps a client at a known point of its work.
     """
 
-    def __init__(self, targets: str, allowance: float = math.inf) -> None:
+    def __init__(
+        self, targets: str, allowance: float = math.inf, listener: socket.socket | None = None
+    ) -> None:
         self.targets, self.allowance = targets, allowance
+        self.source = ""  # the IP address that its connections come from, if that matters
         self.stalled, self.released = threading.Event(), threading.Event()
         self.open = list[str]()  # the target of each connection
         self.clients = list[socket.socket]()
-        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.listener = listener or socket.create_server(("127.0.0.1", 0))
         self.endpoint = f"127.0.0.1:{self.listener.getsockname()[1]}"
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -46,7 +49,11 @@ class Address:
 
     def serve(self, client: socket.socket, target: str) -> None:
         host, _, port = target.partition(":")
-        with client, suppress(OSError), socket.create_connection((host, int(port))) as server:
+        with (
+            client,
+            suppress(OSError),
+            socket.create_connection((host, int(port)), None, (self.source, 0)) as server,
+        ):
             requests = threading.Thread(target=self.copy, args=(client, server, False), daemon=True)
             requests.start()
             self.open.append(target)

@@ -9,13 +9,14 @@ import grpc
 from pymilvus import Collection, MilvusException, utility
 
 from lab import story
+from lab.alive.onlooker import check_copied_sessions
 from lab.groups import MEMBERS
 from lab.milvus import BRISK, Standalone
 from lab.moving.servers import Single, Source, Typed
 from lab.moving.traffic import Traffic
 from lab.processes import Processes, require, wait_for
 
-ROWS = 200
+ROWS, IS_STOPPED = 200, "--milvus-is-stopped"
 Survey = dict[str, list[int] | None]
 
 
@@ -63,8 +64,12 @@ class OneMachine:
         self.milvus.stop()
 
     def start_milvus(self, when: str, owed: Survey) -> None:
+        if IS_STOPPED in self.group.arguments:
+            check_copied_sessions(self.group, True)
+        begin = time.monotonic()
         self.milvus.start()
         served = wait_for(f"rows {when}", 120, survey)
+        self.found[f"seconds until rows were served {when}"] = round(time.monotonic() - begin, 1)
         self.found[f"rows {when}"] = counts(served)
         require(served == owed, f"{when} the rows are not those from before: {counts(owed)}")
 
@@ -129,7 +134,9 @@ class OneMachine:
             traffic.answered()
             self.next_backup()
 
-    def run(self, embedded: bool) -> None:
+    def run(self, embedded: bool, stopped: bool) -> None:
+        # The flag stays for the restart in `grow`, where it must not end the living sessions.
+        self.group.arguments += [IS_STOPPED] if stopped else []
         self.take_over(embedded)
         self.lose_volume()
         self.grow()

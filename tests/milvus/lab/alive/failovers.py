@@ -1,0 +1,136 @@
+"""Times how long a killed process stops a client. Milvus has the same settings on both stores."""
+
+import argparse
+import math
+import os
+import sys
+import time
+from contextlib import ExitStack
+from pathlib import Path
+from statistics import median
+
+from pymilvus import connections
+
+from lab import story
+from lab.alive import SIDES
+from lab.alive.fleet import ONE_OF_EACH, TTL, Fleet
+from lab.alive.judge import Judge
+from lab.alive.revoking import RevokingAll
+from lab.groups import Group
+from lab.meter import Meter
+from lab.moving.servers import Source
+from lab.processes import Failed, Processes, require, wait_for
+from lab.speed import IS_JUDGED
+
+Figures = dict[str, float]
+LEFT = 24  # whole seconds of the lease at a kill: on average it has 25
+# Seconds between the additional calls from the kill on, which is the resolution of the times.
+# Flushes that follow each other more closely keep each other from finishing.
+PACE = {"read": 0.25, "write": 0.25, "flush": 2}
+# Seconds. A restart may take half of etcd's time.
+LIMITS = {"coordinators": 3, "proxy": 3, "datanode": 6}
+# Reads get so much more after a takeover: Milvus' new query coordinator refuses them until its
+# timers have loaded the segments that were flushed last.
+RELOAD = 3
+
+
+def stopped_for(case: str, kills: list[Figures]) -> Figures:
+    """A dead data node stops only flushes. Elsewhere their own four seconds would hide the rest."""
+    calls = ["flush"] if case == "datanode" else ["read", "write"]
+    return {call: median(it[call] for it in kills) for call in calls}
+
+
+def victims(case: str, fleet: Fleet) -> list[str]:
+    if case == "coordinators":
+        return [fleet.active_coordinators()]
+    if case == "datanode":
+        return [fleet.channel_owner()]
+    return ["proxy-2"] if case == "proxy" else fleet.names
+
+
+def kill(case: str, fleet: Fleet, judge: Judge) -> Figures:
+    names, figures = victims(case, fleet), {"load average": round(os.getloadavg()[0], 1)}
+    dead = [it for name in names for it in fleet.sessions(name)]
+    meters = [Meter(it.name, PACE[it.name], 24, it.call) for it in judge.ledger.meters]
+    wait_for("half time between two renewals", TTL, lambda: fleet.left(dead[0].lease) == LEFT)
+    judge.blame(f"kill of {case}", dead)
+    begin = time.monotonic()
+    for name in names:
+        fleet.milvus.running[name].popen.kill()
+    for name in names:
+        fleet.milvus.kill(name)
+
+    def is_over() -> bool:
+        fleet.revive()
+        if "leases gone" not in figures and not fleet.leases() & {it.lease for it in dead}:
+            figures["leases gone"] = round(time.monotonic() - begin, 2)
+        if "leases gone" in figures and case not in LIMITS and not judge.is_repaired:
+            judge.is_repaired = all(map(fleet.is_registered, names))
+        return "leases gone" in figures and all(it.right_after(begin) for it in meters)
+
+    with ExitStack() as stack:
+        for meter in meters:
+            stack.enter_context(meter)
+        if case not in LIMITS:
+            for name in names:
+                fleet.launch(name)
+        wait_for(f"Milvus to serve after the kill of {case}", 6 * TTL, is_over)
+        for meter in meters:
+            meter.ended.set()
+    judge.served()
+    for meter, steady in zip(meters, judge.ledger.meters, strict=True):
+        meter.answers += steady.answers
+        figures[meter.name] = meter.right_after(begin) or math.inf
+        meter.write(fleet.group.processes.logs / f"{meter.name}-from-{begin:.2f}.jsonl")
+    return figures
+
+
+def measure(case: str, group: Group, times: int, found: dict[str, object]) -> list[Figures]:
+    names = {"standalone": ["standalone-1"], "cluster": ONE_OF_EACH}
+    group.start()
+    fleet = Fleet(group, group.data.parent, names.get(case, [*ONE_OF_EACH, f"{case}-2"]))
+    fleet.start()
+    story.connect()
+    judge, kills = Judge(group, found), list[Figures]()
+    found["exited by themselves and were restarted"] = fleet.exits
+    with judge.watching():
+        for _ in range(times):
+            for name in set(fleet.names) - set(fleet.milvus.running):
+                fleet.launch(name)
+                fleet.registered(name)
+                judge.served()
+            kills.append(kill(case, fleet, judge))
+            print(f"{group.data.parent.name}: {kills[-1]}", file=sys.stderr)
+            found |= {name: ", ".join(str(it[name]) for it in kills) for name in kills[0]}
+    group.check()
+    return kills
+
+
+def compare(case: str, options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
+    limit: float | None = LIMITS.get(case)
+    for side in [options.only] if options.only else ["etcd", "quorate"]:
+        folder, is_ours = data / f"{case}-{side}", side == "quorate"
+        found[f"{case}, {SIDES[side]}"] = summary = dict[str, object]()
+        connections.remove_connection("default")
+        with Processes(folder / "logs") as processes:
+            place = (processes, folder / "group")
+            group = RevokingAll(*place, False) if is_ours else Source(*place, 3)
+            kills = measure(case, group, options.kills if is_ours else 1, summary)
+        summary["median seconds"] = took = stopped_for(case, kills)
+        if is_ours:
+            require(all(it["leases gone"] < TTL / 2 for it in kills), "a lease was not revoked")
+        if is_ours and IS_JUDGED and limit:
+            for call, seconds in took.items():
+                allowed = limit + RELOAD * ((case, call) == ("coordinators", "read"))
+                require(seconds <= allowed, f"no {call} for {seconds} s; allowed are {allowed}")
+        limit = limit or max(took.values()) / 2
+
+
+def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
+    failed = list[str]()
+    for case in options.of:
+        try:
+            compare(case, options, data, found)
+        except Failed as error:
+            failed.append(f"{case}: {error}")
+    require(not failed, "; ".join(failed))

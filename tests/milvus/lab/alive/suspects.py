@@ -1,0 +1,188 @@
+"""Living processes of every role show signs of death, and must keep their leases."""
+
+import argparse
+import signal
+import sys
+import time
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+
+from lab import story
+from lab.alive.firewall import Firewall
+from lab.alive.fleet import ONE_OF_EACH, TTL, Fleet, Session, ports
+from lab.alive.host import Host
+from lab.alive.judge import Judge
+from lab.alive.revoking import RevokingAll
+from lab.moving.address import Address
+from lab.processes import Failed, Processes, require, wait_for
+
+VERDICT = 3  # seconds that a wrong verdict is given to fall; the control shows that they suffice
+# Most twins register only while the active coordinators answer, so those have their own turn.
+WHO = {
+    "all": [*ONE_OF_EACH, "coordinators-2"],
+    "coordinators": ONE_OF_EACH[:1],
+    "others": [*ONE_OF_EACH[1:], "coordinators-2"],
+}
+# Who undergoes which faults. They begin in this order, and last until the end of the case.
+HARDEST = [
+    "all: firewall balancer",
+    "all: firewall stop resets balancer",
+    "others: stop balancer namesakes",
+    "coordinators: stop restart namesakes",
+    "coordinators: firewall election renewals stop balancer namesakes",
+]
+OTHERS = [
+    "all: stop",
+    "all: firewall resets",
+    "all: balancer",
+    "all: election handover restart",
+    "all: firewall stop balancer",
+    "all: firewall stop election",
+    "all: firewall stop restart",
+    "coordinators: twins balancer",
+    "coordinators: namesakes firewall balancer",
+    "coordinators: stop balancer twins",
+    "coordinators: stop balancer namesakes",
+    "coordinators: stop twins restart",
+    "coordinators: stop namesakes restart",
+    "coordinators: stop balancer restart namesakes",
+    "others: twins balancer",
+    "others: namesakes firewall balancer",
+    "others: stop balancer twins",
+    "others: stop restart namesakes",
+]
+
+
+class Suspects:
+    def __init__(self, group: RevokingAll, data: Path, direct: bool) -> None:
+        self.group, self.wall, self.front = group, Firewall([]), Address(group.endpoints)
+        group.start()
+        self.fleet = fleet = Fleet(group, data, WHO["all"])
+        fleet.endpoints = {} if direct else dict.fromkeys(fleet.names, self.front.endpoint)
+        fleet.start()
+        self.living = {name: fleet.sessions(name) for name in fleet.names}
+        servers = [*group.endpoints.split(","), fleet.milvus.settings["KAFKA_BROKERLIST"]]
+        shared = {int(it.rpartition(":")[2]) for it in servers}
+        coordinators = set(ports("coordinators-1").values())
+        self.hosts = {"coordinators": Host(shared), "others": Host(shared | coordinators)}
+        self.who, self.undo, self.doubled = "all", ExitStack(), set[str]()
+
+    def sessions(self) -> list[Session]:
+        return [it for name in WHO[self.who] for it in self.living[name]]
+
+    def stop(self) -> None:
+        for name in WHO[self.who]:
+            self.fleet.milvus.signal(name, signal.SIGSTOP)
+            self.undo.callback(self.fleet.milvus.signal, name, signal.SIGCONT)
+
+    def firewall(self) -> None:
+        self.undo.enter_context(self.wall.refusing(list({it.port for it in self.sessions()})))
+
+    def resets(self) -> None:
+        """As a firewall does that also rejects the packets of open connections."""
+        self.wall.cut(*(it.port for it in self.sessions()))
+
+    def balancer(self) -> None:
+        self.front.cut()
+        time.sleep(VERDICT)
+        self.front.targets = self.group.endpoints
+
+    def election(self) -> None:
+        member = self.group.kill_leader()
+        self.group.start_member(member)
+        self.group.caught_up(member)
+
+    def handover(self) -> None:
+        member = wait_for("a leader", 10, self.group.leader)
+        self.group.terminate(member)
+        self.group.start_member(member)
+        self.group.caught_up(member)
+
+    def restart(self) -> None:
+        self.group.stop()
+        self.group.start()
+
+    def twins(self, host: str = "elsewhere") -> None:
+        """On another host, processes of the same roles announce the same addresses."""
+        twins = {f"{name}-twin": self.living[name] for name in WHO[self.who]}
+        for twin in twins:
+            self.fleet.launch(twin, *self.hosts[self.who].wrapper(host))
+        for twin, originals in twins.items():
+            self.living[twin] = wait_for(twin, TTL, partial(self.fleet.sessions, twin))
+            wanted = {(it.role, host, it.address) for it in originals}
+            announced = {(it.role, it.host, it.address) for it in self.living[twin]}
+            require(announced <= wanted, f"{twin} announces {announced}, not {wanted}")
+
+    def namesakes(self) -> None:
+        """Twins that have the same host name too."""
+        self.twins(self.sessions()[0].host)
+
+    def end_twins(self) -> None:
+        """Their leases are revoked by hand only to save time."""
+        for twin in self.living.keys() - self.fleet.names:
+            self.fleet.milvus.kill(twin)
+            del self.living[twin]
+            for it in self.fleet.sessions(twin):
+                self.doubled.add(it.role)
+                self.fleet.revoke(it.lease)
+
+    def left(self) -> dict[Session, int]:
+        """The seconds of each lease. Fails if one is gone."""
+        found = {it: self.fleet.left(it.lease) for own in self.living.values() for it in own}
+        if lost := [it.key for it, seconds in found.items() if seconds < 0]:
+            why = self.group.order("milvus", "processes", "--ended")
+            raise Failed(f"{lost} live, and have lost their leases:\n{why}")
+        return found
+
+    def renewals(self) -> None:
+        last = self.left()
+        waiting = set(last)
+        until = time.monotonic() + TTL
+        while waiting:
+            require(time.monotonic() < until, f"not renewed: {waiting}")
+            time.sleep(0.5)
+            before, last = last, self.left()
+            waiting -= {it for it in last if last[it] > before[it]}
+
+    def undergo(self, case: str, judge: Judge) -> None:
+        self.who, _, faults = case.partition(": ")
+        self.group.await_connections({it.port for it in self.sessions()})
+        judge.blame(case, self.sessions())
+        with self.undo:
+            for fault in faults.split():
+                getattr(self, fault)()
+            time.sleep(VERDICT)
+            self.left()
+            self.end_twins()
+        judge.is_repaired = True
+        self.renewals()
+        self.fleet.milvus.check()
+        self.group.check()
+        judge.served()
+
+    def control(self, name: str) -> float:
+        leases, begin = {it.lease for it in self.living[name]}, time.monotonic()
+        self.fleet.milvus.kill(name)
+        wait_for(f"{name} to lose its leases", VERDICT, lambda: not leases & self.fleet.leases())
+        return round(time.monotonic() - begin, 2)
+
+
+def run(
+    options: argparse.Namespace, processes: Processes, data: Path, found: dict[str, object]
+) -> None:
+    cases = [it for it in ([] if options.hardest else OTHERS) + HARDEST if options.only in it]
+    cases = [it for it in cases if not (options.direct and "balancer" in it)]
+    require(cases, "no such case")
+    suspects = Suspects(RevokingAll(processes, data / "group", False), data, options.direct)
+    story.connect()
+    judge = Judge(suspects.group, found)
+    found["survived"] = survived = list[str]()
+    with judge.watching():
+        for case in cases:
+            print(case, file=sys.stderr)
+            suspects.undergo(case, judge)
+            survived.append(case)
+    found["roles that had a twin"] = ", ".join(sorted(suspects.doubled))
+    lasted = {name: suspects.control(name) for name in reversed(WHO["all"])}
+    found["seconds that leases lasted after SIGKILL"] = lasted
