@@ -15,9 +15,9 @@ use state::loads::LoadStatus;
 
 use crate::Milvus;
 use crate::collections::Catalogue;
-use crate::names::{QUERY_COORDINATOR, SEGMENTS};
+use crate::names::{LOADS, QUERY_COORDINATOR, REPLICAS, SEGMENTS};
 use crate::notes::UNREADABLE;
-use crate::values::read;
+use crate::values::{Segment, read};
 use crate::words::{counted, shown};
 
 const LISTED_MAX: usize = 100;
@@ -53,26 +53,6 @@ struct Tally {
     segments: u64,
     growing: u64,
     rows: u64,
-}
-
-#[derive(Message)]
-struct Segment {
-    #[prost(bytes = "vec", tag = "4")]
-    channel: Vec<u8>,
-    #[prost(int64, tag = "5")]
-    rows: i64,
-    #[prost(uint64, tag = "6")]
-    state: u64,
-    #[prost(bool, tag = "14")]
-    is_from_compaction: bool,
-    #[prost(bool, tag = "17")]
-    is_importing: bool,
-    #[prost(bool, tag = "18")]
-    is_fake: bool,
-    #[prost(uint64, tag = "20")]
-    level: u64,
-    #[prost(bool, tag = "28")]
-    is_invisible: bool,
 }
 
 #[derive(Message)]
@@ -182,7 +162,7 @@ impl Counted<'_> {
                 Some(LoadStatus::Loaded) => LOADED,
             };
         }
-        let key = self.milvus.key(&format!("querycoord-collection-loadinfo/{id}"));
+        let key = self.milvus.key(&format!("{LOADS}{id}"));
         match self.milvus.keys.get(&key).map(|it| read(&it.value)) {
             None => "released",
             Some(Some(Load { status: 1 })) => "loading",
@@ -202,7 +182,7 @@ impl Counted<'_> {
             let row = |replica_id| MilvusReplica { replica_id, nodes: Vec::new() };
             return ours.take(LISTED_MAX).map(|it| row(it.0.cast_signed())).collect();
         }
-        let keys = self.milvus.under(&format!("querycoord-replica/{id}/")).take(LISTED_MAX);
+        let keys = self.milvus.under(&format!("{REPLICAS}{id}/")).take(LISTED_MAX);
         let row = |Replica { id, mut nodes }| {
             nodes.sort_unstable();
             MilvusReplica { replica_id: id, nodes: nodes.iter().copied().take(NODES_MAX).collect() }
@@ -212,7 +192,6 @@ impl Counted<'_> {
 }
 
 impl Shards {
-    /// Sums wrap, so that taking an absurd value out again leaves the true one.
     fn add(&mut self, collection: i64, value: &[u8], sign: i64) {
         let Some(segment) = read(value).filter(Segment::counts) else { return };
         let shard = (collection, segment.channel);
@@ -220,7 +199,7 @@ impl Shards {
         let growing = i64::from(segment.state < FLUSHED);
         tally.segments = tally.segments.wrapping_add_signed(sign);
         tally.growing = tally.growing.wrapping_add_signed(sign * growing);
-        // Bounded, so that no sum wraps.
+        // No segment has more, and an absurd value must not make the sum wrap.
         tally.rows = tally.rows.wrapping_add_signed(sign * segment.rows.clamp(0, 1 << 40));
         if tally.segments > 0 {
             self.0.insert(shard, tally);

@@ -11,6 +11,7 @@ pub const SEGMENTS: &str = "datacoord-meta/s/";
 pub const CHECKPOINTS: &str = "datacoord-meta/channel-cp/";
 pub const REMOVALS: &str = "datacoord-meta/channel-removal/";
 pub const LOADS: &str = "querycoord-collection-loadinfo/";
+pub const REPLICAS: &str = "querycoord-replica/";
 pub const WATCHES: &str = "channelwatch/";
 pub const PHYSICAL: &str = "streamingcoord-meta/pchannel/";
 pub const BROADCASTS: &str = "streamingcoord-meta/broadcast-task/";

@@ -11,10 +11,10 @@ use state::keys::record::Change;
 pub use self::stored::StoredLoad;
 use crate::collections::{IN_DATABASE, WITHOUT_DATABASE};
 use crate::names::SEGMENTS;
-use crate::values::{CollectionInfo, TOMBSTONE};
+use crate::values::{CollectionInfo, Segment, TOMBSTONE};
 
 /// The states of a segment whose rows may still be on their way: growing, and sealed for a flush.
-const FILLED: [i32; 2] = [2, 3];
+const FILLED: [u64; 2] = [2, 3];
 
 /// The record of a database or of a partition.
 #[derive(Message)]
@@ -27,14 +27,6 @@ struct Named {
 struct AliasInfo {
     #[prost(uint64, tag = "2")]
     collection: u64,
-}
-
-#[derive(Message)]
-struct SegmentInfo {
-    #[prost(string, tag = "4")]
-    insert_channel: String,
-    #[prost(int32, tag = "6")]
-    state: i32,
 }
 
 /// What a write says has changed of a collection.
@@ -116,8 +108,8 @@ impl<'a> Records<'a> {
     ) -> Vec<(SegmentId, bool)> {
         let prefix = format!("{}/{SEGMENTS}{}/{}/", self.root, of.0, at.0);
         let is_filled =
-            |it: SegmentInfo| it.insert_channel == channel && FILLED.contains(&it.state);
-        let read = |(id, record)| (SegmentId(id), SegmentInfo::decode(record).is_ok_and(is_filled));
+            |it: Segment| it.channel == channel.as_bytes() && FILLED.contains(&it.state);
+        let read = |(id, record)| (SegmentId(id), Segment::decode(record).is_ok_and(is_filled));
         self.numbered(&prefix).map(read).collect()
     }
 

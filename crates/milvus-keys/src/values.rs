@@ -64,6 +64,26 @@ pub(crate) struct PhysicalChannel {
     pub(crate) state: u64,
 }
 
+#[derive(Message)]
+pub(crate) struct Segment {
+    #[prost(bytes = "vec", tag = "4")]
+    pub(crate) channel: Vec<u8>,
+    #[prost(int64, tag = "5")]
+    pub(crate) rows: i64,
+    #[prost(uint64, tag = "6")]
+    pub(crate) state: u64,
+    #[prost(bool, tag = "14")]
+    pub(crate) is_from_compaction: bool,
+    #[prost(bool, tag = "17")]
+    pub(crate) is_importing: bool,
+    #[prost(bool, tag = "18")]
+    pub(crate) is_fake: bool,
+    #[prost(uint64, tag = "20")]
+    pub(crate) level: u64,
+    #[prost(bool, tag = "28")]
+    pub(crate) is_invisible: bool,
+}
+
 /// Any message that begins with an id.
 #[derive(Message)]
 pub(crate) struct Id {
