@@ -18,8 +18,9 @@ const OPEN: u64 = 3;
 const COMPLETE: u64 = 1;
 /// Flushes wait meanwhile, and are to be explained before a client has waited for 15 s.
 const OPENS_WITHIN_MS: u64 = 12_000;
-/// A streaming node replays its log first, so it gets longer unless attempts have failed.
-const REPLAYS_WITHIN_MS: u64 = 60_000;
+/// Unless attempts have failed: a streaming node replays its log first, and a data node opens a new
+/// channel only after it has closed those of dropped collections.
+const SLOW_OPENS_WITHIN_MS: u64 = 60_000;
 const FAILING_ATTEMPTS: u64 = 3;
 const VERSIONS_MAX: usize = 1_000;
 /// A channel flaps if it went back to a node so often in this time, and has not been quiet since.
@@ -53,6 +54,7 @@ struct Term {
 #[derive(Default)]
 struct Course {
     closed_since_ms: Option<u64>,
+    was_open: bool,
     attempts: u64,
     tried: BTreeSet<i64>,
     flaps: u64,
@@ -75,7 +77,7 @@ impl<'a> Progress<'a> {
             let Some(Step { name, watch: Ok(watch), .. }) = Step::of(&note.what) else { continue };
             let (course, at_ms) = (courses.entry(name).or_default(), note.at.0);
             if is_open(is_streaming, watch.state) {
-                (course.closed_since_ms, course.attempts) = (None, 0);
+                (course.closed_since_ms, course.was_open, course.attempts) = (None, true, 0);
                 continue;
             }
             course.closed_since_ms.get_or_insert(at_ms);
@@ -114,8 +116,9 @@ impl<'a> Progress<'a> {
         let since_ms = since_ms.or_else(|| self.milvus.written_by_ms(first.modified))?;
         let for_ms = self.milvus.now.0.saturating_sub(since_ms);
         let attempts = terms.max(course.map_or(0, |it| it.attempts));
-        let is_replaying = self.is_streaming && attempts < FAILING_ATTEMPTS;
-        let patience_ms = if is_replaying { REPLAYS_WITHIN_MS } else { OPENS_WITHIN_MS };
+        let is_new = state == OPENING && course.is_some_and(|it| !it.was_open);
+        let is_slow = (self.is_streaming || is_new) && attempts < FAILING_ATTEMPTS;
+        let patience_ms = if is_slow { SLOW_OPENS_WITHIN_MS } else { OPENS_WITHIN_MS };
         (for_ms >= patience_ms).then_some(Stuck::Unopened { for_ms, attempts })
     }
 

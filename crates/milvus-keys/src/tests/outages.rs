@@ -95,6 +95,18 @@ fn a_channel_flaps_if_it_goes_back_to_a_node_but_not_in_a_rolling_restart() {
 }
 
 #[test]
+fn a_new_channel_may_take_longer_to_open_than_one_that_was_in_use() {
+    for (shard, patience_ms) in [(0, 12_000), (1, MINUTE)] {
+        let mut play = Play::healthy();
+        play.put(&format!("channelwatch/1/dml_0_77v{shard}"), number(3, 2));
+        play.now += patience_ms - 1;
+        assert_eq!(play.concerns(), []);
+        play.now += 1;
+        play.says(&[ChannelStuck], "ToWatch on datanode 1");
+    }
+}
+
+#[test]
 fn an_embedded_query_node_replaces_no_other() {
     let mut play = Play::streaming();
     play.kill(14);
