@@ -16,7 +16,7 @@ from lab.alive.judge import Judge
 from lab.alive.revoking import RevokingAll
 from lab.groups import Quorate
 from lab.moving.address import Address
-from lab.processes import Processes, wait_for
+from lab.processes import Processes, require, wait_for
 
 NAMES = [*ONE_OF_EACH, "coordinators-2", "proxy-2", "datanode-2"]
 # The client uses the first proxy. Of coordinators and data nodes, the one at work is taken.
@@ -122,3 +122,4 @@ def run(
             if number in options.faults:
                 print(alarms.undergo(number, *fault), file=sys.stderr)
     found["faults"] = len(options.faults)
+    require(not found["missed by health"], "`health --milvus` missed the end of an outage")

@@ -29,9 +29,6 @@ LEFT = 24  # whole seconds of the lease at a kill: on average it has 25
 PACE = {"read": 0.25, "write": 0.25, "flush": 2}
 # Seconds. A restart may take half of etcd's time.
 LIMITS = {"coordinators": 3, "proxy": 3, "datanode": 6}
-# Reads get so much more after a takeover: Milvus' new query coordinator refuses them until its
-# timers have loaded the segments that were flushed last.
-RELOAD = 3
 
 
 def stopped_for(case: str, kills: list[Figures]) -> Figures:
@@ -121,8 +118,7 @@ def compare(case: str, options: argparse.Namespace, data: Path, found: dict[str,
             require(all(it["leases gone"] < TTL / 2 for it in kills), "a lease was not revoked")
         if is_ours and IS_JUDGED and limit:
             for call, seconds in took.items():
-                allowed = limit + RELOAD * ((case, call) == ("coordinators", "read"))
-                require(seconds <= allowed, f"no {call} for {seconds} s; allowed are {allowed}")
+                require(seconds <= limit, f"no {call} for {seconds} s; allowed are {limit}")
         limit = limit or max(took.values()) / 2
 
 

@@ -7,6 +7,8 @@ from pathlib import Path
 from typing import TypeVar
 
 from lab import story
+from lab.alive.judge import GRACE, failures
+from lab.alive.onlooker import UNHEALTHY
 from lab.groups import Group, Quorate
 from lab.internal import Inside
 from lab.living.table import TIMEOUT, Table
@@ -68,8 +70,15 @@ class Scene:
         `flawless`, an error does too. A call that meets a dying node may wait for its lease, so
         there is room for many."""
         meter = Meter(table.name, 0.2, 400, lambda _: table.check(TIMEOUT))
+        called_healthy = list[float]()
+
+        def ask_health(_: int) -> None:
+            if not flawless and isinstance(self.group, Quorate):
+                begin, code = time.monotonic(), self.group.ask("health", "--milvus").returncode
+                called_healthy.extend([begin] * (code != UNHEALTHY))
+
         try:
-            with meter:
+            with meter, Meter("health", 1, 1, ask_health):
                 yield meter
         finally:
             meter.write(self.data / f"reads-{table.name}.jsonl")
@@ -77,6 +86,9 @@ class Scene:
             self.found["reads"] = meter.summary() | {"slowest": round(slowest, 1)}
         if meter.wrong:
             raise Failed(f"{len(meter.wrong)} wrong answers, first: {meter.wrong[0]}")
+        for begin, last_try, _ in failures(meter.answers):
+            if missed := [at - begin for at in called_healthy if begin + GRACE <= at < last_try]:
+                raise Failed(f"`health --milvus` missed {missed[0]:.0f} s without a read")
         errors = [it.error for it in meter.answers if it.error]
         if errors and (flawless or len(errors) == len(meter.answers)):
             raise Failed(f"{len(errors)} calls failed, first: {errors[0]}")
