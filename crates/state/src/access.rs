@@ -1,11 +1,13 @@
 //! Users with their roles, and the record of calls that were refused. The server decides who a
 //! caller is; no secret ever gets here, only its hash.
 
+use alloc::boxed::Box;
 use core::cmp::Ordering;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::auth::{self, AuthChange, AuthEvent, Principal, Shown};
 use crate::epoch::Timestamp;
 use crate::event::Event;
 use crate::ids::{Text, UserName};
@@ -20,18 +22,21 @@ pub enum UserRole {
     Worker,
     Operate,
     Administer,
-    /// The least of all. It comes last because positions are stored.
+    /// Less than `Read`. It comes here because positions are stored.
     Metrics,
+    /// The least of all: only what its etcd roles grant.
+    Keys,
 }
 
 impl Ord for UserRole {
     fn cmp(&self, other: &Self) -> Ordering {
         let rank = |role: &Self| match role {
-            Self::Metrics => 0_u8,
-            Self::Read => 1,
-            Self::Worker => 2,
-            Self::Operate => 3,
-            Self::Administer => 4,
+            Self::Keys => 0_u8,
+            Self::Metrics => 1,
+            Self::Read => 2,
+            Self::Worker => 3,
+            Self::Operate => 4,
+            Self::Administer => 5,
         };
         rank(self).cmp(&rank(other))
     }
@@ -59,6 +64,12 @@ impl TokenHash {
     pub fn matches(&self, other: &Self) -> bool {
         blake3::Hash::from_bytes(self.0) == other.0
     }
+
+    /// How a write of its holder names it.
+    #[must_use]
+    pub fn shown(&self) -> Shown {
+        Shown::Token(self.0.first_chunk().copied().unwrap_or_default())
+    }
 }
 
 /// How a user proves who it is.
@@ -73,6 +84,37 @@ pub enum Credential {
     },
     /// A certificate that has the user's name.
     Certificate,
+    /// A password whose bcrypt hash is in the user's account. The token that is derived from it
+    /// with this salt is known from the first login on.
+    Bcrypt {
+        salt: [u8; 16],
+        token: Option<TokenHash>,
+    },
+}
+
+impl Credential {
+    #[must_use]
+    pub const fn token(&self) -> Option<TokenHash> {
+        match *self {
+            Self::Token(token) | Self::Password { token, .. } => Some(token),
+            Self::Bcrypt { token, .. } => token,
+            Self::Certificate => None,
+        }
+    }
+
+    /// etcd knows each of its users by a certificate too.
+    #[must_use]
+    pub const fn takes_certificate(&self) -> bool {
+        matches!(self, Self::Certificate | Self::Bcrypt { .. })
+    }
+}
+
+/// The token that a member has derived from a password which matched its bcrypt hash.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FirstLogin {
+    pub name: UserName,
+    pub salt: [u8; 16],
+    pub token: TokenHash,
 }
 
 /// Somebody who may call the group; kept under its name.
@@ -112,11 +154,23 @@ pub enum AccessCommand {
         name: UserName,
     },
     RecordAttempts(Attempts),
+    /// From the etcd port; `by` is none for a member's certificate.
+    Auth {
+        by: Option<Principal>,
+        change: Box<AuthChange>,
+    },
+    RecordLogin(FirstLogin),
 }
 
 impl AccessCommand {
     pub(crate) const fn needs_level(&self) -> (&'static str, u32) {
         match self {
+            Self::AddUser { role: UserRole::Keys, .. }
+            | Self::AddUser { credential: Credential::Bcrypt { .. }, .. }
+            | Self::UpdateUser { role: Some(UserRole::Keys), .. }
+            | Self::UpdateUser { credential: Some(Credential::Bcrypt { .. }), .. }
+            | Self::Auth { .. }
+            | Self::RecordLogin(_) => ("etcd's access control", level::ETCD_AUTH),
             Self::AddUser { role: UserRole::Metrics, .. }
             | Self::UpdateUser { role: Some(UserRole::Metrics), .. } => {
                 ("the role metrics", level::METRICS_ROLE)
@@ -141,6 +195,7 @@ pub enum AccessEvent {
     },
     /// Changes nothing: it is for the audit.
     Attempted(Attempts),
+    Auth(AuthEvent),
 }
 
 pub(crate) fn handle(tx: &mut Tx<'_>, command: &AccessCommand) -> Handled {
@@ -169,9 +224,20 @@ pub(crate) fn handle(tx: &mut Tx<'_>, command: &AccessCommand) -> Handled {
         }
         AccessCommand::RemoveUser { name } => {
             known(&name)?;
+            auth::may_remove(state, &name)?;
             AccessEvent::UserRemoved { name }
         }
         AccessCommand::RecordAttempts(attempts) => AccessEvent::Attempted(attempts),
+        AccessCommand::Auth { by, change } => return auth::handle(tx, by.as_ref(), &change),
+        AccessCommand::RecordLogin(FirstLogin { name, salt, token }) => {
+            let old = *known(&name)?;
+            // Another login was faster, or the password has changed.
+            if old.credential != (Credential::Bcrypt { salt, token: None }) {
+                return ALREADY;
+            }
+            let credential = Credential::Bcrypt { salt, token: Some(token) };
+            AccessEvent::UserPut { name, user: User { credential, ..old } }
+        }
     };
     tx.emit(Event::Access(event));
     Ok(Verdict::Done)

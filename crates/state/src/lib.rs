@@ -11,7 +11,7 @@
 //! and the encoding. `workers` and `channels` are about those who consume data; `catalog`, `loads`,
 //! `groups` and `items` about collections that are searched, with what the four share in `serving`.
 //! `overrides` are the wishes of operators: pins, pauses, plans. `settings` has the table of all
-//! settings, `keys` the key space, `access` the users.
+//! settings, `keys` the key space, `access` the users, and `auth` their rights on keys.
 #![no_std]
 #![cfg_attr(not(feature = "internals"), expect(unreachable_pub, reason = "public through it"))]
 #![deny(
@@ -25,6 +25,7 @@
 extern crate alloc;
 
 pub mod access;
+pub mod auth;
 mod base;
 pub mod catalog;
 mod channels;

@@ -115,6 +115,9 @@ pub(crate) enum Table {
     Trends,
     StagedKeys,
     LostKeys,
+    AuthStatus,
+    Accounts,
+    Roles,
 }
 
 impl Table {
@@ -164,6 +167,9 @@ impl Table {
             Self::Trends => 41,
             Self::StagedKeys => 42,
             Self::LostKeys => 43,
+            Self::AuthStatus => 44,
+            Self::Accounts => 45,
+            Self::Roles => 46,
         }
     }
 }

@@ -140,6 +140,16 @@ text_id!(
     /// Name of somebody who may call the group.
     UserName, "user", 1, limits::USER_NAME_BYTES_MAX
 );
+text_id!(
+    /// Name of a role of etcd's access control.
+    RoleName, "role", 1, limits::ROLE_NAME_BYTES_MAX
+);
+
+impl Borrow<str> for RoleName {
+    fn borrow(&self) -> &str {
+        &self.0
+    }
+}
 
 text_id!(
     /// Where a worker is reached.

@@ -42,6 +42,16 @@ pub const FROZEN_MAX: usize = 20_000;
 pub const USERS_MAX: usize = 25_000;
 /// Bytes of the name of a user: what the common name of a certificate can hold.
 pub const USER_NAME_BYTES_MAX: usize = 64;
+/// Roles of etcd's access control: one for each user.
+pub const ROLES_MAX: usize = USERS_MAX;
+/// Bytes of the name of such a role.
+pub const ROLE_NAME_BYTES_MAX: usize = 256;
+/// Roles of one user; each costs a search for every key that the user names.
+pub const USER_ROLES_MAX: usize = 256;
+/// Permissions of one role.
+pub const PERMISSIONS_MAX: usize = 10_000;
+/// Bytes of the ranges of one role, which is one record of a snapshot.
+pub const ROLE_BYTES_MAX: usize = 1 << 20;
 /// Cleaners registered at a time.
 pub const CLEANERS_MAX: usize = 16;
 

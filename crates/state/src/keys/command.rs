@@ -172,6 +172,15 @@ impl KeyRange {
         Self { key: Octets::from(key), end: Octets::default() }
     }
 
+    /// All keys that begin so.
+    #[must_use]
+    pub fn prefix(prefix: &[u8]) -> Self {
+        let mut end = prefix.to_vec();
+        let last = core::iter::from_fn(|| end.pop()).find_map(|byte| byte.checked_add(1));
+        end.push(last.unwrap_or(0));
+        Self { key: if prefix.is_empty() { &[0] } else { prefix }.into(), end: end.into() }
+    }
+
     /// Whether only one key is meant.
     #[must_use]
     pub fn is_one(&self) -> bool {

@@ -2,6 +2,7 @@
 //! client until it is opened. Whoever copies is outside the group; all that it needs to resume is
 //! here.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,6 +16,7 @@ use super::record::{ChangeId, Entry, KeyRevision, LeaseId, LeaseRef, Owner};
 use super::reject::{ImportRejection, KeysRejection};
 use super::tables::{Counter, Keys, size};
 use super::transact::{delete, write};
+use crate::auth::{self, Accounts};
 use crate::event::Event;
 use crate::octets::Octets;
 use crate::outcome::{Rejection, limit_len};
@@ -82,6 +84,8 @@ pub enum Step {
     Open { is_stale: bool },
     /// Empties the key space, whoever has been copying.
     Abort,
+    /// `Open`, with the users and roles of the source.
+    OpenWithAccounts { is_stale: bool, accounts: Box<Accounts> },
 }
 
 /// A key as a write of the source left it.
@@ -223,8 +227,11 @@ pub(super) fn handle(tx: &mut Tx<'_>, command: &ImportCommand) -> Handled {
             seal(tx, leases)?;
             Import { phase: Phase::Sealed, ..import }
         }
-        Step::Open { is_stale } => {
+        Step::Open { is_stale } | Step::OpenWithAccounts { is_stale, .. } => {
             let import = in_phase(&[Phase::Sealed])?;
+            if let Step::OpenWithAccounts { accounts, .. } = &command.step {
+                auth::add_accounts(tx, accounts)?;
+            }
             emit(tx, KeysEvent::ImportOpened { is_stale: *is_stale, granted: tx.revision() });
             Import { phase: Phase::Open, ..import }
         }

@@ -249,6 +249,12 @@ impl Keys {
         self.derived.keys_of(lease)
     }
 
+    /// The first key of a lease that is not before this one.
+    pub(crate) fn first_key_of(&self, lease: LeaseId, from: Octets) -> Option<&Octets> {
+        let (of, key) = self.derived.leased.get_next(&(lease, from))?;
+        (*of == lease).then_some(key)
+    }
+
     /// The leases and their keys, without keeping any value alive.
     #[must_use]
     pub fn leases_apart(&self) -> Leases {

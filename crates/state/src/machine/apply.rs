@@ -136,6 +136,7 @@ fn dispatch(tx: &mut Tx<'_>, command: &Command) -> Handled {
         Command::Balance(command) => overrides::handle(tx, command),
         Command::Keys(command) => keys::handle(tx, command),
         Command::Access(command) => access::handle(tx, command),
+        Command::Checked(checked) => crate::auth::checked(tx, checked),
         Command::NodeExited { node } => session::exited(tx, *node),
     }
 }

@@ -1,12 +1,14 @@
 //! Commands: what may stand in the log. Observations, intents, decisions, housekeeping.
 //! Variants are only ever appended. Handlers live in the file of their concern.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use crate::access::AccessCommand;
+use crate::auth::Checked;
 use crate::channel::{AckResult, ChannelSpec};
 use crate::decision::Decision;
 use crate::epoch::{ChannelTerm, Op, Term, Timestamp};
@@ -144,6 +146,8 @@ pub enum Command {
     Access(AccessCommand),
     /// The process of a session is known to have exited without a word; level 7.
     NodeExited { node: NodeRef },
+    /// About the key space, for a caller who may not have the rights; level 8.
+    Checked(Box<Checked>),
 }
 
 /// The request id of a client and when it was made.

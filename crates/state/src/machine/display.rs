@@ -2,6 +2,7 @@
 //! Words of the small enums are here; commands, events, outcomes and records have a file each.
 
 mod access;
+mod auth;
 mod balance;
 mod command;
 mod diary;

@@ -58,6 +58,8 @@ pub const UNDO: u32 = 8;
 pub const HEARING: u32 = 8;
 /// From here on there is the role `metrics`.
 pub const METRICS_ROLE: u32 = 8;
+/// From here on there are etcd's users, and roles with permissions on ranges of keys.
+pub const ETCD_AUTH: u32 = 8;
 /// From here on an import replaces the setting that a Milvus wrote before it was refused.
 pub(crate) const LEFT_SETTING: u32 = 8;
 /// From here on witness and digest are computed with XXH3.

@@ -12,6 +12,7 @@ use crate::groups::GroupConfig;
 use crate::ids::GroupName;
 use crate::items::decision::Step;
 use crate::keys::command::KeysCommand;
+use crate::keys::import::{self, ImportCommand};
 use crate::level;
 use crate::limits;
 use crate::outcome::Rejection;
@@ -68,6 +69,7 @@ impl Command {
             Self::Balance(command) => of_balance(command),
             Self::Keys(command) => of_keys(command),
             Self::Access(command) => command.needs_level(),
+            Self::Checked(_) => ("etcd's access control", level::ETCD_AUTH),
             Self::NodeExited { .. } => ("the exit of a worker", level::EXITS),
         }
     }
@@ -86,6 +88,9 @@ const fn of_keys(command: &KeysCommand) -> Need {
         KeysCommand::Undo { .. } => ("an undo", level::UNDO),
         KeysCommand::AcceptLoss { .. } => ("accepting a loss", level::UNDO),
         KeysCommand::SetAlarm { .. } => ("an alarm", level::WHOLE_ETCD),
+        KeysCommand::Import(ImportCommand {
+            step: import::Step::OpenWithAccounts { .. }, ..
+        }) => ("etcd's access control", level::ETCD_AUTH),
         KeysCommand::Import(_) => ("an import", level::WHOLE_ETCD),
         KeysCommand::MilvusObserved { .. } => ("observations of Milvus", level::WHOLE_ETCD),
         KeysCommand::AllowNewMilvus { .. } => ("consent for a new Milvus", level::WHOLE_ETCD),

@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::auth::AuthRejection;
 use crate::channel::PhaseKind;
 use crate::decision::Move;
 use crate::epoch::{ChannelTerm, Op, Revision, Term, Timestamp};
@@ -244,6 +245,9 @@ pub enum Rejection {
     /// About the key space.
     #[error(transparent)]
     Keys(#[from] KeysRejection),
+    /// About etcd's users and roles.
+    #[error(transparent)]
+    Auth(#[from] AuthRejection),
 }
 
 impl Rejection {
@@ -281,6 +285,7 @@ impl Rejection {
             Self::RequestTooOld { .. } => "REQUEST_TOO_OLD",
             Self::Query(rejection) => rejection.reason(),
             Self::Keys(rejection) => rejection.reason(),
+            Self::Auth(_) => "AUTH_REFUSED",
         }
     }
 }

@@ -17,7 +17,8 @@ impl State {
     pub fn is_quick(&self, now: Timestamp, batch: &[Request]) -> bool {
         let mut work = Work { keys: self.keys(), changes: 0, bytes: 0 };
         // Any write may have to discard an abandoned undo.
-        if self.keys().staged_undo().is_some() || !batch.iter().all(|request| work.request(request))
+        if self.keys().staged_undo().is_some()
+            || !batch.iter().all(|request| work.request(self, request))
         {
             return false;
         }
@@ -37,8 +38,12 @@ struct Work<'a> {
 }
 
 impl Work<'_> {
-    fn request(&mut self, request: &Request) -> bool {
+    fn request(&mut self, state: &State, request: &Request) -> bool {
         match &request.command {
+            Command::Checked(checked) => {
+                state.rights(&checked.by).is_ok_and(|rights| rights.are_simple())
+                    && matches!(&checked.command, KeysCommand::Transact(it) if self.transaction(it))
+            }
             Command::Keys(KeysCommand::Transact(transaction)) => self.transaction(transaction),
             Command::CommitMeta { positions, .. } => self.step(&[positions]),
             Command::Keys(KeysCommand::Grant { .. }) | Command::Tick => self.step(&[]),

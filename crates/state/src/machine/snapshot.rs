@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::access::User;
+use crate::auth;
 use crate::channel::{Channel, Dropped};
 use crate::codec::{self, CodecError, Kind};
 use crate::digest::{Digest, Sum, Table, Witness};
@@ -54,6 +55,12 @@ pub const NOTES: u16 = 38;
 pub const STAGED_KEYS: u16 = 45;
 /// The keys that living collections of Milvus have lost.
 pub const LOST_KEYS: u16 = 46;
+/// Whether `auth enable` is in force.
+pub const AUTH_STATUS: u16 = 47;
+/// The etcd roles and password hashes of users, by name.
+pub const ACCOUNTS: u16 = 48;
+/// etcd roles by name.
+pub const ROLES: u16 = 49;
 /// Sections with this bit may be skipped by a program that does not know them.
 pub const OPTIONAL: u16 = 0x8000;
 
@@ -114,6 +121,7 @@ pub fn write<E: From<DigestMismatch>>(state: &State, out: &mut Out<'_, E>) -> Re
     state.keys().write(out, &mut sum)?;
     table(out, USERS, &mut sum, Table::Users, state.users())?;
     state.keys().write_last(out, &mut sum)?;
+    state.auth().write(out, &mut sum)?;
     let (kept, recomputed) = (state.digest(), sum.with_scalars(state.scalars()));
     if kept != recomputed {
         return Err(DigestMismatch { kept, recomputed }.into());
@@ -168,6 +176,7 @@ pub struct Restore {
     query: Records,
     keys: keys::Records,
     users: Vec<(UserName, User)>,
+    auth: auth::Records,
     /// Of the records as they are encoded: there is one encoding, so it is that of the state too.
     sum: Sum,
 }
@@ -188,7 +197,7 @@ impl Restore {
         if kind & OPTIONAL != 0 {
             return Ok(());
         }
-        if !(HEAD..=LOST_KEYS).contains(&kind) {
+        if !(HEAD..=ROLES).contains(&kind) {
             return Err(not_a_state(format!("section kind {kind} is not known")));
         }
         if let Some(last) = self.last_kind
@@ -212,6 +221,9 @@ impl Restore {
             CLEANERS => records(payload, sum, Table::Cleaners, &mut self.cleaners)?,
             MARKS => records(payload, sum, Table::Marks, &mut self.marks)?,
             USERS => records(payload, sum, Table::Users, &mut self.users)?,
+            AUTH_STATUS => records(payload, sum, Table::AuthStatus, &mut self.auth.status)?,
+            ACCOUNTS => records(payload, sum, Table::Accounts, &mut self.auth.accounts)?,
+            ROLES => records(payload, sum, Table::Roles, &mut self.auth.roles)?,
             FOOT => self.foot = Some(single(payload)?),
             _ => {
                 let _ = self.query.section(kind, payload, sum)?
@@ -257,6 +269,7 @@ impl Restore {
             query: self.query,
             keys: self.keys,
             users: self.users,
+            auth: self.auth,
         };
         let state = State::from_summed(scalars, witness, tables, self.sum);
         match invariants::check_records(&state).first() {

@@ -15,6 +15,7 @@ use core::ops::Bound;
 use imbl::OrdMap;
 
 use crate::access::User;
+use crate::auth::Auth;
 use crate::channel::{Channel, Dropped, FormerOwner, Phase};
 use crate::digest::{Digest, Sum, Witness};
 use crate::epoch::{Revision, Term, Timestamp};
@@ -90,6 +91,7 @@ pub struct State {
     query: Arc<Serving>,
     keys: Keys,
     users: OrdMap<UserName, User>,
+    auth: Arc<Auth>,
     index: Index,
     sum: Sum,
     witness: Witness,
@@ -214,6 +216,12 @@ impl State {
     /// All users, in name order.
     pub fn users(&self) -> impl ExactSizeIterator<Item = (&UserName, &User)> {
         self.users.iter()
+    }
+
+    /// Their etcd roles.
+    #[must_use]
+    pub fn auth(&self) -> &Auth {
+        &self.auth
     }
 }
 

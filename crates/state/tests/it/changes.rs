@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::script::Shown;
 use state::State;
+use state::auth::Records as AuthRecords;
 use state::codec;
 use state::event::{Event, EventRecord};
 use state::internals::Records;
@@ -56,7 +57,8 @@ fn all(before: &State, after: &State) -> Vec<String> {
     );
     let (before, after) = (&before.to_tables(), &after.to_tables());
     compare!(out, Tables, before, after;
-        nodes frozen channels drops requests choices cleaners marks users; query keys);
+        nodes frozen channels drops requests choices cleaners marks users; query keys auth);
+    compare!(out, AuthRecords, &before.auth, &after.auth; status accounts roles;);
     compare!(out, Records, &before.query, &after.query;
         databases collections segments growing groups memberships loads failed replicas items
         troubles leaving views capacities exhausted switches pins pauses plans usages counters

@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod access;
+mod auth;
 mod balance;
 mod base;
 mod build;

@@ -122,6 +122,7 @@ pub(super) const fn command_place(command: &Command) -> u8 {
         Command::Keys(_) => 26,
         Command::Access(_) => 27,
         Command::NodeExited { .. } => 28,
+        Command::Checked(_) => 29,
     }
 }
 

@@ -8,6 +8,7 @@ use crate::access::{AccessCommand, AccessEvent, Attempts, Credential, User, User
 impl fmt::Display for UserRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
+            Self::Keys => "keys",
             Self::Metrics => "metrics",
             Self::Read => "read",
             Self::Worker => "worker",
@@ -21,7 +22,7 @@ impl fmt::Display for Credential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Token(_) => "token",
-            Self::Password { .. } => "password",
+            Self::Password { .. } | Self::Bcrypt { .. } => "password",
             Self::Certificate => "certificate",
         })
     }
@@ -60,6 +61,8 @@ impl fmt::Display for AccessCommand {
                 write!(f, "UpdateUser {name}{role}{credential}")
             }
             Self::RemoveUser { name } => write!(f, "RemoveUser {name}"),
+            Self::Auth { change, .. } => write!(f, "{change}"),
+            Self::RecordLogin(login) => write!(f, "RecordFirstLogin {}", login.name),
             Self::RecordAttempts(attempts) => write!(f, "{attempts}"),
         }
     }
@@ -71,6 +74,7 @@ impl AccessEvent {
             Self::UserPut { .. } => "UserPut",
             Self::UserRemoved { .. } => "UserRemoved",
             Self::Attempted(attempts) => attempts.kind(),
+            Self::Auth(event) => event.kind(),
         }
     }
 }
@@ -80,6 +84,7 @@ impl fmt::Display for AccessEvent {
         match self {
             Self::UserPut { name, user } => write!(f, "UserPut {name} {user}"),
             Self::UserRemoved { name } => write!(f, "UserRemoved {name}"),
+            Self::Auth(event) => write!(f, "{event}"),
             Self::Attempted(attempts) => write!(f, "{attempts}"),
         }
     }

@@ -103,6 +103,7 @@ impl fmt::Display for Command {
             Self::Query(command) => write!(f, "{command}"),
             Self::Balance(command) => write!(f, "{command}"),
             Self::Access(command) => write!(f, "{command}"),
+            Self::Checked(checked) => write!(f, "{}", checked.command),
             Self::Keys(command) => write!(f, "{command}"),
         }
     }

@@ -189,6 +189,7 @@ impl fmt::Display for Step {
             Self::Listed => f.write_str("listed"),
             Self::Seal { leases } => write!(f, "seal with {} leases", leases.len()),
             Self::Open { .. } => f.write_str("open"),
+            Self::OpenWithAccounts { .. } => f.write_str("open with users and roles"),
             Self::Abort => f.write_str("abort"),
         }
     }

@@ -6,7 +6,6 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Leader, Mark, Remembered, State};
-use crate::access::AccessEvent;
 use crate::channel::{
     Channel, ChannelSpec, Committed, Dropped, FormerOwner, LastDone, Phase, PlacedBy, ReleaseCause,
     UnassignCause,
@@ -72,9 +71,7 @@ impl State {
             Event::CooldownCleared { channel, node } => self.cooldown_cleared(channel, *node),
             Event::Query(event) => self.evolve_query(|writer| writer.evolve(event)),
             Event::Balance(event) => self.evolve_query(|writer| writer.balance(event)),
-            Event::Access(AccessEvent::UserPut { name, user }) => self.put_user(name, *user),
-            Event::Access(AccessEvent::UserRemoved { name }) => self.take_user(name),
-            Event::Access(AccessEvent::Attempted(_)) => {}
+            Event::Access(event) => self.change_access(event),
             Event::Keys(event) => self.keys_writer().evolve(event),
         }
     }

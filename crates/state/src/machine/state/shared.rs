@@ -23,5 +23,5 @@ const fn is_shared<T: Send + Sync>(_: &T) {}
 
 all_are_shared! {
     scalars, nodes, frozen, channels, drops, requests, choices, cleaners, marks, query, keys, users,
-    index, sum, witness, #[cfg(feature = "internals")] poison
+    auth, index, sum, witness, #[cfg(feature = "internals")] poison
 }

@@ -8,7 +8,8 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::{Leader, Mark, Remembered, State};
-use crate::access::User;
+use crate::access::{AccessEvent, Credential, User};
+use crate::auth::{self, Account, PasswordHash};
 use crate::channel::{Channel, Dropped};
 use crate::digest::{Sum, Table, Witness};
 use crate::epoch::{Revision, Term, Timestamp};
@@ -50,6 +51,7 @@ pub struct Tables {
     pub query: Records,
     pub keys: keys::Records,
     pub users: Vec<(UserName, User)>,
+    pub auth: auth::Records,
 }
 
 impl State {
@@ -103,6 +105,7 @@ impl State {
             marks: tables.marks.into_iter().collect::<OrdMap<_, _>>(),
             query: Arc::new(Serving::from_records(tables.query)),
             users: tables.users.into_iter().collect::<OrdMap<_, _>>(),
+            auth: Arc::new(tables.auth.into()),
             index: Index::default(),
             sum,
             #[cfg(feature = "internals")]
@@ -138,6 +141,7 @@ impl State {
         self.query.sum(&mut sum);
         self.keys.sum(&mut sum);
         self.users.iter().for_each(|record| sum.add(Table::Users, &record));
+        self.auth.sum(&mut sum);
         sum
     }
 
@@ -207,13 +211,34 @@ impl State {
         }
     }
 
-    pub(super) fn put_user(&mut self, name: &UserName, user: User) {
+    pub(super) fn change_access(&mut self, event: &AccessEvent) {
+        match event {
+            AccessEvent::UserPut { name, user } => {
+                self.put_user(name, *user);
+                if !matches!(user.credential, Credential::Bcrypt { .. }) {
+                    self.change_account(name, |it| it.password = PasswordHash::default());
+                }
+            }
+            AccessEvent::UserRemoved { name } => {
+                self.take_user(name);
+                self.change_account(name, |it| *it = Account::default());
+            }
+            AccessEvent::Auth(event) => Arc::make_mut(&mut self.auth).evolve(&mut self.sum, event),
+            AccessEvent::Attempted(_) => {}
+        }
+    }
+
+    fn change_account(&mut self, name: &UserName, change: fn(&mut Account)) {
+        Arc::make_mut(&mut self.auth).change_account(&mut self.sum, name, change);
+    }
+
+    fn put_user(&mut self, name: &UserName, user: User) {
         self.take_user(name);
         self.sum.add(Table::Users, &(name, user));
         self.users.insert(name.clone(), user);
     }
 
-    pub(super) fn take_user(&mut self, name: &UserName) {
+    fn take_user(&mut self, name: &UserName) {
         if let Some(old) = self.users.remove(name) {
             self.sum.take(Table::Users, &(name, old));
         }
@@ -308,6 +333,7 @@ impl State {
             query: self.query.to_records(),
             keys: self.keys.to_records(),
             users: self.users.iter().map(|(name, user)| (name.clone(), *user)).collect(),
+            auth: self.auth().clone().into(),
         }
     }
 }
