@@ -172,6 +172,39 @@ fn use_level_8(group: &Group, operator: &Operator, level: u64, new: &Path) {
     }
 }
 
+/// Roles wait for the level at every member. Then a tenant's writes are checked by all of them.
+async fn use_auth(members: Vec<client::AuthorizedChannel>, level: u64, is_secured: bool) {
+    use proto::etcdserverpb::auth_client::AuthClient;
+    use proto::{authpb, etcdserverpb as pb};
+    for (number, member) in members.into_iter().enumerate() {
+        let (mut auth, name) = (AuthClient::new(member.clone()), || format!("tenant-{number}"));
+        let added = auth.role_add(pb::AuthRoleAddRequest { name: name() }).await;
+        assert_eq!(added.is_ok(), level >= 8, "{added:?}");
+        let user = pb::AuthUserAddRequest { name: name(), password: name(), ..Default::default() };
+        assert_eq!(auth.user_add(user).await.is_ok(), level >= 8);
+        if level < 8 || !is_secured {
+            continue;
+        }
+        let perm =
+            Some(authpb::Permission { perm_type: 2, key: "own".into(), range_end: "".into() });
+        auth.role_grant_permission(pb::AuthRoleGrantPermissionRequest { name: name(), perm })
+            .await
+            .unwrap();
+        auth.user_grant_role(pb::AuthUserGrantRoleRequest { user: name(), role: name() })
+            .await
+            .unwrap();
+        let login = auth.authenticate(pb::AuthenticateRequest { name: name(), password: name() });
+        let token = login.await.unwrap().into_inner().token;
+        for key in ["own", "foreign"] {
+            let mut put =
+                tonic::Request::new(pb::PutRequest { key: key.into(), ..Default::default() });
+            put.metadata_mut().insert("token", token.parse().unwrap());
+            let put = pb::kv_client::KvClient::new(member.clone()).put(put).await;
+            assert_eq!(put.is_ok(), key == "own", "{put:?}");
+        }
+    }
+}
+
 /// A leader of either version revokes its lease, each by its own rule.
 fn kill_a_query_node(group: &mut Group) {
     let port = Port::open(group, 99);
@@ -239,6 +272,13 @@ fn flags(member: &Member, binary: &Path) -> Vec<String> {
         .collect()
 }
 
+fn check_what_stays(group: &Group, level: u64, old_has_ports: bool) {
+    let processes = group.must("milvus processes").to_string();
+    assert!(processes.contains("querynode") || !old_has_ports, "{processes}");
+    let quota = if level < 7 { "2147483648" } else { "4294967296" };
+    assert!(group.must("settings get etcd_quota_bytes").to_string().contains(quota), "it stays");
+}
+
 fn upgrade(old: &Path, new: &Path, is_secured: bool) {
     // The journal came with the ports.
     let old_has_ports = has_flag(old, "--etcd-listen");
@@ -273,6 +313,7 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
                 }
                 use_level_7(&group, level);
                 use_level_8(&group, &operator, level, new);
+                group.runtime.block_on(use_auth(etcd(&group), level, is_secured));
                 if old_has_ports {
                     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
                 }
@@ -293,15 +334,13 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
     }
     use_level_7(&group, state::level::KNOWN.into());
     use_level_8(&group, &operator, state::level::KNOWN.into(), new);
+    group.runtime.block_on(use_auth(etcd(&group), state::level::KNOWN.into(), is_secured));
     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
     if !is_secured {
         kill_a_query_node(&mut group);
     }
     replace(&mut group, 1, new, |member| member.flags.clone());
-    let processes = group.must("milvus processes").to_string();
-    assert!(processes.contains("querynode") || !old_has_ports, "{processes}");
-    let quota = if level < 7 { "2147483648" } else { "4294967296" };
-    assert!(group.must("settings get etcd_quota_bytes").to_string().contains(quota), "it stays");
+    check_what_stays(&group, level, old_has_ports);
     end.store(true, Ordering::Relaxed);
     let longest = group.runtime.block_on(writer).unwrap();
     let written = written.load(Ordering::Relaxed);

@@ -177,7 +177,7 @@ fn the_gateway_refuses_bad_input() {
         ("auth/authenticate", &key(20_000), 429, "larger than max"),
         ("watch", "{x}", 400, r#""grpc_code":3"#),
         ("nothing", "", 404, "Not Found"),
-        ("auth/user/add", "", 501, "`quorate user`"),
+        ("cluster/member/add", "", 501, "`quorate member add`"),
     ] {
         http.refused(route, body, code, text);
     }

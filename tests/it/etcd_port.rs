@@ -122,7 +122,7 @@ fn refusals_have_the_text_of_etcd_or_name_our_command() {
     let group = Group::secured(&[1], |_| {});
     let channel = etcd(&group, &group.token("root"));
     let said = |path: &str| group.call(&channel, path).unwrap().0.message().to_owned();
-    for call in ["Auth/UserAdd", "Auth/RoleGet", "Cluster/MemberAdd", "Maintenance/Downgrade"] {
+    for call in ["Cluster/MemberAdd", "Maintenance/Downgrade"] {
         assert!(said(&format!("/etcdserverpb.{call}")).contains("`quorate "), "{call}");
     }
     group.reconfigure("limits.streams = 1");

@@ -20,6 +20,7 @@ mod drains;
 mod duties;
 mod elements;
 mod etcd;
+mod etcd_auth;
 mod etcd_http;
 mod etcd_keys;
 mod etcd_locks;

@@ -3,10 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use coordinator::access::accounts;
+use prost::Message;
 use proto::v1;
 use proto::v1::import_keys_request::Step as Given;
 use proto::v1::key_space_service_server::KeySpaceService;
 use state::State;
+use state::access::UserRole;
+use state::auth::{Accounts, ROOT};
 use state::command::Command;
 use state::keys::command::{KeysCommand, Transaction};
 use state::keys::import::{Copied, ImportCommand, Phase, Step};
@@ -18,6 +22,9 @@ use tonic::{Request, Response, Status};
 use super::{ApiContext, status};
 use crate::limits::PAGE_ROWS_MAX;
 
+/// They have to fit into one entry of the log.
+const ACCOUNTS_BYTES_MAX: usize = 3 << 20;
+
 type Changed = Result<Response<v1::KeySpaceChanged>, Status>;
 
 /// Serves KeySpaceService.
@@ -28,6 +35,43 @@ impl KeySpace {
     async fn write(&self, options: Option<v1::WriteOptions>, command: KeysCommand) -> Changed {
         let receipt = self.0.writes.write_seen(options, Command::Keys(command)).await?;
         Ok(Response::new(v1::KeySpaceChanged { receipt: Some(receipt) }))
+    }
+
+    fn may_import(&self) -> Result<(), Status> {
+        if self.is_query_coordinator() {
+            let why = "milvus.listen is set: restart the members without it, move in, and \
+                replace the query coordinator afterwards";
+            return Err(status::precondition("IMPORT_REFUSED", why));
+        }
+        Ok(())
+    }
+
+    /// Refuses what would lock every administrator out, too.
+    fn accounts(&self, given: Option<v1::EtcdAccounts>, state: &State) -> Result<Accounts, Status> {
+        let refused = |why: &str| status::precondition("IMPORT_REFUSED", why);
+        let given = given.unwrap_or_default();
+        if given.encoded_len() > ACCOUNTS_BYTES_MAX {
+            return Err(refused("the users and roles of an import may have at most 3 MiB"));
+        }
+        let (accounts, gate) =
+            (accounts::import(&given).map_err(|why| refused(&why))?, &self.0.core.gate);
+        accounts.check(state).map_err(|rejection| status::rejection(&rejection))?;
+        let mut new = accounts.users.iter().filter(|(name, _)| state.user(name).is_none());
+        let is_locked_out = if gate.config().requires_login {
+            new.next().is_some()
+        } else {
+            given.enabled
+                && !new.any(|(_, user)| user.roles.contains(ROOT) && user.password.is_some())
+                && !state.users().any(|(name, _)| state.auth().is_root(name))
+        };
+        let has_administrator = state.users().any(|(_, user)| user.role == UserRole::Administer);
+        if is_locked_out && !has_administrator && gate.tls.is_none() {
+            return Err(refused(
+                "with etcd's users the group would demand a login, and nobody could administer \
+                 it: first run `quorate user add NAME --role administer`",
+            ));
+        }
+        Ok(accounts)
     }
 
     fn is_query_coordinator(&self) -> bool {
@@ -60,12 +104,30 @@ impl KeySpaceService for KeySpace {
     async fn import_keys(&self, request: Request<v1::ImportKeysRequest>) -> Changed {
         let v1::ImportKeysRequest { write, run, number, step } = request.into_inner();
         let step = step.ok_or_else(|| status::bad_field("step", "none", "one is needed"))?;
-        if self.is_query_coordinator() && matches!(step, Given::Begin(_) | Given::Open(_)) {
-            let why = "milvus.listen is set: restart the members without it, move in, and \
-                replace the query coordinator afterwards";
-            return Err(status::precondition("IMPORT_REFUSED", why));
+        if matches!(step, Given::Begin(_) | Given::Open(_)) {
+            self.may_import()?;
         }
         let step = converted(step);
+        self.write(write, KeysCommand::Import(ImportCommand { run, number, step })).await
+    }
+
+    async fn check_etcd_accounts(
+        &self,
+        request: Request<v1::CheckEtcdAccountsRequest>,
+    ) -> Result<Response<v1::CheckEtcdAccountsResponse>, Status> {
+        let state = self.0.reads.view(None).await?.state;
+        let names = self.accounts(request.into_inner().accounts, &state)?.users.into_keys();
+        let kept_users =
+            names.filter(|it| state.user(it).is_some()).map(|it| it.to_string()).collect();
+        Ok(Response::new(v1::CheckEtcdAccountsResponse { kept_users }))
+    }
+
+    async fn open_with_accounts(&self, request: Request<v1::OpenWithAccountsRequest>) -> Changed {
+        let v1::OpenWithAccountsRequest { write, run, number, is_stale, accounts } =
+            request.into_inner();
+        self.may_import()?;
+        let accounts = Box::new(self.accounts(accounts, &self.0.reads.view(None).await?.state)?);
+        let step = Step::OpenWithAccounts { is_stale, accounts };
         self.write(write, KeysCommand::Import(ImportCommand { run, number, step })).await
     }
 

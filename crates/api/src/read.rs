@@ -4,10 +4,12 @@
 use std::sync::Arc;
 
 use coordinator::Core;
+use coordinator::access::Gate;
 use coordinator::view::{View, Views};
 use proto::v1;
 use raft::{Leadership, Trouble};
 use state::epoch::Revision;
+use state::keys::command::KeyRange;
 use tonic::Status;
 
 use super::status;
@@ -19,6 +21,7 @@ use crate::past::{self, Archive};
 pub struct Reads {
     raft: raft::Handle,
     views: Views,
+    gate: Arc<Gate>,
     pub(crate) archive: Arc<Archive>,
 }
 
@@ -27,7 +30,12 @@ impl Reads {
     #[must_use]
     pub fn new(core: &Arc<Core>) -> Self {
         let archive = Arc::new(Archive::new(Arc::clone(core)));
-        Self { raft: core.raft.clone(), views: core.views.clone(), archive }
+        Self {
+            raft: core.raft.clone(),
+            views: core.views.clone(),
+            gate: Arc::clone(&core.gate),
+            archive,
+        }
     }
 
     /// The view that satisfies `options`; none: linearizable. In a call about the past it is that
@@ -37,6 +45,24 @@ impl Reads {
     /// INVALID_ARGUMENT for an unknown consistency, UNAVAILABLE with a reason when it cannot be had
     /// in time.
     pub async fn view(&self, options: Option<&v1::ReadOptions>) -> Result<View, Status> {
+        let view = self.find(options).await?;
+        self.gate.confirm().map(|()| view).map_err(|refusal| status::not_admitted(&refusal))
+    }
+
+    /// The same, if the caller may read these keys. Its present rights count, also for the past.
+    pub(crate) async fn view_of(
+        &self,
+        keys: &KeyRange,
+        options: Option<&v1::ReadOptions>,
+    ) -> Result<View, Status> {
+        let permit = || self.gate.permit(|rights| rights.may_read(keys));
+        // A state of the past is costly to build.
+        permit().await.map_err(|refusal| status::not_admitted(&refusal))?;
+        let view = self.view(options).await?;
+        permit().await.map(|()| view).map_err(|refusal| status::not_admitted(&refusal))
+    }
+
+    async fn find(&self, options: Option<&v1::ReadOptions>) -> Result<View, Status> {
         let options = options.copied().unwrap_or_default();
         let consistency = v1::Consistency::try_from(options.consistency).map_err(|_| {
             let allowed = "linearizable, leader and stale are allowed";

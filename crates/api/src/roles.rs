@@ -1,7 +1,7 @@
 //! The least role for every call. docs/roles.md has the same for people, and a test holds us to it.
 
 use coordinator::access::rules::{
-    ADMINISTER, METRICS, Needs, OPERATE, READ, Rule, Rules, Table, WORKER,
+    ADMINISTER, Granted, KEYS, Needs, OPERATE, READ, Rule, Rules, Table, WORKER,
 };
 
 #[rustfmt::skip]
@@ -28,7 +28,8 @@ const TABLE: Table = &[
     ("quorate.v1.HistoryService", &[(READ, "GetTimeline FindMoment CompareMoments")]),
     ("quorate.v1.KeySpaceService", &[
         (READ, "DescribeKeySpace"),
-        (ADMINISTER, "ImportKeys FreezeKeys AllowNewMilvus AllowCleanup Undo StageUndo AcceptLoss"),
+        (ADMINISTER, "ImportKeys FreezeKeys AllowNewMilvus AllowCleanup Undo StageUndo AcceptLoss
+            CheckEtcdAccounts OpenWithAccounts"),
     ]),
     ("quorate.v1.MaintenanceService", &[
         // Has to answer where the caller's token is unknown: in another group, or in none.
@@ -57,7 +58,8 @@ const TABLE: Table = &[
             TransferReplica"),
     ]),
     ("quorate.v1.UserService", &[
-        (METRICS, "GetCaller"),
+        (Needs::Nothing, "LogIn"),
+        (KEYS, "GetCaller"),
         (ADMINISTER, "PutUser RemoveUser ListUsers"),
     ]),
     ("grpc.health.v1.Health", &[(Needs::Listed("grpc.health"), "Check Watch")]),
@@ -72,6 +74,12 @@ const AUDITED: &str = "ChangeMembers TransferLeader SaveSnapshot Backup Unfence 
 pub(crate) fn rules() -> Rules {
     Rules::by_path(TABLE, STREAMS, AUDITED, |rule| Rule {
         is_renewal: rule.call == "Session",
+        granted: if matches!(rule.call, "ListKeys" | "DescribeKey") {
+            Granted::ByRange
+        } else {
+            Granted::Never
+        },
+        replaces_users: rule.call == "Restore",
         ..rule
     })
 }

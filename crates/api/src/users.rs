@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use coordinator::access::caller::{Caller, RESERVED};
-use coordinator::access::password;
+use coordinator::access::caller::{self, Caller};
+use coordinator::access::{accounts, password};
 use proto::v1;
 use proto::v1::put_user_request::Credential as Given;
 use proto::v1::user_service_server::UserService;
@@ -12,12 +12,17 @@ use state::command::Command;
 use state::ids::UserName;
 use tonic::{Request, Response, Status};
 
-use super::events::audit::PROGRAMS;
 use super::{ApiContext, status};
 
-const ROLES: [UserRole; 5] =
-    [UserRole::Metrics, UserRole::Read, UserRole::Worker, UserRole::Operate, UserRole::Administer];
-const ROLES_ALLOWED: &str = "metrics, read, worker, operate or administer";
+const ROLES: [UserRole; 6] = [
+    UserRole::Keys,
+    UserRole::Metrics,
+    UserRole::Read,
+    UserRole::Worker,
+    UserRole::Operate,
+    UserRole::Administer,
+];
+const ROLES_ALLOWED: &str = "keys, metrics, read, worker, operate or administer";
 
 /// Serves UserService.
 #[derive(Debug)]
@@ -67,9 +72,26 @@ impl UserService for Users {
             role: wire(user.role),
             credential: user.credential.to_string(),
             changed_ms: user.changed_at.0,
+            etcd_roles: view.state.auth().roles_of(name).map(ToString::to_string).collect(),
         });
         let header = Some(self.0.reads.header(&view));
-        Ok(Response::new(v1::ListUsersResponse { header, users: users.collect() }))
+        Ok(Response::new(v1::ListUsersResponse {
+            header,
+            users: users.collect(),
+            auth_enabled: view.state.auth().status().is_enabled,
+            export_warnings: accounts::export_warnings(&view.state),
+        }))
+    }
+
+    async fn log_in(
+        &self,
+        request: Request<v1::LogInRequest>,
+    ) -> Result<Response<v1::LogInResponse>, Status> {
+        let port = request.extensions().get::<net::Remote>().map_or(0, |remote| remote.port);
+        let v1::LogInRequest { name, password } = request.into_inner();
+        let token = password::log_in(&self.0.core, &name, password, port).await;
+        let token = token.map_err(|refusal| status::not_admitted(&refusal))?;
+        Ok(Response::new(v1::LogInResponse { token }))
     }
 
     async fn get_caller(
@@ -84,6 +106,7 @@ impl UserService for Users {
 
 fn wire(role: UserRole) -> i32 {
     i32::from(match role {
+        UserRole::Keys => v1::UserRole::Keys,
         UserRole::Metrics => v1::UserRole::Metrics,
         UserRole::Read => v1::UserRole::Read,
         UserRole::Worker => v1::UserRole::Worker,
@@ -92,16 +115,12 @@ fn wire(role: UserRole) -> i32 {
     })
 }
 
-/// A name must not look like another name in the audit.
 fn name(text: &str) -> Result<UserName, Status> {
     let name = UserName::new(text).map_err(|error| status::bad_text("name", &error))?;
     if input::trim(text) != text {
         return Err(status::bad_field("name", text, "no whitespace is allowed around it"));
     }
-    let is_program = PROGRAMS.iter().chain(&["cli:"]).any(|start| text.starts_with(start));
-    if RESERVED.contains(&text) || is_program {
-        return Err(status::bad_field("name", text, "the group uses this name itself"));
-    }
+    caller::check_name(text).map_err(|why| status::bad_field("name", text, why))?;
     Ok(name)
 }
 

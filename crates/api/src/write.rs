@@ -99,6 +99,7 @@ impl Writes {
     ) -> Result<(Outcome, u64), Status> {
         let options = options.unwrap_or_default();
         let leader = self.leader_term().await?;
+        self.core.gate.confirm().map_err(|refusal| status::not_admitted(&refusal))?;
         if let Some(claim) = claim_of(&command) {
             let allowed = self.core.gate.require_session(claim.node.node);
             allowed.map_err(|refusal| status::not_admitted(&refusal))?;

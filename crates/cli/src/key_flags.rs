@@ -112,6 +112,9 @@ pub(crate) struct KeyFlags {
     /// Callers need a user, even without TLS.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     auth_require_login: Option<String>,
+    /// `etcdctl auth enable` has no effect.
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    auth_ignore_auth_enable: Option<String>,
     /// Only administrators compact keys.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     auth_restrict_compaction: Option<String>,
@@ -217,6 +220,7 @@ impl KeyFlags {
             ("auth.hide_users", &self.auth_hide_users),
             ("auth.bind_sessions", &self.auth_bind_sessions),
             ("auth.require_login", &self.auth_require_login),
+            ("auth.ignore_auth_enable", &self.auth_ignore_auth_enable),
             ("auth.restrict_compaction", &self.auth_restrict_compaction),
             ("limits.requests_per_second", &self.limits_requests_per_second),
             ("limits.streams", &self.limits_streams),
@@ -238,7 +242,7 @@ impl KeyFlags {
 }
 
 /// Variables that are not text cannot be ours: every key takes text.
-fn environment() -> impl Iterator<Item = (String, String)> {
+pub(crate) fn environment() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
 }

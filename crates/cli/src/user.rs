@@ -9,7 +9,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use client::Operator;
 use client::proto::put_user_request::Credential;
 use client::proto::{
-    GetSettingsRequest, ListUsersRequest, PutUserRequest, RemoveUserRequest, UserRole,
+    GetSettingsRequest, ListUsersRequest, LogInRequest, PutUserRequest, RemoveUserRequest, UserRole,
 };
 use console::{Code, Failure, Global, Output, columns, connect, render};
 use serde::Serialize;
@@ -56,6 +56,17 @@ pub(crate) enum User {
         #[arg(long)]
         yes: bool,
     },
+    /// Get the token of a user who has a password, such as etcd's root.
+    Login {
+        /// Name of the user.
+        name: String,
+        /// The file with its password.
+        #[arg(long, value_name = "FILE")]
+        password_file: PathBuf,
+        /// Write the token to this new file, which only you can read, instead of printing it.
+        #[arg(long, value_name = "FILE")]
+        token_out: Option<PathBuf>,
+    },
     /// List all users.
     List,
     /// Show whom the group takes you for.
@@ -64,6 +75,8 @@ pub(crate) enum User {
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum Role {
+    /// Only the keys that its etcd roles grant.
+    Keys,
     /// Scrape metrics and use probes, but see no key or value.
     Metrics,
     /// See everything but the list of users and backups.
@@ -120,6 +133,17 @@ pub(crate) async fn run(command: User, global: &Global, output: &Output) -> Resu
             let request = RemoveUserRequest { write: None, name: name.trim().to_owned() };
             show_receipt(output, operator.remove_user(request).await?.receipt)
         }
+        User::Login { name, password_file, token_out } => {
+            let (name, password) = (name.trim().to_owned(), read_password(&password_file)?);
+            check_transport(global)?;
+            let token = operator.log_in(LogInRequest { name, password }).await?.token;
+            let Some(path) = token_out else {
+                return output.show(&json!({ "token": token }), |_| token.clone());
+            };
+            save(&path, &token)?;
+            output
+                .show(&json!({ "token": null }), |_| format!("the token is in {}", path.display()))
+        }
         User::List => {
             let users = operator.list_users(ListUsersRequest::default()).await?.users;
             let rows = users.iter().map(|user| {
@@ -128,10 +152,17 @@ pub(crate) async fn run(command: User, global: &Global, output: &Output) -> Resu
                     "role": word(user.role()),
                     "credential": user.credential,
                     "changed": render::time(user.changed_ms),
+                    "etcd_roles": user.etcd_roles,
                 })
             });
             let fields = ["name", "role", "credential", "changed"].map(|field| (field, field));
-            output.show(&rows.collect::<Vec<_>>(), |rows| columns(rows, fields))
+            let [name, role, credential, changed] = fields;
+            output.show(&rows.collect::<Vec<_>>(), |rows| {
+                if users.iter().all(|user| user.etcd_roles.is_empty()) {
+                    return columns(rows, fields);
+                }
+                columns(rows, [name, role, credential, changed, ("etcd_roles", "etcd_roles")])
+            })
         }
         User::Whoami => {
             let caller = operator.get_caller().await?;
@@ -173,6 +204,7 @@ async fn confirm_if_last(name: &str, operator: &Operator, output: &Output) -> Re
 fn request(name: &str, role: Option<Role>) -> PutUserRequest {
     let role = match role {
         None => UserRole::Unspecified,
+        Some(Role::Keys) => UserRole::Keys,
         Some(Role::Metrics) => UserRole::Metrics,
         Some(Role::Read) => UserRole::Read,
         Some(Role::Worker) => UserRole::Worker,
@@ -194,10 +226,7 @@ async fn put(
 ) -> Result<(), Failure> {
     let mut token = None;
     if let Some(path) = &proof.password_file {
-        let password = net::tls::read_text(path).map_err(|why| Failure::usage(why.to_string()))?;
-        if password.contains(['\n', '\r']) {
-            return Err(Failure::usage(format!("{}: a password is one line", path.display())));
-        }
+        let password = read_password(path)?;
         if password.chars().count() < PASSWORD_ADVISED {
             output.note(&format!(
                 "warning: this password is weak; use {PASSWORD_ADVISED} characters or more, or a \
@@ -240,6 +269,22 @@ async fn put(
     let put = Put { receipt: answer.receipt.unwrap_or_default().into(), token };
     // Nothing but the token, so that it can be piped into a file.
     output.show(&put, |put| put.token.clone().unwrap_or_else(|| put.receipt.text()))
+}
+
+/// A password goes only where a token may.
+fn check_transport(global: &Global) -> Result<(), Failure> {
+    let endpoints = console::endpoints(&global.coordinators, global)?;
+    let checked =
+        endpoints.addresses().iter().try_for_each(|it| endpoints.credentials().check_secret(it));
+    checked.map_err(|error| Failure::usage(error.to_string()))
+}
+
+fn read_password(path: &Path) -> Result<String, Failure> {
+    let password = net::tls::read_text(path).map_err(|why| Failure::usage(why.to_string()))?;
+    if password.contains(['\n', '\r']) {
+        return Err(Failure::usage(format!("{}: a password is one line", path.display())));
+    }
+    Ok(password)
 }
 
 fn save(path: &Path, token: &str) -> Result<(), Failure> {

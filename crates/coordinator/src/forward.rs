@@ -11,6 +11,11 @@ use proto::members::answered::Answer;
 use proto::members::asked::Call;
 use proto::members::{Answered, Asked, Position, Refused, Renewed};
 use raft::{AnswerError, AskError, ProposeError};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use state::access::AccessCommand;
+use state::auth::Principal;
+use state::codec;
 use state::command::{Command, Request};
 use state::ids::Text;
 use state::keys::record::LeaseId;
@@ -62,13 +67,29 @@ pub enum Error {
 ///
 /// # Errors
 /// See [`Error`].
-pub async fn ask(
+pub fn ask(
     core: &Core,
     actor: String,
     call: Call,
+    timeouts: Timeouts,
+) -> impl Future<Output = Result<Answer, Error>> {
+    ask_for(core, actor, None, call, timeouts)
+}
+
+/// The same, for a caller whose rights apply has to check.
+///
+/// # Errors
+/// See [`Error`].
+pub async fn ask_for(
+    core: &Core,
+    actor: String,
+    by: Option<Principal>,
+    call: Call,
     Timeouts { leader, answer, applied }: Timeouts,
 ) -> Result<Answer, Error> {
-    let (asked, patience) = (Asked { call: Some(call), actor }, raft::Patience { leader, answer });
+    let principal = by.as_ref().map(packed).unwrap_or_default();
+    let (asked, patience) =
+        (Asked { call: Some(call), actor, principal }, raft::Patience { leader, answer });
     let answered = encoded(core, asked, patience).await?;
     // It is committed: a member that lags answers late rather than with an error.
     let _ = core.views.at_index(answered.index, applied).await;
@@ -78,6 +99,21 @@ pub async fn ask(
         }
         answer => Ok(answer),
     }
+}
+
+/// A record of the state as a field of a call.
+pub fn packed(record: &impl Serialize) -> Bytes {
+    let mut bytes = Vec::new();
+    codec::append(&mut bytes, record);
+    bytes.into()
+}
+
+/// The reverse.
+///
+/// # Errors
+/// If it is no such record.
+pub fn unpacked<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failed> {
+    codec::take(bytes).map(|(record, _)| record).map_err(|_| Failed::NoAnswer(unknown_call()))
 }
 
 /// Whether it is a transaction, whose answer is small from level 7.
@@ -145,6 +181,8 @@ pub struct Forwarded<'a> {
     pub term: Arc<LeaderTerm>,
     /// Who made the call; empty if nobody is known.
     pub actor: String,
+    /// Whose rights apply has to check.
+    pub by: Option<Principal>,
 }
 
 impl Forwarded<'_> {
@@ -174,7 +212,7 @@ impl Forwarded<'_> {
         Ok((position, done.outcomes.into_iter().next().ok_or_else(Failed::no_outcome)?))
     }
 
-    /// Leases and the audit are the core's own; everything else is offered to each door.
+    /// Leases, logins and the audit are the core's own; everything else is offered to each door.
     async fn carry_out(&self, call: &Call) -> Reply {
         // Members of every version take this for "done", and an empty answer for an error.
         let done = |index: u64| (index, Answer::Renewals(Renewed::default()));
@@ -194,6 +232,12 @@ impl Forwarded<'_> {
             }
             Call::Attempts(asked) => {
                 Box::pin(attempts::write_on_leader(self, asked.clone())).await.map(done)
+            }
+            Call::FirstLogin(asked) => {
+                let command = Command::Access(AccessCommand::RecordLogin(unpacked(asked)?));
+                let worded = |error: &ProposeError| Status::unavailable(error.to_string());
+                let (at, _) = Box::pin(self.write(Text::cut(&self.actor), command, worded)).await?;
+                Ok(done(at.index))
             }
             call => {
                 for door in &self.core.doors {
@@ -219,7 +263,9 @@ async fn answer(core: &Core, asked: Bytes) -> Result<Answered, AnswerError> {
     let asked = Asked::decode(asked).map_err(|_| unknown_call())?;
     let term = core.leader_term().await.map_err(|why| AnswerError::NotReady(why.to_string()))?;
     let (call, actor) = (asked.call.as_ref().ok_or_else(unknown_call)?, asked.actor);
-    let (index, answer) = match (Forwarded { core, term, actor }).carry_out(call).await {
+    let by = (!asked.principal.is_empty()).then(|| unpacked(&asked.principal));
+    let by = by.transpose().map_err(|_| unknown_call())?;
+    let (index, answer) = match (Forwarded { core, term, actor, by }).carry_out(call).await {
         Ok(answered) => answered,
         Err(Failed::Refused(status)) => {
             let refused = Refused { code: status.code().into(), message: status.message().into() };

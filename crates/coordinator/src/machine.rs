@@ -75,7 +75,7 @@ impl StateMachine {
     fn run(&mut self, index: u64, context: &Context, batch: Vec<Request>) -> Vec<Outcome> {
         let mut outcomes = Vec::with_capacity(batch.len());
         for request in batch {
-            self.is_keys_only &= matches!(request.command, Command::Keys(KeysCommand::Transact(_)));
+            self.is_keys_only &= is_transaction(&request.command);
             let before = ends_sessions(&request.command).then(|| self.state.clone());
             let mut outcome = self.state.apply(context, &request);
             if let Outcome::Accepted(receipt) = &mut outcome {
@@ -124,8 +124,14 @@ const fn ends_sessions(command: &Command) -> bool {
         | Command::Query(_)
         | Command::Balance(_)
         | Command::Keys(_)
+        | Command::Checked(_)
         | Command::Access(_) => false,
     }
+}
+
+fn is_transaction(command: &Command) -> bool {
+    matches!(command, Command::Keys(KeysCommand::Transact(_)))
+        || matches!(command, Command::Checked(it) if matches!(it.command, KeysCommand::Transact(_)))
 }
 
 impl Machine for StateMachine {

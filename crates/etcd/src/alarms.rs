@@ -45,13 +45,12 @@ impl Etcd {
             Ok(AlarmAction::Deactivate) => state.keys().alarms().any(|it| Some(it) == named),
             Err(_) => false,
         };
+        let least = if changes { UserRole::Administer } else { UserRole::Read };
+        self.check(&state, |rights| rights.includes(least))?;
         if !changes {
             return Ok(pb::AlarmResponse { header, alarms: Vec::new() });
         }
-        self.require(UserRole::Administer)?;
-        level::need(&state, "an alarm", level::WHOLE_ETCD).map_err(|rejection| {
-            Status::failed_precondition(format!("{rejection}: run `quorate member raise-level`"))
-        })?;
+        errors::need_level(&state, "an alarm", level::WHOLE_ETCD)?;
         match ask(&self.core, Call::Alarm(asked)).await? {
             Answer::Alarm(answer) => Ok(pb::AlarmResponse { header, ..answer }),
             _ => Err(errors::timed_out()),

@@ -3,6 +3,8 @@
 
 use coordinator::access::refusal::Refusal;
 use raft::{AskError, ProposeError, ReadError};
+use state::State;
+use state::auth::AuthRejection;
 use state::keys::AlarmKind;
 use state::keys::reject::KeysRejection;
 use state::outcome::Rejection;
@@ -90,10 +92,51 @@ pub(crate) fn level_too_low(present: u32) -> Status {
     ))
 }
 
+pub(crate) fn need_level(state: &State, what: &'static str, level: u32) -> Result<(), Status> {
+    state::level::need(state, what, level).map_err(|rejection| {
+        Status::failed_precondition(format!("{rejection}: run `quorate member raise-level`"))
+    })
+}
+
+pub(crate) fn user_not_found() -> Status {
+    Status::failed_precondition("etcdserver: user name not found")
+}
+
+pub(crate) fn role_not_found() -> Status {
+    Status::failed_precondition("etcdserver: role name not found")
+}
+
+pub(crate) fn auth(rejection: &AuthRejection) -> Status {
+    let unmet = Code::FailedPrecondition;
+    let (code, text) = match rejection {
+        AuthRejection::Anonymous => (Code::InvalidArgument, "user name is empty"),
+        AuthRejection::Revoked => (Code::Unauthenticated, "invalid auth token"),
+        AuthRejection::Denied => (Code::PermissionDenied, "permission denied"),
+        AuthRejection::NoRootUser => (unmet, "root user does not exist"),
+        AuthRejection::NoRootRole => (unmet, "root user does not have root role"),
+        AuthRejection::RootIsNeeded | AuthRejection::EmptyRange => {
+            (Code::InvalidArgument, "invalid auth management")
+        }
+        AuthRejection::RoleExists(_) => (unmet, "role name already exists"),
+        AuthRejection::UnknownRole(_) => return role_not_found(),
+        AuthRejection::RoleNotGranted => (unmet, "role is not granted to the user"),
+        AuthRejection::PermissionNotGranted => (unmet, "permission is not granted to the role"),
+        AuthRejection::LastUser | AuthRejection::RoleDiffers(_) => {
+            return Status::new(unmet, rejection.to_string());
+        }
+    };
+    Status::new(code, format!("etcdserver: {text}"))
+}
+
 /// Why the state refused.
 pub(crate) fn rejected(rejection: &Rejection) -> Status {
     match rejection {
         Rejection::Keys(rejection) => keys(rejection),
+        Rejection::Auth(rejection) => auth(rejection),
+        Rejection::UnknownUser { .. } => user_not_found(),
+        Rejection::UserExists { .. } => {
+            Status::failed_precondition("etcdserver: user name already exists")
+        }
         Rejection::LevelTooLow { present, .. } => level_too_low(*present),
         Rejection::Limit { .. } => too_many_requests(),
         other => Status::failed_precondition(other.to_string()),
@@ -176,16 +219,14 @@ pub(crate) fn read(error: &ReadError) -> Status {
 /// Clients match on these texts, to log in again.
 pub(crate) fn not_admitted(refusal: &Refusal) -> Status {
     match refusal {
-        Refusal::Anonymous | Refusal::Nameless => {
-            Status::invalid_argument("etcdserver: user name is empty")
+        Refusal::Anonymous | Refusal::AuthEnabled { .. } | Refusal::Nameless => {
+            auth(&AuthRejection::Anonymous)
         }
         Refusal::Wrong { what: "password", .. } => Status::invalid_argument(
             "etcdserver: authentication failed, invalid user ID or password",
         ),
-        Refusal::Wrong { .. } | Refusal::Malformed => {
-            Status::unauthenticated("etcdserver: invalid auth token")
-        }
-        Refusal::Role { .. } => Status::permission_denied("etcdserver: permission denied"),
+        Refusal::Wrong { .. } | Refusal::Malformed => auth(&AuthRejection::Revoked),
+        Refusal::Role { .. } | Refusal::Permission { .. } => auth(&AuthRejection::Denied),
         Refusal::Limit { .. } => too_many_requests(),
         Refusal::Undecided | Refusal::Removed(_) | Refusal::NoGroup(_) => no_leader(),
         Refusal::Unencrypted => Status::unauthenticated("this port needs TLS"),

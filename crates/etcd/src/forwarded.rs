@@ -20,11 +20,12 @@ use proto::members::Position;
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
 use raft::{AskError, ProposeError};
+use state::auth::{Checked, Principal};
 use state::command::{Command, Request};
 use state::ids::Text;
 use state::keys::KeysAnswer;
 use state::keys::catalogue::Path;
-use state::keys::command::{KeysCommand, Operation, Transaction};
+use state::keys::command::{KeyRange, KeysCommand, Operation, Transaction};
 use state::keys::record::{KeyRevision, LeaseId};
 use state::octets::Octets;
 use state::outcome::Outcome;
@@ -33,7 +34,7 @@ use tonic::Status;
 
 use crate::transaction::{answer_of, keys_answer};
 use crate::wire::{Budgets, Outgoing, SLICE, SMALL_BYTES, Turns};
-use crate::{PortConfig, alarms, errors, importing, milvus, request, response, space};
+use crate::{PortConfig, alarms, auth, errors, importing, milvus, request, response, space};
 
 /// Of an answer that cannot be left to the member that asks. Messages between members are smaller,
 /// but a leader may be asking itself.
@@ -49,8 +50,18 @@ pub(crate) async fn ask(core: &Core, call: Call) -> Result<Answer, Status> {
 }
 
 pub(crate) async fn ask_as(core: &Core, author: String, call: Call) -> Result<Answer, Status> {
+    let by = core.gate.writer(&core.views.now().state);
+    ask_for(core, author, by, call).await
+}
+
+pub(crate) async fn ask_for(
+    core: &Core,
+    author: String,
+    by: Option<Principal>,
+    call: Call,
+) -> Result<Answer, Status> {
     let unanswered = unanswered(core);
-    let answer = forward::ask(core, author, call, forward::USUAL).await;
+    let answer = forward::ask_for(core, author, by, call, forward::USUAL).await;
     answer.map_err(|error| match error {
         forward::Error::Unanswered(error) => unanswered(error),
         forward::Error::Refused(status) => status,
@@ -63,12 +74,15 @@ pub(crate) async fn propose(
     core: &Core,
     author: &str,
     transaction: Transaction,
+    returned: Vec<KeyRange>,
 ) -> Option<Result<Placed, Status>> {
     core.leading()?;
     let unanswered = unanswered(core);
     let write = || {
         let actor = actor(author);
-        let command = Command::Keys(KeysCommand::Transact(transaction));
+        let state = core.views.now().state;
+        let command =
+            checked(&state, core.gate.writer(&state), returned, KeysCommand::Transact(transaction));
         core.proposer
             .write_within(forward::USUAL.answer, &[Request { actor, retry: None, command }])
     };
@@ -84,6 +98,21 @@ pub(crate) async fn propose(
             | ProposeError::TooLarge { .. }),
         ) => Err(errors::proposed(&error)),
     })
+}
+
+/// An anonymous write needs no check until the leader knows of a user who could enable
+/// authentication, or of an import that could bring one.
+fn checked(
+    state: &State,
+    by: Option<Principal>,
+    returned: Vec<KeyRange>,
+    command: KeysCommand,
+) -> Command {
+    match by.filter(|by| by.user.is_some() || state.auth().is_used() || state.keys().is_importing())
+    {
+        Some(by) => Command::Checked(Box::new(Checked { by, returned, command })),
+        None => Command::Keys(command),
+    }
 }
 
 /// The current caller; with its address, if this may delete many keys or drop a collection.
@@ -110,7 +139,7 @@ fn unanswered(core: &Core) -> impl FnOnce(AskError) -> Status {
     }
 }
 
-fn actor(name: &str) -> Text {
+pub(crate) fn actor(name: &str) -> Text {
     static UNKNOWN: LazyLock<Text> = LazyLock::new(|| Text::cut("etcd"));
     if name.is_empty() { UNKNOWN.clone() } else { Text::cut(name) }
 }
@@ -137,7 +166,9 @@ impl Door for EtcdDoor {
             Call::TimeToLive(asked) => Box::pin(time_to_live(forwarded, asked)).await,
             Call::Alarm(asked) => Box::pin(alarms::set(forwarded, asked)).await,
             Call::ConfigRead(asked) => Ok((0, self.readers.answer(asked))),
+            Call::Auth(asked) => Box::pin(auth::change_on_leader(forwarded, asked)).await,
             Call::Renewals(_)
+            | Call::FirstLogin(_)
             | Call::Unattended(_)
             | Call::Attempts(_)
             | Call::Milvus(_)
@@ -192,7 +223,8 @@ impl EtcdDoor {
         is_followed: bool,
     ) -> Reply {
         let command = KeysCommand::Transact(request::transaction(asked)?);
-        let (position, outcome) = write(forwarded, command).await?;
+        let (position, outcome) =
+            write_returning(forwarded, command, request::returned(asked)).await?;
         let answer = answer_of(&outcome)?;
         if let Some(built) = response::only_puts(asked, answer) {
             return Ok((position.index, Answer::Transaction(built)));
@@ -269,7 +301,17 @@ pub(crate) async fn write(
     forwarded: &Forwarded<'_>,
     command: KeysCommand,
 ) -> Result<(Position, Outcome), Failed> {
-    forwarded.write(actor(&forwarded.actor), Command::Keys(command), errors::proposed).await
+    write_returning(forwarded, command, Vec::new()).await
+}
+
+async fn write_returning(
+    forwarded: &Forwarded<'_>,
+    command: KeysCommand,
+    returned: Vec<KeyRange>,
+) -> Result<(Position, Outcome), Failed> {
+    let command =
+        checked(&forwarded.core.views.now().state, forwarded.by.clone(), returned, command);
+    forwarded.write(actor(&forwarded.actor), command, errors::proposed).await
 }
 
 /// Below level 7 the history always has the values that the last write deleted. On a full disk no

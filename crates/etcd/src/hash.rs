@@ -12,6 +12,7 @@ impl Etcd {
     /// Of what this member has; a revision below 1 means the present.
     pub(crate) async fn hash_at(&self, revision: i64) -> Result<pb::HashKvResponse, Status> {
         let (state, zero) = (self.present()?.state, Octets::from(vec![0]));
+        self.confirm()?;
         let keys = KeyRange { key: zero.clone(), end: zero };
         let scan = state.keys().scan(&RangeQuery { keys, revision, ..RangeQuery::default() });
         let scan = scan.map_err(|error| errors::keys(&error))?;

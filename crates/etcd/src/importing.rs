@@ -24,7 +24,7 @@ impl Etcd {
         let ended = self.core.views.wait_for(WAIT, |view| !view.state.keys().is_importing());
         match Box::pin(self.stop.run_until_cancelled(ended)).await {
             // After an abort there is no import.
-            Some(Ok(view)) if view.state.keys().import().is_some() => Ok(()),
+            Some(Ok(view)) if view.state.keys().import().is_some() => self.confirm(),
             _ => Err(errors::keys(&KeysRejection::Importing)),
         }
     }

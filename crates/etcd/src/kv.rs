@@ -8,7 +8,7 @@ use proto::etcdserverpb as pb;
 use proto::etcdserverpb::request_op::Request as Op;
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
-use state::keys::command::{Field, Order};
+use state::keys::command::{Field, KeyRange, Order};
 use state::keys::record::LeaseId;
 use state::keys::{Pair, Scan};
 use tonic::Status;
@@ -66,6 +66,8 @@ impl Etcd {
 
     async fn range(&self, asked: pb::RangeRequest, remote: &Remote) -> Result<Message, Status> {
         if let Some(delay) = self.delay_of(&asked) {
+            // The delay would tell that the key is missing.
+            self.permit(|rights| rights.may_read(&KeyRange::one(&asked.key))).await?;
             Box::pin(tokio::time::sleep(delay)).await;
         }
         let scanned = self.scan(&asked).await;
@@ -86,7 +88,7 @@ impl Etcd {
 
     pub(crate) async fn scan(&self, asked: &pb::RangeRequest) -> Result<(Header, Scan), Status> {
         let query = request::query(asked)?;
-        let view = if asked.serializable { self.present()? } else { self.fresh().await? };
+        let view = self.view(asked.serializable, |rights| rights.may_read(&query.keys)).await?;
         let scan = view.state.keys().scan(&query).map_err(|error| errors::keys(&error))?;
         Ok((self.header(response::header(scan.revision())), scan))
     }

@@ -68,6 +68,9 @@ impl Methods for Lease {
 
 impl Etcd {
     async fn change_lease(&self, call: Call) -> Result<Message, Status> {
+        if let Call::Revoke(asked) = &call {
+            self.permit(|rights| rights.may_use_lease(LeaseId(asked.id))).await?;
+        }
         Ok(match ask(&self.core, call).await? {
             Answer::Grant(it) => {
                 Message::of(&pb::LeaseGrantResponse { header: self.header(it.header), ..it })
@@ -88,7 +91,8 @@ impl Etcd {
         answer.header = self.header(answer.header);
         let mut message = Message::of(&answer);
         if asked.keys && answer.ttl >= 0 {
-            let leases = self.fresh().await?.state.keys().leases_apart();
+            let view = self.view(false, |rights| rights.may_read_lease(LeaseId(asked.id))).await?;
+            let leases = view.state.keys().leases_apart();
             message.push(Piece::List(Box::new(Listed(leases, Some(LeaseId(asked.id))))));
         }
         Ok(message)
@@ -96,7 +100,12 @@ impl Etcd {
 
     async fn leases(&self, _: pb::LeaseLeasesRequest) -> Result<Message, Status> {
         let _stale_otherwise = tokio::time::timeout(LIST_WAIT, self.fresh()).await;
-        let state = self.present()?.state;
+        let (state, mut pace) = (self.present()?.state, self.turns.pace());
+        self.confirm()?;
+        for some in Vec::from_iter(state.keys().leases().map(|(lease, _)| *lease)).chunks(256) {
+            self.check(&state, |rights| some.iter().all(|lease| rights.may_read_lease(*lease)))?;
+            pace.step(some.len()).await;
+        }
         let header = self.header(response::header(state.keys().revision()));
         let mut message = Message::of(&pb::LeaseLeasesResponse { header, leases: Vec::new() });
         message.push(Piece::List(Box::new(Listed(state.keys().leases_apart(), None))));
@@ -155,6 +164,10 @@ impl Attended {
                     next = incoming.next().now_or_never().transpose()?.flatten();
                 }
             }
+            let gate = &self.etcd.core.gate;
+            let permitted =
+                gate.permit(|it| leases.iter().all(|id| it.may_use_lease(LeaseId(*id))));
+            permitted.await.map_err(|refusal| errors::not_admitted(&gate.of_stream(refusal)))?;
             self.leases.extend(&leases);
             if let Some(connection) = &self.connection {
                 let core = &self.etcd.core;

@@ -34,6 +34,7 @@ use coordinator::{Core, limits};
 use net::Remote;
 use net::host::Listener;
 use proto::etcdserverpb as pb;
+use state::auth::Rights;
 use state::{State, level};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -126,7 +127,23 @@ impl Etcd {
 
     /// The same, also during an import: for what is not about keys.
     async fn confirmed(&self) -> Result<View, Status> {
-        fresh(&self.core).await
+        let view = fresh(&self.core).await?;
+        self.confirm().map(|()| view)
+    }
+
+    /// The view for a read, if the caller's rights in it are enough.
+    async fn view(
+        &self,
+        serializable: bool,
+        enough: impl Fn(Rights<'_>) -> bool + Copy,
+    ) -> Result<View, Status> {
+        let view = if serializable {
+            self.permit(enough).await?;
+            self.present()?
+        } else {
+            self.fresh().await?
+        };
+        self.check(&view.state, enough).map(|()| view)
     }
 
     /// What this member has.
@@ -174,7 +191,7 @@ pub async fn serve(
     let told = net::host::spawn(tell_level(Arc::clone(&core)));
     core.attendance.count_until(stop.clone());
     let etcd = Etcd::new(Arc::clone(&core), config, stop.clone());
-    let services = Routes::new(pb::auth_server::AuthServer::new(etcd.clone()))
+    let services = Routes::new(wire::Server::<auth::Auth>::new(&etcd))
         .add_service(wire::Server::<watch::Watch>::new(&etcd))
         .add_service(wire::Server::<lease::Lease>::new(&etcd))
         .add_service(pb::cluster_server::ClusterServer::new(etcd.clone()))

@@ -225,6 +225,22 @@ pub(crate) fn returns_keys(step: &pb::RequestOp) -> bool {
     })
 }
 
+/// The keys whose former values it asks for.
+pub(crate) fn returned(request: &pb::TxnRequest) -> Vec<KeyRange> {
+    let mut all = Vec::new();
+    for step in steps(request).filter_map(|step| step.request.as_ref()) {
+        match step {
+            Op::RequestPut(it) if it.prev_kv => all.push(KeyRange::one(&it.key)),
+            Op::RequestDeleteRange(it) if it.prev_kv => {
+                all.push(KeyRange { key: (*it.key).into(), end: (*it.range_end).into() });
+            }
+            Op::RequestTxn(nested) => all.extend(returned(nested)),
+            Op::RequestRange(_) | Op::RequestPut(_) | Op::RequestDeleteRange(_) => {}
+        }
+    }
+    all
+}
+
 /// Whether its client is content with what this member has. Compares alone do not say so.
 pub(crate) fn is_serializable(request: &pb::TxnRequest) -> bool {
     steps(request).next().is_some()

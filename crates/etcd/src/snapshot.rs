@@ -1,4 +1,4 @@
-//! `etcdctl snapshot save`: keys and leases in the file that etcd restores. A background thread
+//! `etcdctl snapshot save`: keys, leases and users in the file that etcd restores. A background thread
 //! writes it from one view, as fast as the caller reads.
 
 use std::io::{self, BufWriter, Write};
@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_file::{Key, Snapshot};
+use coordinator::access::accounts;
+use etcd_file::{Accounts, Key, Snapshot};
 use futures::stream::{self, BoxStream, StreamExt};
+use prost::Message;
 use proto::etcdserverpb as pb;
-use state::keys::Keys;
+use state::State;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -43,7 +45,7 @@ impl Etcd {
         };
         let writing = net::host::spawn(net::background::run("etcd-snapshot", move || {
             let _turn = turn;
-            write(state.keys(), caller)
+            write(&state, caller)
                 .inspect_err(|error| warn!(%error, "an etcd snapshot was not sent"))
         }));
         // Half a file must never end with OK.
@@ -57,12 +59,15 @@ impl Etcd {
     }
 }
 
-fn write(keys: &Keys, mut caller: Caller) -> io::Result<()> {
+fn write(state: &State, mut caller: Caller) -> io::Result<()> {
+    let (keys, users) =
+        (state.keys(), Accounts::from_bytes(&accounts::export(state).encode_to_vec()));
+    let users = users.ok_or_else(|| io::Error::other("its users cannot be encoded"))?;
     // With our held keys in its etcd, Milvus' own query coordinator would never start.
     let mut by_age: Vec<_> = keys.with_prefix(&[]).filter(|(_, entry)| !entry.is_held()).collect();
     by_age.sort_unstable_by_key(|(key, entry)| (entry.modified, *key));
     let leases: Vec<_> = keys.leases().map(|(id, it)| (id.0, response::count(it.ttl_s))).collect();
-    let snapshot = Snapshot::new(keys.revision().0, &leases, || {
+    let snapshot = Snapshot::new(keys.revision().0, &leases, &users, || {
         by_age.iter().map(|(key, entry)| Key {
             key: Bytes::copy_from_slice(key),
             value: Bytes::copy_from_slice(&entry.value),
@@ -80,6 +85,9 @@ fn write(keys: &Keys, mut caller: Caller) -> io::Result<()> {
     sent?;
     let (revision, bytes) = (keys.revision().0, snapshot.bytes());
     info!(keys = by_age.len(), revision, bytes, "sent an etcd snapshot");
+    for warning in accounts::export_warnings(state) {
+        warn!("{warning}");
+    }
     for paused in keys.paused_cleanups() {
         warn!(
             key = %String::from_utf8_lossy(&paused.key),

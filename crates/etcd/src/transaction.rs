@@ -113,6 +113,8 @@ impl Etcd {
         let (compared, bytes_max) = (compared(&transaction, &state), sizes::request_bytes(&state));
         drop(state);
         self.require(state::access::UserRole::Worker)?;
+        let returned = request::returned(asked);
+        self.permit(|rights| rights.may_transact(&transaction, &returned)).await?;
         self.admit_milvus(&transaction).await?;
         let bytes = asked.encoded_len();
         if bytes > bytes_max {
@@ -120,7 +122,7 @@ impl Etcd {
         }
         let _turn = self.turns.for_write(bytes + compared * COMPARED_BYTES).await;
         let author = author(&transaction);
-        match propose(&self.core, &author, transaction).await {
+        match propose(&self.core, &author, transaction, returned).await {
             Some(placed) => Ok(Done::Here(Local::Proposed(placed?))),
             None => Box::pin(self.forward(author, asked)).await,
         }
@@ -143,7 +145,7 @@ impl Etcd {
 
     /// On a copy of what is there.
     async fn read(&self, transaction: Transaction, serializable: bool) -> Result<Outcome, Status> {
-        let view = if serializable { self.present()? } else { self.fresh().await? };
+        let view = self.view(serializable, |rights| rights.may_transact(&transaction, &[])).await?;
         let cost = compared(&transaction, &view.state) + transaction.operations().count() * 8;
         let read = move || {
             let context = Context { term: Term(view.term), now: view.state.now() };

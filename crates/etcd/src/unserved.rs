@@ -3,11 +3,7 @@
 use tonic::Status;
 
 /// By the beginning of service and method.
-const ADVICE: [(&str, &str); 9] = [
-    ("Auth/AuthDisable", "TLS or `quorate serve --auth-require-login` decides who must log in"),
-    ("Auth/AuthEnable", "run `quorate user add`, then set up TLS or set auth.require_login"),
-    ("Auth/Role", "roles are fixed; give one with `quorate user update NAME --role ROLE`"),
-    ("Auth/User", "use `quorate user`"),
+const ADVICE: [(&str, &str); 5] = [
     ("Cluster/MemberAdd", "use `quorate member add`"),
     ("Cluster/MemberPromote", "`quorate member add` promotes a member once it has caught up"),
     ("Cluster/MemberRemove", "use `quorate member remove`"),

@@ -11,7 +11,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use coordinator::access::Pass;
-use coordinator::access::rules::{METRICS, READ, Rule};
+use coordinator::access::rules::{KEYS, READ, Rule};
 use http_body_util::{BodyExt, Full};
 use net::Remote;
 use prost_reflect::MethodDescriptor;
@@ -59,7 +59,7 @@ impl Calls {
     fn find(&self, name: &str) -> Option<(MethodDescriptor, Rule)> {
         let method = json::method(name)?;
         let rule = self.services.rule(&path(&method))?;
-        let only_reads = matches!(rule.needs, METRICS | READ) || name == OUTLOOK;
+        let only_reads = matches!(rule.needs, KEYS | READ) || name == OUTLOOK;
         (only_reads && !rule.is_stream).then_some((method, rule))
     }
 
@@ -85,11 +85,13 @@ impl Calls {
         if name == OUTLOOK && message.has_field_by_name("keep") {
             return Err(read_only());
         }
+        // The answer may depend on the ranges of whoever cannot read all keys.
+        let is_personal = name == "GetCaller" || !pass.caller.reads_all();
         let question = Question {
             call: rule.call,
             frame: json::frame(&message),
             at: head.headers.get(AT).cloned(),
-            caller: pass.caller.name().filter(|_| name == "GetCaller").map(str::to_owned),
+            caller: pass.caller.name().filter(|_| is_personal).map(str::to_owned),
         };
         let ask = async {
             let answer = self.ask(&pass, method, &question).await;

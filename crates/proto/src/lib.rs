@@ -38,6 +38,10 @@ pub mod etcdserverpb;
 #[path = "gen/mvccpb.rs"]
 pub mod mvccpb;
 
+/// The permissions in that protocol.
+#[path = "gen/authpb.rs"]
+pub mod authpb;
+
 /// Its elections.
 #[path = "gen/v3electionpb.rs"]
 pub mod v3electionpb;

@@ -1,6 +1,9 @@
 //! Calls of KeySpaceService.
 
-use crate::call::{reads, writes};
+use crate::call::{Repeat, reads, writes};
+use crate::error::Error;
+use crate::operator::Operator;
+use crate::proto;
 use crate::proto::key_space_service_client::KeySpaceServiceClient;
 
 reads! { KeySpaceServiceClient:
@@ -11,6 +14,8 @@ reads! { KeySpaceServiceClient:
 writes! { KeySpaceServiceClient:
     /// Takes one step of an import.
     import_keys(ImportKeysRequest) -> KeySpaceChanged;
+    /// Opens an import, with the users and roles of its source.
+    open_with_accounts(OpenWithAccountsRequest) -> KeySpaceChanged;
     /// Stops or resumes all writes of keys.
     freeze_keys(FreezeKeysRequest) -> KeySpaceChanged;
     /// Lets one Milvus begin that has no keys here.
@@ -23,4 +28,17 @@ writes! { KeySpaceServiceClient:
     stage_undo(StageUndoRequest) -> KeySpaceChanged;
     /// Lets Milvus start without the keys that it has lost.
     accept_loss(AcceptLossRequest) -> KeySpaceChanged;
+}
+
+impl Operator {
+    /// Fails if the group would not take these users and roles.
+    pub async fn check_etcd_accounts(
+        &self,
+        request: proto::CheckEtcdAccountsRequest,
+    ) -> Result<proto::CheckEtcdAccountsResponse, Error> {
+        self.call(request, Repeat::Read, |channel, request| async move {
+            KeySpaceServiceClient::new(channel).check_etcd_accounts(request).await
+        })
+        .await
+    }
 }

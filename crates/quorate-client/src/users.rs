@@ -26,6 +26,17 @@ writes! { UserServiceClient:
 }
 
 impl Operator {
+    /// The token for a password. The caller has to check that the connection is safe for one.
+    pub async fn log_in(
+        &self,
+        request: proto::LogInRequest,
+    ) -> Result<proto::LogInResponse, Error> {
+        self.call(request, Repeat::Read, |channel, request| async move {
+            UserServiceClient::new(channel).log_in(request).await
+        })
+        .await
+    }
+
     /// Whom the group takes this client for.
     pub async fn get_caller(&self) -> Result<proto::GetCallerResponse, Error> {
         self.call(proto::GetCallerRequest {}, Repeat::Read, |channel, request| async move {

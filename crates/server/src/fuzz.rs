@@ -42,6 +42,8 @@ impl Receiver {
             | Call::Backup(_)
             | Call::Postponed(_)
             | Call::ConfigRead(_)
+            | Call::Auth(_)
+            | Call::FirstLogin(_)
             | Call::Alarm(_) => {
                 return true;
             }

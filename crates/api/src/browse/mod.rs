@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use proto::v1;
 use proto::v1::browse_service_server::BrowseService;
+use state::keys::command::KeyRange;
 use tonic::{Request, Response, Status};
 
 pub(crate) use self::rates::Rates;
@@ -25,7 +26,8 @@ impl BrowseService for Browse {
     ) -> Result<Response<v1::ListKeysResponse>, Status> {
         let asked = request.into_inner();
         let most = read::page_rows(asked.page_size)?;
-        let view = self.0.reads.view(asked.read.as_ref()).await?;
+        let view =
+            self.0.reads.view_of(&KeyRange::prefix(&asked.prefix), asked.read.as_ref()).await?;
         let header = Some(self.0.reads.header(&view));
         let turn = Arc::clone(&self.0.key_scans).acquire_owned().await;
         let listed = net::host::spawn_blocking(move || {
@@ -41,7 +43,7 @@ impl BrowseService for Browse {
         request: Request<v1::DescribeKeyRequest>,
     ) -> Result<Response<v1::DescribeKeyResponse>, Status> {
         let asked = request.into_inner();
-        let view = self.0.reads.view(asked.read.as_ref()).await?;
+        let view = self.0.reads.view_of(&KeyRange::one(&asked.key), asked.read.as_ref()).await?;
         let header = Some(self.0.reads.header(&view));
         let read = net::host::spawn_blocking(move || keys::describe(view.state.keys(), &asked.key));
         let mut described = read.await.map_err(|_| status::stopping())?;

@@ -22,7 +22,7 @@ use state::overrides::event::BalanceEvent;
 use state::overrides::switch::Checker;
 use state::serving::event::QueryEvent;
 
-pub(crate) use self::asked::{PROGRAMS, is_asked};
+pub(crate) use self::asked::is_asked;
 use self::catalog::Catalog;
 use super::kept::Kept;
 use crate::pages::Room;

@@ -58,8 +58,9 @@ fn filter(name: &str) -> Result<Option<ChannelName>, Status> {
 /// Leaves only the kinds of a record about users or their calls, if the caller may not see more.
 /// The record itself stays, since readers count on revisions without a gap.
 fn redact(api: &ApiContext, record: &mut v1::EventRecord) {
-    const KINDS: [&str; 4] = ["UserPut", "UserRemoved", "CallAllowed", "CallRefused"];
-    let found = record.events.iter().find(|event| KINDS.contains(&event.kind.as_str()));
+    const KINDS: [&str; 5] = ["Auth", "UserPut", "UserRemoved", "CallAllowed", "CallRefused"];
+    let found =
+        record.events.iter().find(|event| KINDS.iter().any(|it| event.kind.starts_with(it)));
     let Some(event) = found.filter(|_| api.core.gate.hides_users()) else { return };
     record.caused_by = format!("{} (hidden by auth.hide_users)", event.kind);
     record.events.iter_mut().for_each(|event| event.text.clone_from(&event.kind));

@@ -2,9 +2,12 @@
 
 use std::net::IpAddr;
 
+use percent_encoding::percent_decode_str;
 use state::State;
-use state::access::{Credential, TokenHash, UserRole};
+use state::access::{TokenHash, UserRole};
 use state::ids::{Text, UserName};
+
+use super::rules::{Granted, Needs, Rule};
 
 tokio::task_local! {
     static CALLER: Caller;
@@ -16,7 +19,26 @@ pub(super) const MEMBER: &str = "member-certificate";
 const FROM: &str = " from ";
 const ANONYMOUS: &str = "anonymous";
 /// Actors that the group or its commands name themselves: no user may be called so.
-pub const RESERVED: [&str; 4] = [MEMBER, ANONYMOUS, net::tls::MEMBER_NAME, "cli"];
+const RESERVED: [&str; 4] = [MEMBER, ANONYMOUS, net::tls::MEMBER_NAME, "cli"];
+/// How the duties of leaders, workers and cleaners name themselves.
+pub const PROGRAMS: [&str; 7] =
+    ["worker:", "cleaner:", "leader:", "planner:", "sessions:", "deadlines:", "effects:"];
+
+/// A user's name must not look like another name in the audit.
+///
+/// # Errors
+/// Says why it does.
+pub fn check_name(name: &str) -> Result<(), &'static str> {
+    if name.trim() != name {
+        return Err("no whitespace is allowed around a name");
+    }
+    let is_program = PROGRAMS.iter().chain(&["cli:"]).any(|start| name.starts_with(start));
+    if is_program || RESERVED.contains(&name) {
+        Err("the group uses this name itself")
+    } else {
+        Ok(())
+    }
+}
 
 /// What a caller has shown.
 #[derive(Debug, Clone)]
@@ -30,7 +52,8 @@ pub(super) enum Proof {
 impl Proof {
     /// None if it has not the form of a token.
     pub(super) fn of_token(token: &str) -> Option<Self> {
-        let name = UserName::new(net::tls::token_user(token)?).ok()?;
+        let name = percent_decode_str(net::tls::token_user(token)?).decode_utf8().ok()?;
+        let name = UserName::new(&name).ok()?;
         Some(Self::Token(name, TokenHash::of(token)))
     }
 
@@ -48,11 +71,10 @@ impl Proof {
             return Some(UserRole::Administer);
         }
         let user = state.user(self.user()?)?;
-        let holds = match user.credential {
-            Credential::Token(token) | Credential::Password { token, .. } => {
-                matches!(self, Self::Token(_, shown) if token.matches(shown))
-            }
-            Credential::Certificate => matches!(self, Self::Certificate(_)),
+        let holds = match self {
+            Self::Token(_, shown) => user.credential.token().is_some_and(|it| it.matches(shown)),
+            Self::Certificate(_) => user.credential.takes_certificate(),
+            Self::None | Self::Member => false,
         };
         holds.then_some(user.role)
     }
@@ -65,9 +87,26 @@ pub struct Caller {
     pub role: UserRole,
     pub(super) address: IpAddr,
     pub(super) call: &'static str,
+    pub(super) needs: Needs,
+    pub(super) granted: Granted,
+    /// It sent something that is no token here, perhaps one of the etcd that it called before.
+    pub(super) has_foreign_token: bool,
 }
 
 impl Caller {
+    /// Where callers without a name are let in at all, they may do everything.
+    pub(super) const fn anonymous(
+        address: IpAddr,
+        Rule { call, needs, granted, .. }: Rule,
+    ) -> Self {
+        let (proof, role) = (Proof::None, UserRole::Administer);
+        Self { proof, role, address, call, needs, granted, has_foreign_token: false }
+    }
+
+    pub(super) fn with_current<T>(read: impl FnOnce(&Self) -> T) -> Option<T> {
+        CALLER.try_with(read).ok()
+    }
+
     /// The caller whom this task serves; none in the group's own tasks.
     pub fn current() -> Option<Self> {
         CALLER.try_with(Clone::clone).ok()
@@ -82,6 +121,10 @@ impl Caller {
     pub fn name(&self) -> Option<&str> {
         let member = matches!(self.proof, Proof::Member).then_some(MEMBER);
         self.proof.user().map(UserName::as_str).or(member)
+    }
+
+    pub fn reads_all(&self) -> bool {
+        self.role >= UserRole::Read
     }
 
     pub(super) fn shown(&self) -> &str {

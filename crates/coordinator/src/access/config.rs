@@ -19,6 +19,7 @@ pub struct AccessConfig {
     pub hides_users: bool,
     pub binds_sessions: bool,
     pub requires_login: bool,
+    pub ignores_auth_enable: bool,
     pub restricts_compaction: bool,
     pub milvus_networks: Vec<IpNet>,
     pub limits: CallerLimits,

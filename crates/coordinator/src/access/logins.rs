@@ -7,12 +7,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use state::access::{Credential, TokenHash};
+use state::access::TokenHash;
 use state::ids::UserName;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-use super::password;
+use super::password::Stored;
 use super::refusal::Refusal;
 
 /// Between two guesses, and before any failure is answered. It is far longer than a check, so the
@@ -28,7 +28,7 @@ const SWEEP_FROM: usize = 1_024;
 pub(super) struct Logins {
     queues: parking_lot::Mutex<Queues>,
     /// One check at a time: logins must not take the processors from the group.
-    processor: Arc<Mutex<()>>,
+    pub(super) processor: Arc<Mutex<()>>,
 }
 
 #[derive(Debug, Default)]
@@ -53,14 +53,11 @@ impl Logins {
         &self,
         from: SocketAddr,
         name: UserName,
-        credential: Option<Credential>,
+        stored: Option<Stored>,
         given: String,
         failed: impl FnOnce() -> Refusal,
     ) -> Result<String, Refusal> {
-        let salt = match credential {
-            Some(Credential::Password { salt, .. }) => Some(salt),
-            _ => None,
-        };
+        let salt = stored.as_ref().and_then(Stored::salt);
         let hash = TokenHash::of(&format!("{salt:?}{given}"));
         let mut connection = self.queue(from.ip(), Some(from.port()), &name).lock_owned().await;
         // Any other password ends the trust, so that it allows no more than one quick guess.
@@ -90,7 +87,7 @@ impl Logins {
             // The result is kept even if the caller has given up: its next try needs no check.
             net::host::spawn_blocking(move || {
                 let _turn = turn;
-                let token = credential.and_then(|it| password::token_as_sent(&name, it, &given));
+                let token = stored.and_then(|it| it.token(&name, &given));
                 if token.is_some() {
                     (queue.paused_until, queue.kept_until) = (began, began + KEPT);
                 }
@@ -139,8 +136,10 @@ impl std::fmt::Debug for Queue {
 mod tests {
     use futures::FutureExt;
     use futures::future::join_all;
+    use state::access::Credential;
 
     use super::*;
+    use crate::access::password;
 
     async fn is_right(logins: &Logins, host: u32, name: &str, given: &str) -> bool {
         is_right_from(logins, (IpAddr::V4(host.into()), 0).into(), name, given).await
@@ -151,7 +150,8 @@ mod tests {
         let token = TokenHash::of(&password::stretch(&user, "right", salt, 1));
         let credential =
             (name != "nobody").then_some(Credential::Password { token, salt, rounds: 1 });
-        logins.check(from, user, credential, given.into(), || Refusal::Anonymous).await.is_ok()
+        let stored = credential.map(|credential| Stored { credential, hash: Default::default() });
+        logins.check(from, user, stored, given.into(), || Refusal::Anonymous).await.is_ok()
     }
 
     #[tokio::test(start_paused = true)]

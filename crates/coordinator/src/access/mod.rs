@@ -1,6 +1,7 @@
 //! The one gate before every port but that of the members: who is calling, whether that role may
 //! make the call, and whether the caller is within its limits.
 
+pub mod accounts;
 pub(crate) mod attempts;
 pub mod caller;
 pub mod config;
@@ -9,6 +10,7 @@ mod logins;
 pub mod password;
 mod quota;
 pub mod refusal;
+mod rights;
 pub mod rules;
 mod sessions;
 
@@ -21,7 +23,8 @@ use net::Remote;
 use net::host::{ConnectionLimit, Incoming, Listener};
 use net::tls::{MemberTls, Protocol};
 use parking_lot::Mutex;
-use state::access::UserRole;
+use state::access::{Credential, UserRole};
+use state::auth::Login;
 use state::ids::{Text, UserName};
 use tokio::time::Instant;
 use tonic::codegen::http::HeaderMap;
@@ -139,9 +142,7 @@ impl Gate {
                 return Err(Refusal::Unencrypted);
             }
         }
-        // Where callers without a name are let in at all, they may do everything.
-        let mut caller =
-            Caller { proof: Proof::None, role: UserRole::Administer, address, call: rule.call };
+        let mut caller = Caller::anonymous(address, rule);
         let (mut lacks, token) = (None, token(headers, rule.token_headers));
         let judged = match rule.needs {
             _ if remote.is_over_limit => {
@@ -153,7 +154,7 @@ impl Gate {
             Needs::Network => Err(Refusal::Network(address)),
             _ if self.is_strict && !remote.is_encrypted => Err(Refusal::Unencrypted),
             Needs::Nothing | Needs::Listed(_) => Ok(()),
-            Needs::Role(needs) => match self.identify(&mut caller, remote, token).await {
+            Needs::Role(_) => match self.identify(&mut caller, remote, token).await {
                 Err(refusal @ (Refusal::Wrong { .. } | Refusal::Limit { .. })) => Err(refusal),
                 Err(refusal @ (Refusal::Undecided | Refusal::NoGroup(_)))
                     if token.and_then(net::tls::token_user).is_some() =>
@@ -163,9 +164,7 @@ impl Gate {
                 identified => {
                     let is_bare = config.require_client_cert && remote.identity.is_none();
                     lacks = is_bare.then_some(Refusal::NoCertificate).or(identified.err());
-                    let is_refused = lacks.is_some() && self.demands_login().await;
-                    let refusal = lacks.clone().filter(|_| is_refused);
-                    refusal.map_or_else(|| check_role(&caller, needs), Err)
+                    self.decide(&mut caller, lacks.as_ref()).await
                 }
             },
         };
@@ -186,6 +185,25 @@ impl Gate {
         Ok(pass)
     }
 
+    /// `lacks` refuses the caller if a login is demanded.
+    async fn decide(&self, caller: &mut Caller, lacks: Option<&Refusal>) -> Result<(), Refusal> {
+        let mut may_lag = true;
+        loop {
+            let judged = match lacks {
+                Some(refusal) if self.demands_login().await => Err(refusal.clone()),
+                Some(_) if caller.name().is_none() => return Ok(()),
+                Some(_) | None => self.judge(caller),
+            };
+            if judged.is_ok() || !may_lag || !self.views.now().state.auth().is_used() {
+                return judged.map(|role| caller.role = role);
+            }
+            // A role may have been granted a moment ago, or authentication disabled.
+            let _ticket = self.ticket(caller, None)?;
+            Box::pin(self.catch_up()).await;
+            may_lag = false;
+        }
+    }
+
     /// Whether callers without a name are refused. Without TLS nobody could add the first user
     /// then, so `auth.require_login` holds unless this member is sure that there is none.
     pub async fn demands_login(&self) -> bool {
@@ -199,7 +217,23 @@ impl Gate {
     }
 
     fn is_known_to_demand_login(&self) -> bool {
-        self.is_strict || (self.config().requires_login && self.views.now().state.users().len() > 0)
+        let state = self.views.now().state;
+        state.demands_login(self.login(&state))
+    }
+
+    /// While its authentication is disabled, etcd looks at no password or token. Neither does an
+    /// open group, for the users of etcd; an unknown name counts as one unless there are others.
+    fn ignores_credentials(&self, name: Option<&UserName>) -> bool {
+        let state = self.views.now().state;
+        !self.is_known_to_demand_login()
+            && match name.and_then(|name| state.user(name)) {
+                Some(user) => user.role == UserRole::Keys,
+                None => state.users().all(|(_, user)| user.role == UserRole::Keys),
+            }
+    }
+
+    fn ignores_revoked(&self, proof: &Proof) -> bool {
+        self.views.now().state.auth().is_used() && self.ignores_credentials(proof.user())
     }
 
     /// Counts failed handshakes as refusals: most clients show no more than a timeout.
@@ -208,8 +242,7 @@ impl Gate {
         loop {
             // The sender lives as long as the gate, so an error only means that some were dropped.
             let Ok((address, cause)) = failures.recv().await else { continue };
-            let caller =
-                Caller { proof: Proof::None, role: UserRole::Read, address, call: "TLS handshake" };
+            let caller = Caller::anonymous(address, Rule::new("TLS handshake", Needs::Nothing));
             self.refuse(&caller, Refusal::Handshake(cause));
         }
     }
@@ -229,30 +262,45 @@ impl Gate {
     /// Whether the caller of a stream may still have it.
     pub(crate) fn check_again(&self, pass: &Pass) -> Result<(), Refusal> {
         self.count_if_insecure(pass);
-        let Needs::Role(needs) = pass.rule.needs else { return Ok(()) };
-        if pass.caller.name().is_none() && !self.is_known_to_demand_login() {
-            return Ok(());
-        }
-        let checked = match pass.caller.proof.role(&self.views.now().state) {
-            Some(role) => check_role(&Caller { role, ..pass.caller.clone() }, needs),
-            None => Err(unproven(&pass.caller.proof)),
+        let (caller, state) = (&pass.caller, self.views.now().state);
+        let is_revoked = caller.name().is_some() && caller.proof.role(&state).is_none();
+        let checked = if is_revoked && !self.ignores_revoked(&caller.proof) {
+            Err(self.unproven(caller))
+        } else {
+            self.judge(caller).map(drop)
         };
-        checked.map_err(|refusal| self.refuse(&pass.caller, refusal))
+        checked.map_err(|refusal| self.refuse(caller, self.of_stream(refusal)))
+    }
+
+    /// The same refusal for a stream that is open already. etcd would let it go on, so its clients
+    /// are sent to log in again wherever that can help.
+    pub fn of_stream(&self, refusal: Refusal) -> Refusal {
+        let state = self.views.now().state;
+        let can_log_in = match &refusal {
+            Refusal::AuthEnabled { .. } | Refusal::Malformed => {
+                self.login(&state) == Login::IfEnabled
+            }
+            Refusal::Wrong { user, .. } => {
+                let user = UserName::new(user).ok().and_then(|name| state.user(&name));
+                user.is_some_and(|user| matches!(user.credential, Credential::Bcrypt { .. }))
+            }
+            _ => false,
+        };
+        if can_log_in { Refusal::Reopen } else { refusal }
     }
 
     /// For a call whose arguments decide which role it needs.
     pub fn require(&self, needs: UserRole) -> Result<(), Refusal> {
-        let Some(caller) = Caller::current() else { return Ok(()) };
-        check_role(&caller, needs).map_err(|refusal| self.refuse(&caller, refusal))
+        let Some(caller) = Caller::current().filter(|it| it.role < needs) else { return Ok(()) };
+        let judged = self.judge(&Caller { needs: Needs::Role(needs), ..caller });
+        judged.map(drop).map_err(|refusal| self.refuse_current(refusal))
     }
 
     /// Whether events about users are hidden from the current caller, by the role it has now.
     pub fn hides_users(&self) -> bool {
         self.config().hides_users
-            && Caller::current().is_some_and(|caller| {
-                caller.proof.role(&self.views.now().state).unwrap_or(caller.role)
-                    < UserRole::Administer
-            })
+            && Caller::current()
+                .is_some_and(|caller| self.judge(&caller) != Ok(UserRole::Administer))
     }
 
     /// Puts the call that is being served in the audit, if its caller has a name.
@@ -292,7 +340,8 @@ impl Gate {
         // Milvus and proxies have uses of their own for the header, so one that is no token matters
         // only if nothing else names the caller. etcd clients then log in again.
         let of_token = token.and_then(Proof::of_token);
-        let is_malformed = token.is_some() && of_token.is_none() && self.is_known_to_demand_login();
+        caller.has_foreign_token = token.is_some() && of_token.is_none();
+        let is_malformed = caller.has_foreign_token && self.is_known_to_demand_login();
         let unnamed = |refusal| if is_malformed { Refusal::Malformed } else { refusal };
         let proof = match (of_token, &remote.identity) {
             // A token that is lost or revoked, and still set, must not bar a member's way in.
@@ -302,7 +351,7 @@ impl Gate {
                 let name = UserName::new(&shown.common_name);
                 Proof::Certificate(name.map_err(|_| unnamed(Refusal::Nameless))?)
             }
-            (None, None) => return Err(unnamed(Refusal::Anonymous)),
+            (None, None) => return Err(unnamed(self.anonymous())),
         };
         if proof.user().is_some()
             && self.is_known_to_demand_login()
@@ -322,8 +371,13 @@ impl Gate {
             }
             role = proof.role(&self.views.now().state);
         }
-        caller.role = role.ok_or_else(|| unnamed(unproven(&proof)))?;
-        caller.proof = proof;
+        let Some(role) = role else {
+            if self.ignores_revoked(&proof) {
+                return Err(Refusal::Anonymous);
+            }
+            return Err(unnamed(self.unproven(&Caller { proof, ..caller.clone() })));
+        };
+        (caller.role, caller.proof) = (role, proof);
         Ok(())
     }
 
@@ -376,20 +430,4 @@ fn token<'a>(headers: &'a HeaderMap, names: [&str; 2]) -> Option<&'a str> {
         bearer.map_or(value, |(_, token)| token.trim())
     });
     values.filter(|value| !value.is_empty()).min_by_key(|it| net::tls::token_user(it).is_none())
-}
-
-fn check_role(caller: &Caller, needs: UserRole) -> Result<(), Refusal> {
-    let Caller { call, role: has, .. } = *caller;
-    if has >= needs {
-        return Ok(());
-    }
-    Err(Refusal::Role { call, needs, user: caller.shown().to_owned(), has })
-}
-
-fn unproven(proof: &Proof) -> Refusal {
-    match proof {
-        Proof::Token(user, _) => Refusal::Wrong { what: "token", user: user.to_string() },
-        Proof::Certificate(user) => Refusal::UnknownCertificate(user.to_string()),
-        Proof::None | Proof::Member => Refusal::Anonymous,
-    }
 }

@@ -14,6 +14,14 @@ pub enum Refusal {
     NoCertificate,
     #[error("this call needs a token or a certificate, as with --token-file or --cert-file")]
     Anonymous,
+    #[error(
+        "etcd's authentication is enabled: get a token with `quorate user login root \
+         --password-file FILE --token-out TOKEN`, and pass it with --token-file"
+    )]
+    AuthEnabled { is_imported: bool },
+    /// Not final: etcd clients log in when they open the stream again.
+    #[error("this stream needs a new token: log in and open it again")]
+    Reopen,
     #[error("the certificate names nobody: it needs a user's name as its common name (CN)")]
     Nameless,
     /// For the audit only: such a caller gets no answer.
@@ -28,6 +36,8 @@ pub enum Refusal {
     UnknownCertificate(String),
     #[error("{call} needs the role {needs}; user {user} has the role {has}")]
     Role { call: &'static str, needs: UserRole, user: String, has: UserRole },
+    #[error("the roles of user {user} do not permit this {call}")]
+    Permission { call: &'static str, user: String },
     #[error("the actor {claimed} is another user than {user}")]
     Actor { claimed: String, user: String },
     #[error("the session of worker {0} belongs to another user, and auth.bind_sessions is set")]
@@ -63,16 +73,21 @@ impl Refusal {
             Self::Unencrypted
             | Self::NoCertificate
             | Self::Anonymous
+            | Self::AuthEnabled { .. }
             | Self::Nameless
             | Self::Handshake(_)
             | Self::Malformed
             | Self::Wrong { .. }
             | Self::UnknownCertificate(_) => Code::Unauthenticated,
-            Self::Role { .. } | Self::Actor { .. } | Self::Session(_) | Self::Network(_) => {
-                Code::PermissionDenied
-            }
+            Self::Role { .. }
+            | Self::Permission { .. }
+            | Self::Actor { .. }
+            | Self::Session(_)
+            | Self::Network(_) => Code::PermissionDenied,
             Self::Limit { .. } => Code::ResourceExhausted,
-            Self::Undecided | Self::Removed(_) | Self::NoGroup(_) => Code::Unavailable,
+            Self::Undecided | Self::Reopen | Self::Removed(_) | Self::NoGroup(_) => {
+                Code::Unavailable
+            }
         }
     }
 

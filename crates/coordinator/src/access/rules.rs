@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use state::access::UserRole::{self, Administer, Metrics, Operate, Read, Worker};
+use state::access::UserRole::{self, Administer, Keys, Metrics, Operate, Read, Worker};
 
 /// Who may make a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,11 +16,23 @@ pub enum Needs {
     Network,
 }
 
+/// Whether etcd roles open a call to a user whose role in the group is too low for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Granted {
+    Never,
+    ToRoot,
+    /// The call itself checks the keys that it touches, if any.
+    ByRange,
+}
+
 #[derive(Debug, Clone, Copy)]
 pub struct Rule {
     /// For messages and the audit; never a caller's own text.
     pub call: &'static str,
     pub needs: Needs,
+    pub granted: Granted,
+    /// It replaces all users, so its answer goes to whoever was allowed to ask.
+    pub replaces_users: bool,
     /// It stays open, so its caller is checked again with every message.
     pub is_stream: bool,
     /// It changes the group or hands out all its data, and leaves no event that would say who.
@@ -38,6 +50,8 @@ impl Rule {
         Self {
             call,
             needs,
+            granted: Granted::Never,
+            replaces_users: false,
             is_stream: false,
             is_audited: false,
             is_renewal: false,
@@ -47,6 +61,7 @@ impl Rule {
     }
 }
 
+pub const KEYS: Needs = Needs::Role(Keys);
 pub const METRICS: Needs = Needs::Role(Metrics);
 pub const READ: Needs = Needs::Role(Read);
 pub const WORKER: Needs = Needs::Role(Worker);

@@ -164,7 +164,8 @@ impl<B: Default, C: Borrow<Admitted>> Metered<B, C> {
         if pass.rule.needs == Needs::Nothing && !self.is_answer && self.seen > PUBLIC_BYTES_MAX {
             return Err(Status::out_of_range("this call takes at most 4 KiB"));
         }
-        let checked = if pass.rule.is_stream { guard.gate.check_again(pass) } else { Ok(()) };
+        let is_checked = pass.rule.is_stream && !(pass.rule.replaces_users && self.is_answer);
+        let checked = if is_checked { guard.gate.check_again(pass) } else { Ok(()) };
         let Err(refusal) = checked else { return Ok(Frame::data(piece)) };
         (self.body, self.rest) = Default::default();
         let (status, mut trailers) = (guard.status(&refusal), HeaderMap::new());

@@ -4,6 +4,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use state::access::AccessCommand;
+use state::auth::AuthChange;
 use state::catalog::CatalogChange;
 use state::command::Command;
 use state::keys::command::{KeysCommand, Operation};
@@ -17,11 +18,14 @@ pub(super) fn adds_data(command: &Command) -> bool {
     match command {
         Command::WatchChannels(_) | Command::CommitMeta { .. } => true,
         Command::Keys(command) => of_keys(command),
+        Command::Checked(checked) => of_keys(&checked.command),
         Command::Query(command) => of_query(command),
         Command::Balance(command) => of_balance(command),
         Command::Access(command) => match command {
             AccessCommand::AddUser { .. } => true,
+            AccessCommand::Auth { change, .. } => of_auth(change),
             AccessCommand::UpdateUser { .. }
+            | AccessCommand::RecordLogin(_)
             | AccessCommand::RemoveUser { .. }
             | AccessCommand::RecordAttempts(_) => false,
         },
@@ -48,6 +52,22 @@ pub(super) fn adds_data(command: &Command) -> bool {
         | Command::RegisterCleaner { .. }
         | Command::DeregisterCleaner { .. }
         | Command::Tick => false,
+    }
+}
+
+const fn of_auth(change: &AuthChange) -> bool {
+    match change {
+        AuthChange::AddUser { .. }
+        | AuthChange::AddRole { .. }
+        | AuthChange::GrantPermission { .. } => true,
+        AuthChange::Enable
+        | AuthChange::Disable
+        | AuthChange::DeleteUser { .. }
+        | AuthChange::SetPassword { .. }
+        | AuthChange::GrantRole { .. }
+        | AuthChange::RevokeRole { .. }
+        | AuthChange::DeleteRole { .. }
+        | AuthChange::RevokePermission { .. } => false,
     }
 }
 

@@ -84,6 +84,7 @@ reasons! {
     LinkDown "link_down" Warning,
     LinkSlow "link_slow" Warning,
     MemberLags "member_lags" Warning,
+    EtcdDataNearby "etcd_data_nearby" Warning,
     BackupFailing "backup_failing" Warning,
     BackupForked "backup_forked" Warning,
     BackupLate "backup_late" Warning,

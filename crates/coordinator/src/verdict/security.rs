@@ -43,8 +43,12 @@ pub(super) fn judge(gate: &Gate, state: &State, answers: &Answers, verdict: &mut
         let remedy = "give that client a new certificate, and restart it";
         verdict.add(Reason::CertificateEnds, || (text, remedy));
     }
+    if config.ignores_auth_enable && state.auth().status().is_enabled {
+        let text = "authentication is enabled, but this member has auth.ignore_auth_enable";
+        verdict.add(Reason::Insecure, || (text, "once root can log in again, remove that setting"));
+    }
     if state.users().len() > 0 && gate.tls.is_none() {
-        let text = if config.requires_login {
+        let text = if state.demands_login(gate.login(state)) {
             "this member has no certificate: logins are unencrypted, and its peer port is open"
         } else {
             "there are users, but this member has no certificate and lets everybody in"

@@ -70,6 +70,9 @@ impl Etcd {
         mut lease: i64,
         value: Option<Bytes>,
     ) -> Result<Place, Status> {
+        // A caller who cannot read the queue would leave a key in it that blocks all others.
+        let queue = KeyRange::prefix(&[&name, &b"/"[..]].concat());
+        self.permit(|rights| rights.may_read(&queue)).await.map_err(only_text)?;
         if lease == 0 {
             let grant = Call::Grant(pb::LeaseGrantRequest { id: 0, ttl: DEFAULT_TTL_S });
             let Answer::Grant(granted) = crate::forwarded::ask(&self.core, grant).await? else {
@@ -137,14 +140,15 @@ impl Etcd {
         }
     }
 
-    /// These services of etcd keep only the text of an error. UNAVAILABLE stays here, since it
-    /// sends clients to another member.
     async fn run(&self, asked: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
-        self.transact(asked).boxed().await.map_err(|status| match status.code() {
-            Code::Unavailable => status,
-            _ => Status::unknown(status.message()),
-        })
+        self.transact(asked).boxed().await.map_err(only_text)
     }
+}
+
+/// These services of etcd keep only the text of an error. UNAVAILABLE stays here, since it sends
+/// clients to another member.
+fn only_text(status: Status) -> Status {
+    if status.code() == Code::Unavailable { status } else { Status::unknown(status.message()) }
 }
 
 /// Asks for the key at one end of a queue.

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use coordinator::access::refusal::Refusal;
 use futures::{FutureExt, TryStreamExt};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::watch_create_request::FilterType;
@@ -37,6 +38,8 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(60);
 const PROGRESS_LOOK: Duration = Duration::from_secs(2);
 /// What answers say that belong to no watch.
 const NO_WATCH: i64 = -1;
+/// As etcd's Go client expects it.
+const DENIED: &str = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
 
 #[derive(Clone)]
 pub(crate) struct Watch;
@@ -132,7 +135,7 @@ impl Stream {
     async fn hear(&mut self, asked: Bytes) -> Result<(), Status> {
         match decode::<pb::WatchRequest>(asked, &mut self.out.pace).await?.request_union {
             Some(RequestUnion::CreateRequest(asked)) => self.create(&asked).await?,
-            Some(RequestUnion::CancelRequest(asked)) => self.cancel(asked.watch_id).await?,
+            Some(RequestUnion::CancelRequest(asked)) => self.cancel(asked.watch_id, "").await?,
             Some(RequestUnion::ProgressRequest(_)) => {
                 self.present().await;
                 self.progress_requests += 1;
@@ -146,7 +149,8 @@ impl Stream {
         let key = if asked.key.is_empty() { &[0] } else { &*asked.key };
         let keys = KeyRange { key: key.into(), end: (*asked.range_end).into() };
         let mut answer = pb::WatchResponse { created: true, ..Default::default() };
-        let room = match self.admit(asked, &keys) {
+        let permitted = self.etcd.core.gate.permit(|rights| rights.may_read(&keys)).await;
+        let room = match self.admit(asked, &keys, self.is_permitted(permitted)?) {
             Ok(room) => room,
             Err(reason) => {
                 (answer.watch_id, answer.canceled, answer.cancel_reason) =
@@ -169,24 +173,39 @@ impl Stream {
         self.send(created, pb::WatchResponse { watch_id, ..answer }).await
     }
 
-    async fn cancel(&mut self, watch_id: i64) -> Result<(), Status> {
+    async fn cancel(&mut self, watch_id: i64, reason: &str) -> Result<(), Status> {
         if self.watches.remove(&watch_id).is_none() {
             return Ok(());
         }
         self.forget(watch_id);
-        let ended = pb::WatchResponse { watch_id, canceled: true, ..Default::default() };
+        let cancel_reason = reason.to_owned();
+        let ended =
+            pb::WatchResponse { watch_id, canceled: true, cancel_reason, ..Default::default() };
         self.send(self.present().await, ended).await
+    }
+
+    /// A missing permission ends one watch, and any other refusal the stream.
+    fn is_permitted(&self, checked: Result<(), Refusal>) -> Result<bool, Status> {
+        match checked {
+            Ok(()) => Ok(true),
+            Err(Refusal::Permission { .. }) => Ok(false),
+            Err(refusal) => Err(errors::not_admitted(&self.etcd.core.gate.of_stream(refusal))),
+        }
     }
 
     fn admit(
         &mut self,
         asked: &pb::WatchCreateRequest,
         keys: &KeyRange,
+        is_permitted: bool,
     ) -> Result<crate::wire::Held, &'static str> {
         let watch_id = asked.watch_id;
         // "Now minus 100" on a young store: to start at the present would skip events silently.
         if asked.start_revision < 0 {
             return Err(errors::COMPACTED);
+        }
+        if !is_permitted {
+            return Err(DENIED);
         }
         if !keys.contains(&keys.key) {
             return Err("mvcc: watcher range is empty");
@@ -242,7 +261,15 @@ impl Stream {
             }
         }
         for watch_id in std::mem::take(&mut self.due) {
-            self.advance(watch_id, revision).await?;
+            let Some(Some(Watched { wanted, .. })) = self.watches.get(&watch_id) else { continue };
+            // This state has every revocation that came before one of the events.
+            let core = &self.etcd.core;
+            let checked = core.gate.check(&core.views.now().state, |it| it.may_read(&wanted.keys));
+            if self.is_permitted(checked)? {
+                self.advance(watch_id, revision).await?;
+            } else {
+                self.cancel(watch_id, DENIED).await?;
+            }
         }
         Ok(revision)
     }

@@ -30,6 +30,7 @@ pub(crate) type Served = Result<Answer, Status>;
 /// The calls of one service.
 pub(crate) trait Methods: Clone + Send + Sync + 'static {
     const NAME: &str;
+    const WAITS_FOR_IMPORT: bool = true;
 
     fn call(
         etcd: Etcd,
@@ -71,7 +72,9 @@ fn answer<M: Methods>(etcd: Etcd, request: Request<Body>) -> BoxFuture<'static, 
     let uri = request.uri().clone();
     Box::pin(async move {
         let method = uri.path().rsplit('/').next().unwrap_or_default();
-        if let Err(status) = etcd.opened().await {
+        if M::WAITS_FOR_IMPORT
+            && let Err(status) = etcd.opened().await
+        {
             return status.into_http();
         }
         M::call(etcd, method, request).await.map(Body::new).map_or_else(Status::into_http, response)

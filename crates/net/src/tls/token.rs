@@ -3,7 +3,9 @@
 /// The user of a token: a name, a dot and 64 hex digits. None for any other text.
 pub fn token_user(token: &str) -> Option<&str> {
     let (user, secret) = token.rsplit_once('.')?;
-    let fits = (1..=64).contains(&user.len())
+    // A name from etcd can have any character, and is percent-encoded.
+    let most = if user.contains('%') { 3 * 64 } else { 64 };
+    let fits = (1..=most).contains(&user.len())
         && user.bytes().all(|byte| byte.is_ascii_graphic())
         && secret.len() == 64
         && secret.bytes().all(|byte| byte.is_ascii_hexdigit());

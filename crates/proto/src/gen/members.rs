@@ -4,7 +4,10 @@ pub struct Asked {
     /// The user for whom it asks; empty: none is known.
     #[prost(string, tag = "10")]
     pub actor: ::prost::alloc::string::String,
-    #[prost(oneof = "asked::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 13, 14, 15")]
+    /// From level 8 on: the `Principal` whose rights apply has to check, if any.
+    #[prost(bytes = "bytes", tag = "18")]
+    pub principal: ::prost::bytes::Bytes,
+    #[prost(oneof = "asked::Call", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 13, 14, 15, 16, 17")]
     pub call: ::core::option::Option<asked::Call>,
 }
 /// Nested message and enum types in `Asked`.
@@ -46,6 +49,12 @@ pub mod asked {
         /// From level 8 on.
         #[prost(message, tag = "15")]
         ConfigRead(super::ConfigRead),
+        /// From level 8 on, like the next, and both as the crate state encodes them: an `AuthChange`.
+        #[prost(bytes, tag = "16")]
+        Auth(::prost::bytes::Bytes),
+        /// A `FirstLogin`.
+        #[prost(bytes, tag = "17")]
+        FirstLogin(::prost::bytes::Bytes),
     }
 }
 /// Calls for the audit.

@@ -10953,6 +10953,79 @@ pub struct UndoChange {
     #[prost(int64, optional, tag = "3")]
     pub replaces: ::core::option::Option<i64>,
 }
+/// The access control of an etcd. Users and roles are encoded as its database has them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EtcdAccounts {
+    #[prost(bool, tag = "1")]
+    pub enabled: bool,
+    #[prost(uint64, tag = "2")]
+    pub revision: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub users: ::prost::alloc::vec::Vec<EtcdUser>,
+    #[prost(message, repeated, tag = "4")]
+    pub roles: ::prost::alloc::vec::Vec<EtcdRole>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EtcdUser {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub name: ::prost::bytes::Bytes,
+    /// A bcrypt hash.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub password: ::prost::bytes::Bytes,
+    #[prost(string, repeated, tag = "3")]
+    pub roles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "4")]
+    pub options: ::core::option::Option<etcd_user::Options>,
+}
+/// Nested message and enum types in `EtcdUser`.
+pub mod etcd_user {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Options {
+        #[prost(bool, tag = "1")]
+        pub no_password: bool,
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EtcdRole {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub name: ::prost::bytes::Bytes,
+    #[prost(message, repeated, tag = "2")]
+    pub permissions: ::prost::alloc::vec::Vec<EtcdPermission>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EtcdPermission {
+    /// 0: read, 1: write, 2: both.
+    #[prost(int32, tag = "1")]
+    pub access: i32,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub range_end: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckEtcdAccountsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub accounts: ::core::option::Option<EtcdAccounts>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckEtcdAccountsResponse {
+    /// The group has users of these names, which stay as they are.
+    #[prost(string, repeated, tag = "1")]
+    pub kept_users: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OpenWithAccountsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(uint64, tag = "2")]
+    pub run: u64,
+    #[prost(uint64, tag = "3")]
+    pub number: u64,
+    #[prost(bool, tag = "4")]
+    pub is_stale: bool,
+    #[prost(message, optional, tag = "5")]
+    pub accounts: ::core::option::Option<EtcdAccounts>,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum ImportPhase {
@@ -11209,6 +11282,41 @@ pub mod key_space_service_client {
                 .insert(GrpcMethod::new("quorate.v1.KeySpaceService", "AcceptLoss"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
+        /// Fails if OpenWithAccounts would refuse these; changes nothing. Needs behaviour level 8, as does the next.
+        pub async fn check_etcd_accounts(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckEtcdAccountsRequest>,
+        ) -> std::result::Result<tonic::Response<super::CheckEtcdAccountsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.KeySpaceService/CheckEtcdAccounts",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.KeySpaceService", "CheckEtcdAccounts"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// The step `open` of an import, with the users and roles of its source.
+        pub async fn open_with_accounts(
+            &mut self,
+            request: impl tonic::IntoRequest<super::OpenWithAccountsRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.KeySpaceService/OpenWithAccounts",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.KeySpaceService", "OpenWithAccounts"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -11262,6 +11370,16 @@ pub mod key_space_service_server {
         async fn accept_loss(
             &self,
             request: tonic::Request<super::AcceptLossRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status>;
+        /// Fails if OpenWithAccounts would refuse these; changes nothing. Needs behaviour level 8, as does the next.
+        async fn check_etcd_accounts(
+            &self,
+            request: tonic::Request<super::CheckEtcdAccountsRequest>,
+        ) -> std::result::Result<tonic::Response<super::CheckEtcdAccountsResponse>, tonic::Status>;
+        /// The step `open` of an import, with the users and roles of its source.
+        async fn open_with_accounts(
+            &self,
+            request: tonic::Request<super::OpenWithAccountsRequest>,
         ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status>;
     }
     /// Moves the keys of an etcd in and out, and guards the files of a Milvus. The keys themselves are served on the etcd port.
@@ -11648,6 +11766,90 @@ pub mod key_space_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AcceptLossSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.KeySpaceService/CheckEtcdAccounts" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckEtcdAccountsSvc<T: KeySpaceService>(pub Arc<T>);
+                    impl<T: KeySpaceService>
+                        tonic::server::UnaryService<super::CheckEtcdAccountsRequest>
+                        for CheckEtcdAccountsSvc<T>
+                    {
+                        type Response = super::CheckEtcdAccountsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckEtcdAccountsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as KeySpaceService>::check_etcd_accounts(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckEtcdAccountsSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.KeySpaceService/OpenWithAccounts" => {
+                    #[allow(non_camel_case_types)]
+                    struct OpenWithAccountsSvc<T: KeySpaceService>(pub Arc<T>);
+                    impl<T: KeySpaceService>
+                        tonic::server::UnaryService<super::OpenWithAccountsRequest>
+                        for OpenWithAccountsSvc<T>
+                    {
+                        type Response = super::KeySpaceChanged;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::OpenWithAccountsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as KeySpaceService>::open_with_accounts(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = OpenWithAccountsSvc(inner);
                         let (method, codec) = crate::erased::serve(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -14238,6 +14440,12 @@ pub struct ListUsersResponse {
     pub header: ::core::option::Option<ReadHeader>,
     #[prost(message, repeated, tag = "2")]
     pub users: ::prost::alloc::vec::Vec<User>,
+    /// Whether `etcdctl auth enable` is in force.
+    #[prost(bool, tag = "3")]
+    pub auth_enabled: bool,
+    /// What a snapshot for etcd would lack of these users, and what to do about it.
+    #[prost(string, repeated, tag = "4")]
+    pub export_warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct User {
@@ -14250,6 +14458,8 @@ pub struct User {
     pub credential: ::prost::alloc::string::String,
     #[prost(uint64, tag = "4")]
     pub changed_ms: u64,
+    #[prost(string, repeated, tag = "5")]
+    pub etcd_roles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetCallerRequest {}
@@ -14261,11 +14471,25 @@ pub struct GetCallerResponse {
     #[prost(enumeration = "UserRole", tag = "2")]
     pub role: i32,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogInRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub password: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogInResponse {
+    #[prost(string, tag = "1")]
+    pub token: ::prost::alloc::string::String,
+}
 /// Each includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum UserRole {
     Unspecified = 0,
+    /// Only the keys that its etcd roles grant. Needs behaviour level 8.
+    Keys = 6,
     /// Only metrics and probes. Needs behaviour level 8.
     Metrics = 5,
     Read = 1,
@@ -14281,6 +14505,7 @@ impl UserRole {
     pub fn as_str_name(&self) -> &'static str {
         match self {
             Self::Unspecified => "USER_ROLE_UNSPECIFIED",
+            Self::Keys => "USER_ROLE_KEYS",
             Self::Metrics => "USER_ROLE_METRICS",
             Self::Read => "USER_ROLE_READ",
             Self::Worker => "USER_ROLE_WORKER",
@@ -14292,6 +14517,7 @@ impl UserRole {
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
             "USER_ROLE_UNSPECIFIED" => Some(Self::Unspecified),
+            "USER_ROLE_KEYS" => Some(Self::Keys),
             "USER_ROLE_METRICS" => Some(Self::Metrics),
             "USER_ROLE_READ" => Some(Self::Read),
             "USER_ROLE_WORKER" => Some(Self::Worker),
@@ -14446,6 +14672,20 @@ pub mod user_service_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.UserService", "GetCaller"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
+        /// The token for a password.
+        pub async fn log_in(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LogInRequest>,
+        ) -> std::result::Result<tonic::Response<super::LogInResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.UserService/LogIn");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.UserService", "LogIn"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -14478,6 +14718,11 @@ pub mod user_service_server {
             &self,
             request: tonic::Request<super::GetCallerRequest>,
         ) -> std::result::Result<tonic::Response<super::GetCallerResponse>, tonic::Status>;
+        /// The token for a password.
+        async fn log_in(
+            &self,
+            request: tonic::Request<super::LogInRequest>,
+        ) -> std::result::Result<tonic::Response<super::LogInResponse>, tonic::Status>;
     }
     /// Who may call the group. Needs behaviour level 6.
     #[derive(Debug)]
@@ -14693,6 +14938,44 @@ pub mod user_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetCallerSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.UserService/LogIn" => {
+                    #[allow(non_camel_case_types)]
+                    struct LogInSvc<T: UserService>(pub Arc<T>);
+                    impl<T: UserService> tonic::server::UnaryService<super::LogInRequest> for LogInSvc<T> {
+                        type Response = super::LogInResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LogInRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut =
+                                async move { <T as UserService>::log_in(&inner, request).await };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LogInSvc(inner);
                         let (method, codec) = crate::erased::serve(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -75,6 +75,7 @@ impl Layers {
             hides_users: self.switch("auth.hide_users")?,
             binds_sessions: self.switch("auth.bind_sessions")?,
             requires_login: self.switch("auth.require_login")?,
+            ignores_auth_enable: self.switch("auth.ignore_auth_enable")?,
             restricts_compaction: self.switch("auth.restrict_compaction")?,
             milvus_networks: items(&self.text("milvus.allow")?).filter_map(network).collect(),
             connections: self.number("limits.connections")?,

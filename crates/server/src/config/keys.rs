@@ -113,6 +113,7 @@ pub const KEYS: &[Key] = &[
     key("auth.hide_users", Kind::Switch, "false", "only administrators see events about users"),
     key("auth.bind_sessions", Kind::Switch, "false", "a worker's session belongs to its user"),
     key("auth.require_login", Kind::Switch, "false", "callers need a user, even without TLS"),
+    key("auth.ignore_auth_enable", Kind::Switch, "false", "`etcdctl auth enable` has no effect"),
     key("auth.restrict_compaction", Kind::Switch, "false", "only administrators compact keys"),
     key("limits.requests_per_second", LIMIT, "50000", "calls of one caller in a second"),
     key("limits.streams", LIMIT, "12288", "open calls of one caller"),

@@ -4,11 +4,12 @@
 use super::keys::{KEYS, Key};
 
 /// Ours, but read by the command line.
-const OTHERS: [&str; 7] = [
+const OTHERS: [&str; 8] = [
     "QUORATE_CA_FILE",
     "QUORATE_CERT_FILE",
     "QUORATE_KEY_FILE",
     "QUORATE_TOKEN_FILE",
+    "QUORATE_TOKEN_WITHOUT_TLS",
     "QUORATE_ACTOR",
     "QUORATE_CONFIG",
     "QUORATE_COORDINATORS",

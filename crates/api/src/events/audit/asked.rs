@@ -1,6 +1,7 @@
 //! Which records belong in the audit. Every event is named, so that a new one cannot be left out
 //! without a decision. Changes of the catalogue are judged by what they change, in `catalog.rs`.
 
+use coordinator::access::caller::PROGRAMS;
 use state::channel::ReleaseCause;
 use state::decision::Cause;
 use state::event::{Event, EventRecord};
@@ -8,10 +9,6 @@ use state::keys::KeysEvent;
 use state::node::DownCause;
 use state::overrides::event::{BalanceEvent, Ended};
 use state::serving::event::QueryEvent;
-
-/// How the duties of leaders, workers and cleaners name themselves.
-pub(crate) const PROGRAMS: [&str; 7] =
-    ["worker:", "cleaner:", "leader:", "planner:", "sessions:", "deadlines:", "effects:"];
 
 /// Whether people asked for it. A caller without a name can say that it is anybody, so what no
 /// program of the group does by itself is told whatever the caller calls itself.
