@@ -56,6 +56,9 @@ pub(crate) struct Health {
     /// Show the round trips between the members, even if all are below 100 ms.
     #[arg(long)]
     links: bool,
+    /// Only ask whether the member that answers is ready. Needs no login: for a container's probe.
+    #[arg(long, conflicts_with_all = ["strict", "milvus", "links"])]
+    ready: bool,
 }
 
 /// The findings, gravest first, and the word for all of them.
@@ -112,6 +115,9 @@ pub(crate) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     let operator = connect(global)?;
+    if arguments.ready {
+        return show_readiness(&operator, global, output).await;
+    }
     let mut verdict = Verdict::ask(&operator, global).await?.with(&arguments.strictness);
     let mut blind_spots = BTreeSet::new();
     if arguments.milvus && verdict.verdict >= Grade::Warning {
@@ -151,6 +157,21 @@ pub(crate) async fn run(
     }
     verdict.end(|_| arguments.strictness.strict)?;
     of_milvus.map_or(Ok(()), |finding| Err(finding.failure(Code::Unhealthy)))
+}
+
+async fn show_readiness(
+    operator: &Operator,
+    global: &Global,
+    output: &Output,
+) -> Result<(), Failure> {
+    if global.at_revision.is_some() {
+        return Err(Failure::usage("--ready cannot be used with --at"));
+    }
+    if !operator.is_ready().await? {
+        let reason = "the member is not ready; `quorate health` says why";
+        return Err(Failure::new(Code::Unhealthy, reason));
+    }
+    output.show(&serde_json::json!({ "ready": true }), |_| String::from("ready"))
 }
 
 /// Whether the coordinator is too old for a call.

@@ -19,6 +19,9 @@ pub struct CredentialFiles {
     #[arg(long, global = true, env = "QUORATE_TOKEN_FILE", value_name = "FILE")]
     #[arg(hide_env_values = true)]
     token_file: Option<PathBuf>,
+    /// Send the token unencrypted beyond loopback, to a group that has no TLS.
+    #[arg(long, global = true, env = "QUORATE_TOKEN_WITHOUT_TLS")]
+    token_without_tls: bool,
     /// Certificate of a user or a member (PEM).
     #[arg(long, global = true, env = "QUORATE_CERT_FILE", value_name = "FILE")]
     cert_file: Option<PathBuf>,
@@ -47,6 +50,9 @@ impl CredentialFiles {
         };
         let credentials = match (&self.ca_file, own) {
             (Some(ca), own) => Credentials::tls(ca, own).map_err(|why| format!("TLS: {why}"))?,
+            (None, None) if self.token_without_tls => {
+                Credentials::default().allowing_token_without_tls()
+            }
             (None, None) => Credentials::default(),
             (None, Some(_)) => return Err(String::from("--cert-file needs --ca-file")),
         };

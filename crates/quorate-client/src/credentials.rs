@@ -20,6 +20,7 @@ pub type AuthorizedChannel = InterceptedService<Channel, Credentials>;
 /// The default is neither TLS nor a token. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Credentials {
+    allows_plain_token: bool,
     connector: Option<Connector>,
     token: Option<Arc<Watched<AsciiMetadataValue>>>,
 }
@@ -27,7 +28,7 @@ pub struct Credentials {
 impl Credentials {
     /// TLS that trusts the authorities in this PEM file, with a client certificate if one is given.
     pub fn tls(ca_file: &Path, own: Option<KeyPairFiles>) -> Result<Self, FileError> {
-        Ok(Self { connector: Some(Connector::open(ca_file, own)?), token: None })
+        Ok(Self { connector: Some(Connector::open(ca_file, own)?), ..Self::default() })
     }
 
     /// The same with the token in this file. Without TLS it is sent to loopback only.
@@ -35,6 +36,19 @@ impl Credentials {
         let path = path.to_owned();
         let token = Watched::open(vec![path.clone()], move || header(&path))?;
         Ok(Self { token: Some(Arc::new(token)), ..self })
+    }
+
+    /// The same with a token that a login has returned. None if it is no token.
+    pub fn with_token(self, token: &str) -> Option<Self> {
+        net::tls::token_user(token)?;
+        let value: AsciiMetadataValue = format!("Bearer {token}").parse().ok()?;
+        let token = Watched::open(Vec::new(), move || Ok(value.clone())).ok()?;
+        Some(Self { token: Some(Arc::new(token)), ..self })
+    }
+
+    /// The same, sending the token without TLS to any address, as etcd's clients do.
+    pub fn allowing_token_without_tls(self) -> Self {
+        Self { allows_plain_token: true, ..self }
     }
 
     /// The same, expecting this name in the certificates of all coordinators, as behind a forwarded
@@ -52,12 +66,18 @@ impl Credentials {
 
     /// Refuses an address to which the token would travel in the clear.
     pub fn check(&self, address: &str) -> Result<(), EndpointError> {
+        self.token.as_ref().map_or(Ok(()), |_| self.check_secret(address))
+    }
+
+    /// The same for a login, which has no token yet.
+    pub fn check_secret(&self, address: &str) -> Result<(), EndpointError> {
         let is_local = address.starts_with("localhost:")
             || address.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback());
-        if self.token.is_none() || self.connector.is_some() || is_local {
+        if self.connector.is_some() || is_local || self.allows_plain_token {
             return Ok(());
         }
-        let problem = "a token needs TLS outside loopback, so give a CA file";
+        let problem =
+            "a token needs TLS outside loopback, so give a CA file or --token-without-tls";
         Err(EndpointError::Malformed { value: address.to_owned(), problem })
     }
 

@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tonic::Request;
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_client::HealthClient;
 
 use crate::admin::SnapshotStream;
 use crate::call::Repeat;
@@ -26,6 +29,13 @@ impl Operator {
             MaintenanceServiceClient::new(channel).identify(request).await
         })
         .await
+    }
+
+    /// Whether the member that answers is ready, as for `/readyz`. It needs no login by default.
+    pub async fn is_ready(&self) -> Result<bool, Error> {
+        let request = HealthCheckRequest { service: String::from("quorate.v1.Read") };
+        let ask = |channel, request| async move { HealthClient::new(channel).check(request).await };
+        Ok(self.call(request, Repeat::Read, ask).await?.status() == ServingStatus::Serving)
     }
 
     /// The restore or recovery that made the group of the member that answers.
