@@ -1,16 +1,38 @@
 # There is no published image: build it from ../Containerfile, and push it to your registry.
 image: quorate:local
+imagePullPolicy: ""
+# Those in global.imagePullSecrets are added.
 imagePullSecrets: []
 
+# Resources are called NAME, NAME-backup and so on. By default NAME is that of the release, and pods
+# are selected by it alone. With any of these three, NAME is RELEASE-CHART (or RELEASE-ALIAS), and the
+# selector also has the release and the component. Set one in a dependency, or if the release is
+# called like another application. They cannot be changed after the installation.
+scopedNames: false
+# In place of CHART.
+nameOverride: ""
+# In place of NAME.
+fullnameOverride: ""
+
 tls:
-  # Without TLS there is no authentication either: only the network policy protects the group.
+  # Without TLS, whoever passes the network policy may do everything, unless a login is demanded.
   # To change this later, follow docs/security.md.
   enabled: true
-  # Holds ca.pem, member.pem and member.key. Default: RELEASE-tls.
+  # Holds ca.pem, member.pem and member.key. Default: NAME-tls.
   secret: ""
 
-# Whether `helm install` bootstraps the group; an upgrade never does. Turn it off to restore.
+# Secrets with tokens. Without TLS, set both before `etcdctl auth enable` or importing a login;
+# the tokens then travel unencrypted.
+login:
+  # Holds backup.token, of the role `operate`. Default with TLS: NAME-backup.
+  backupSecret: ""
+  # Holds admin.token, of the role `administer`, for `kubectl exec`. Not needed with TLS.
+  adminSecret: ""
+
+# Whether `helm install` bootstraps the group. Turn it off to restore, or if the volumes exist.
 bootstrap: true
+# Only for the one upgrade that adds this chart to an installed parent.
+bootstrapOnUpgrade: false
 
 # Revoke the leases of a dead Milvus process at once: docs/milvus-dead-nodes.md. The members must
 # be able to connect to Milvus' pods. False: none is revoked.
@@ -20,31 +42,73 @@ revokeDeadProcesses: true
 
 storage:
   size: 25Gi
+  # Empty: the default class. "-": none.
   className: ""
 
 # For the default quota of 4 GiB. With etcd_quota_bytes=536870912, 3Gi are enough.
 # Set no limit on the CPU: a throttled leader misses its heartbeats.
 resources:
   requests: {cpu: 500m, memory: 11Gi}
+jobResources: {}
+
+# Of all pods and containers. "" removes a field, and `enabled: false` the whole context. So does
+# null, but Helm may ignore that in the values of a parent chart.
+podSecurityContext:
+  runAsNonRoot: true
+  # On OpenShift set it to "": the cluster chooses user and group.
+  fsGroup: 7420
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+# Its token is never mounted: Quorate does not call Kubernetes.
+serviceAccount:
+  create: false
+  # Default: NAME if it is created, otherwise that of the namespace.
+  name: ""
+  annotations: {}
+
+# The chart's own labels take precedence. The members' claims get none: their template cannot change.
+commonLabels: {}
+commonAnnotations: {}
+podLabels: {}
+podAnnotations: {}
+service:
+  annotations: {}
 
 # No two members run on nodes with the same value of this label. Empty: anywhere, for a trial.
 spreadBy: kubernetes.io/hostname
+# For the members, in addition. A constraint without a labelSelector gets theirs.
+affinity: {}
+topologySpreadConstraints: []
+podDisruptionBudget:
+  enabled: true
+# For all pods.
 nodeSelector: {}
 tolerations: []
+priorityClassName: ""
 
 # More flags for `quorate serve`; $(HOST) is the pod's DNS name.
 extraArgs: []
+# For all pods.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
 
 networkPolicy:
   enabled: true
   # Other namespaces that may reach the etcd port, such as that of the Milvus Operator.
   namespaces: []
+  # More rules, as a NetworkPolicy has them.
+  extraIngress: []
 
 # About a second behind the group: docs/continuous-backup.md.
 continuousBackup:
   # Such as s3://BUCKET/PREFIX?endpoint=http://minio:9000. The bucket must exist. Empty: off.
   to: ""
-  # Holds AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Default: RELEASE-bucket.
+  # Holds AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Default: NAME-bucket.
   secret: ""
 
 # Snapshot files on a claim.

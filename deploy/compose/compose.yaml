@@ -1,5 +1,5 @@
 # Milvus 2.6 on one machine, with Quorate as the service `etcd`. docs/deploy.md has the steps.
-# If you have a compose file already, take only that service: its volume is the one etcd had.
+# If you have a compose file already, follow them first: etcd's only copy may be in its container.
 services:
   etcd:
     # There is no published image: build it from ../Containerfile.
@@ -34,7 +34,8 @@ services:
       options: {max-size: 50m, max-file: "4"}
     stop_grace_period: 30s
     healthcheck:
-      test: [CMD, /usr/local/bin/quorate, status]
+      # Unlike `status`, it also passes after `etcdctl auth enable`.
+      test: [CMD, /usr/local/bin/quorate, health, --ready]
       interval: 10s
       timeout: 10s
       # To take over a large etcd, or to read the snapshot and the log.

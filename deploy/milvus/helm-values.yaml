@@ -1,4 +1,5 @@
 # Values for Milvus' own chart, in the namespace of the Quorate release `quorate`.
+# Under a common parent chart, replace `quorate` in the endpoints with RELEASE-quorate.
 # They remove that chart's etcd: move the data of an existing Milvus first (docs/migrate.md).
 etcd:
   enabled: false

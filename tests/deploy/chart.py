@@ -1,5 +1,7 @@
 """Renders our Helm chart, and plays its installation."""
 
+from pathlib import Path
+
 import pytest
 import yaml
 
@@ -12,10 +14,12 @@ from samples import SAMPLES, Tree, by_kind
 HELM, CHART = TOOLS / "helm/usr/bin/helm", SAMPLES / "chart"
 NEEDS_HELM = pytest.mark.skipif(not HELM.exists(), reason="no `micromamba` to install Helm with")
 PLAIN = "--set=tls.enabled=false"
+# A value for each of the usual conventions of charts.
+CONVENTIONS = f"--values={Path(__file__).with_name('chart_conventions.yaml')}"
 
 
-def rendered(*flags: str, release: str = "quorate") -> dict[str, Tree]:
-    return by_kind(run(HELM, "template", release, CHART, "--namespace", NAMESPACE, *flags))
+def rendered(*flags: str, release: str = "quorate", chart: Path = CHART) -> dict[str, Tree]:
+    return by_kind(run(HELM, "template", release, chart, "--namespace", NAMESPACE, *flags))
 
 
 def installed(site: Site, chart: dict[str, Tree]) -> Cluster:

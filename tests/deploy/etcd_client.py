@@ -7,6 +7,7 @@ from hosts import Site
 from lab.groups import ETCDCTL
 
 FIRST_KEY = "by-dev/meta/session/id"  # the first that every Milvus writes
+ROOT_LOGIN = "--user=root:open-sesame-now"
 
 
 class EtcdClient:
@@ -24,6 +25,11 @@ class EtcdClient:
     def begin(self) -> None:
         done = self.call("put", FIRST_KEY, "1")
         assert done.returncode == 0, done.stderr
+
+    def enable_auth(self) -> None:
+        for words in (["user", "add", ROOT_LOGIN.removeprefix("--user=")], ["auth", "enable"]):
+            done = self.call(*words)
+            assert done.returncode == 0, done.stderr
 
     def has_begun(self) -> bool:
         done = self.call("get", FIRST_KEY, "--print-value-only")

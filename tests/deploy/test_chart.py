@@ -7,9 +7,9 @@ from signal import SIGTERM
 
 import pytest
 
-from chart import CHART, HELM, NEEDS_HELM, PLAIN, installed, milvus_settings, rendered
+from chart import CHART, CONVENTIONS, HELM, NEEDS_HELM, PLAIN, installed, milvus_settings, rendered
 from cluster import NAMESPACE
-from etcd_client import EtcdClient
+from etcd_client import ROOT_LOGIN, EtcdClient
 from hosts import Site
 from lab.apiserver import ApiServer
 from lab.backed_up import until_backed_up
@@ -19,6 +19,7 @@ from samples import FORMER_SAMPLES, Tree, by_kind, resources
 
 BUCKET = "s3://backups/quorate?endpoint=http://127.0.0.1:9000&region=here"
 CONTINUOUS = f"--set=continuousBackup.to={BUCKET}"
+LOGIN = "--set=login.adminSecret=quorate-admin,login.backupSecret=quorate-backup"
 EVERY_OPTION = (
     "--set=imagePullSecrets[0].name=registry,tls.secret=other,storage.className=fast,spreadBy=,"
     "nodeSelector.disk=ssd,tolerations[0].operator=Exists,extraArgs={--insecure},"
@@ -33,6 +34,12 @@ def repair(*flags: str) -> Tree:
     return rendered("--show-only=templates/repair.yaml", *flags)["Job"]
 
 
+def assert_same(ours: Tree, plain: Tree) -> None:
+    """But for the labels that only a chart has."""
+    assert ours["metadata"].pop("labels", {}).items() >= plain["metadata"].pop("labels", {}).items()
+    assert ours == plain
+
+
 def test_the_chart_gives_the_plain_manifests_and_demands_consent() -> None:
     """So what test_kubernetes.py shows of those holds for the chart."""
     chart = rendered()
@@ -40,10 +47,13 @@ def test_the_chart_gives_the_plain_manifests_and_demands_consent() -> None:
     container["args"].remove("--milvus-require-consent")
     kept = chart["PersistentVolumeClaim"]["metadata"].pop("annotations")
     assert kept == {"helm.sh/resource-policy": "keep"}
-    assert chart == resources("quorate") | resources("bootstrap") | resources("backup")
-    assert repair("--set=repair.restore=BACKUP_FILE") == resources("restore")["Job"]
+    plain = resources("quorate") | resources("bootstrap") | resources("backup")
+    assert chart.keys() == plain.keys()
+    for kind, resource in plain.items():
+        assert_same(chart[kind], resource)
+    assert_same(repair("--set=repair.restore=BACKUP_FILE"), resources("restore")["Job"])
     recover = json.dumps(resources("recover")["Job"]).replace("SURVIVOR", "2")
-    assert repair("--set=repair.survivor=2") == json.loads(recover)
+    assert_same(repair("--set=repair.survivor=2"), json.loads(recover))
     assert "--yes" in json.dumps(repair("--set=repair.survivor=2,repair.confirmed=true"))
 
 
@@ -83,15 +93,16 @@ def test_the_released_path_gives_the_same_chart() -> None:
 
 def test_only_an_installation_bootstraps() -> None:
     assert "Job" not in rendered("--is-upgrade") | rendered("--set=bootstrap=false")
+    assert "Job" in rendered("--is-upgrade", "--set=bootstrapOnUpgrade=true")
 
 
 def test_no_name_is_shared_by_two_releases() -> None:
-    text = json.dumps(rendered(release="other"))
+    text = re.sub(r'"helm.sh/chart": "[^"]+"', "", json.dumps(rendered(release="other")))
     assert "quorate-" not in text and "quorate." not in text and '/name": "quorate' not in text
 
 
 def test_lint_passes_and_a_misspelt_value_does_not() -> None:
-    for flags in ([], [PLAIN], [EVERY_OPTION]):
+    for flags in ([], [PLAIN], [EVERY_OPTION, CONVENTIONS]):
         run(HELM, "lint", "--strict", CHART, *flags)
     with pytest.raises(AssertionError, match="'enable' not allowed"):
         rendered("--set=tls.enable=false")
@@ -104,7 +115,8 @@ def test_a_real_api_server_takes_install_upgrade_and_uninstall(site: Site) -> No
     server = ApiServer(group)
     access = ["--kube-apiserver=https://127.0.0.1:6443", f"--kube-token={server.token}"]
     access += [f"--kube-ca-file={server.certificate}", "--kubeconfig=/dev/null"]
-    for name, flags in (("usual", []), ("plain", [PLAIN]), ("options", [EVERY_OPTION])):
+    options = [EVERY_OPTION, CONVENTIONS, "--set=fullnameOverride=meta"]
+    for name, flags in (("usual", []), ("plain", [PLAIN]), ("options", options)):
         labels = {"pod-security.kubernetes.io/warn": "restricted"}
         metadata = {"name": name, "labels": labels}
         server.ask("POST", "/api/v1/namespaces", {"metadata": metadata}, 201)
@@ -115,6 +127,9 @@ def test_a_real_api_server_takes_install_upgrade_and_uninstall(site: Site) -> No
         server.ask("GET", f"{jobs}/meta-bootstrap")
         run(*helm, "upgrade", "meta", CHART, "--reuse-values", "--set=image=quorate:next")
         assert server.ask("GET", jobs)["items"] == []
+        for renamed in ("other", "" if name == "options" else "meta"):
+            with pytest.raises(AssertionError, match="StatefulSet meta cannot be renamed"):
+                run(*helm, "upgrade", "meta", CHART, f"--set=fullnameOverride={renamed}")
         members = server.ask("GET", f"/apis/apps/v1/namespaces/{name}/statefulsets/meta")["spec"]
         assert members["template"]["spec"]["containers"][0]["image"] == "quorate:next"
         assert members["updateStrategy"] == {"type": "OnDelete"}
@@ -143,6 +158,36 @@ def test_without_tls_a_group_is_updated_backed_up_and_restored(site: Site) -> No
     cluster.complete(repair(PLAIN, f"--set=repair.restore={file}"))
     cluster.until_ready()
     assert milvus.has_begun()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_tls", [False, True])
+def test_probes_and_jobs_work_after_auth_enable(site: Site, has_tls: bool) -> None:
+    flags = ["--set=scopedNames=true", *([] if has_tls else [PLAIN])]
+    cluster = installed(site, rendered(*flags))
+    for name, role in (("admin", "administer"), ("backup", "operate")):
+        (site.certs / f"{name}.token").write_text(cluster.ask("user", "add", name, "--role", role))
+    endpoints = milvus_settings("helm-values")["externalEtcd"]["endpoints"]
+    tls = [f"--cacert={site.certs}/ca.pem"] if has_tls else []
+    token = (site.certs / "admin.token").read_text().strip()
+    admin = EtcdClient(site, endpoints, [*tls, f"--user=admin:{token}"])
+    admin.begins_only_after(lambda: cluster.ask("milvus", "new"))
+    admin.enable_auth()
+
+    flags += [] if has_tls else [LOGIN]
+    chart = rendered(*flags)
+    cluster.spec = chart["StatefulSet"]["spec"]
+    assert cluster.delete(1, SIGTERM) == 0
+    cluster.until_ready()
+    assert "root" in cluster.ask("user", "list")
+    cluster.complete(chart["CronJob"]["spec"]["jobTemplate"])
+    (file,) = (it.name for it in site.volume("quorate-backups").iterdir() if it.is_file())
+    for ordinal in cluster.ordinals:
+        cluster.wipe(ordinal)
+    cluster.complete(repair(*flags, f"--set=repair.restore={file}"))
+    cluster.until_ready()
+    assert EtcdClient(site, endpoints, [*tls, ROOT_LOGIN]).has_begun()
+    assert "user name is empty" in EtcdClient(site, endpoints, tls).call("get", "key").stderr
 
 
 @pytest.mark.slow

@@ -10,11 +10,11 @@ from signal import SIGTERM
 
 import pytest
 
-from etcd_client import EtcdClient
+from etcd_client import ROOT_LOGIN, EtcdClient
 from hosts import Host, Site, get, succeeded
 from lab.backed_up import until_backed_up
 from lab.go import PKG_TAGS
-from lab.groups import TOOLS
+from lab.groups import ETCDCTL, TOOLS
 from lab.processes import Process, wait_for
 from milvus_pod import MilvusPod, put_setting, read_and_poll
 from programs import run
@@ -71,7 +71,8 @@ def test_a_new_milvus_needs_consent_and_outlasts_a_restart(site: Site) -> None:
     service = Service(site)
     assert service.spec["user"] == "0:0"
     assert "--milvus-revoke-dead-processes" in service.spec["command"]
-    process, consent = service.up(), documented("docker compose exec etcd quorate")
+    process = service.up()
+    consent = ["milvus", *documented("docker compose exec etcd quorate milvus")]
     service.milvus.begins_only_after(lambda: service.host.ask(consent, {}, service.mounts))
     stop(process)
     assert not service.is_healthy()
@@ -111,13 +112,51 @@ def test_milvus_starts_with_the_variables_of_its_service(site: Site) -> None:
     read_and_poll([MilvusPod(site, it, {}, env) for it in PKG_TAGS], service.milvus, "by-dev")
 
 
-def test_the_volume_of_etcd_is_taken_over_and_restored_after_its_loss(site: Site) -> None:
-    service = Service(site)
-    flags = [f"--data-dir={site.folder}/volumes/etcd", "--listen-client-urls=http://0.0.0.0:2379"]
+def old_etcd(site: Site, service: Service, folder: str) -> Process:
+    flags = [f"--data-dir={site.folder / folder}", "--listen-client-urls=http://0.0.0.0:2379"]
     flags += ["--advertise-client-urls=http://etcd:2379"]
     etcd = site.processes.start("etcd", [*service.host.enter, TOOLS / "etcd/usr/bin/etcd", *flags])
     wait_for("etcd", 60, lambda: get("HTTP", service.host.address, 2379, "/health"))
     service.milvus.begin()
+    return etcd
+
+
+def test_the_first_snapshot_has_what_etcd_wrote_into_its_container(site: Site) -> None:
+    service = Service(site)
+    etcd = old_etcd(site, service, "default.etcd")
+    *save, inside = documented("docker compose exec etcd etcdctl")
+    source, copy = documented("docker compose cp")
+    assert source == f"etcd:{inside}"
+    (site.folder / copy).parent.mkdir()
+    run(*service.host.enter, ETCDCTL, *save, site.folder / copy)
+    etcd.kill()
+    service.up()
+    assert not service.milvus.has_begun()
+    flags = documented("docker compose exec etcd quorate etcd import")
+    service.host.ask(["etcd", "import", *flags], {}, service.mounts)
+    assert service.milvus.has_begun()
+
+
+def test_the_health_check_needs_no_login(site: Site) -> None:
+    service = Service(site)
+    etcd = old_etcd(site, service, "volumes/etcd")
+    service.milvus.enable_auth()
+    etcd.kill()
+    service.up()
+    assert "user name is empty" in service.milvus.call("get", "key").stderr
+    assert EtcdClient(site, ["etcd:2379"], [ROOT_LOGIN]).has_begun()
+
+
+def test_the_health_check_fails_for_a_member_without_a_group(site: Site) -> None:
+    service = Service(site)
+    service.start(["serve", "--member=1", "--data-dir=/etcd"])
+    probe = service.host.confined(service.spec["healthcheck"]["test"][1:], {}, service.mounts)
+    assert subprocess.call(probe, timeout=60) == 6
+
+
+def test_the_volume_of_etcd_is_taken_over_and_restored_after_its_loss(site: Site) -> None:
+    service = Service(site)
+    etcd = old_etcd(site, service, "volumes/etcd")
     etcd.signal(SIGTERM)
     etcd.popen.wait(60)
 

@@ -3,33 +3,84 @@ With the default values the templates give the manifests in ../../kubernetes, wh
 them. tests/deploy/test_chart.py fails when the two differ.
 */}}
 
-{{- define "quorate.labels" -}}
-{app.kubernetes.io/name: {{ quote .Release.Name }}}
+{{- define "quorate.items" -}}
+{{- range . }}
+- {{ toJson . }}
+{{- end }}
 {{- end }}
 
 {{- define "quorate.secret" -}}
-{{ .Values.tls.secret | default (print .Release.Name "-tls") | quote }}
+{{ .Values.tls.secret | default (print (include "quorate.fullname" .) "-tls") | quote }}
+{{- end }}
+
+{{/*
+Takes the root and the name of a value. Under `helm upgrade --reuse-values`, a release of the first
+chart has none of the newer values, not even their defaults, and must keep its contexts.
+*/}}
+{{- define "quorate.context" -}}
+{{- $values := (first .).Values }}
+{{- $context := dict }}
+{{- if not (hasKey $values "fullnameOverride") }}
+{{- $context = get (include "quorate.firstContexts" . | fromYaml) (last .) }}
+{{- end }}
+{{- range $key, $value := get $values (last .) | default dict }}
+{{- $context = set $context $key $value }}
+{{- if has (toJson $value) (list "null" `""`) }}{{ $context = omit $context $key }}{{ end }}
+{{- end }}
+{{- if dig "enabled" true $context }}
+{{- include "quorate.given" (dict "securityContext" (omit $context "enabled")) }}
+{{- end }}
+{{- end }}
+
+{{- define "quorate.firstContexts" -}}
+podSecurityContext: {runAsNonRoot: true, fsGroup: 7420, seccompProfile: {type: RuntimeDefault}}
+securityContext:
+  {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
 {{- end }}
 
 {{- define "quorate.pod" -}}
 automountServiceAccountToken: false
-securityContext:
-  runAsNonRoot: true
-  fsGroup: 7420
-  seccompProfile: {type: RuntimeDefault}
-{{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" }}
-{{- if $value }}
-{{ $key }}: {{ toJson $value }}
+{{- include "quorate.context" (list . "podSecurityContext") }}
+{{- include "quorate.given" (pick .Values "nodeSelector" "tolerations" "priorityClassName") }}
+{{- $account := (.Values.serviceAccount).name }}
+{{- if (.Values.serviceAccount).create }}
+{{- $account = $account | default (include "quorate.fullname" .) }}
+{{- end }}
+{{- $secrets := list }}
+{{- range list (.Values.global).imagePullSecrets .Values.imagePullSecrets | compact }}
+{{- range . }}
+{{- $secrets = append $secrets (ternary (dict "name" .) . (kindIs "string" .)) | uniq }}
 {{- end }}
 {{- end }}
+{{- include "quorate.given" (dict "serviceAccountName" $account "imagePullSecrets" $secrets) }}
+{{- end }}
+
+{{/* `affinity` adds to `spreadBy`: two members on one node would take the quorum with it. */}}
+{{- define "quorate.placement" -}}
+{{- $members := dict "labelSelector" (dict "matchLabels" (include "quorate.selector" . | fromYaml)) }}
+{{- $affinity := deepCopy (default dict .Values.affinity) }}
+{{- with .Values.spreadBy }}
+{{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
+{{- $apart := default dict $affinity.podAntiAffinity }}
+{{- $terms := append (get $apart $required | default list) (merge (dict "topologyKey" .) $members) }}
+{{- $affinity = set $affinity "podAntiAffinity" (set $apart $required $terms) }}
+{{- end }}
+{{- $spread := list }}
+{{- range .Values.topologySpreadConstraints }}
+{{- $spread = append $spread (ternary . (merge (deepCopy .) $members) (hasKey . "labelSelector")) }}
+{{- end }}
+{{- include "quorate.given" (dict "affinity" $affinity "topologySpreadConstraints" $spread) }}
 {{- end }}
 
 {{- define "quorate.container" -}}
 image: {{ quote .Values.image }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+{{- include "quorate.given" (pick .Values "imagePullPolicy") }}
+{{- include "quorate.context" (list . "securityContext") }}
+{{- end }}
+
+{{- define "quorate.jobContainer" -}}
+{{ include "quorate.container" . }}
+{{- include "quorate.given" (dict "resources" .Values.jobResources) }}
 {{- end }}
 
 {{- define "quorate.claim" -}}
@@ -37,7 +88,7 @@ accessModes: [ReadWriteOnce]
 resources:
   requests: {storage: {{ quote .size }}}
 {{- with .className }}
-storageClassName: {{ quote . }}
+storageClassName: {{ ternary "" . (eq . "-") | quote }}
 {{- end }}
 {{- end }}
 
@@ -46,12 +97,12 @@ storageClassName: {{ quote . }}
   valueFrom:
     fieldRef: {fieldPath: metadata.namespace}
 - name: DOMAIN
-  value: {{ .Release.Name }}.$(NAMESPACE).svc
+  value: {{ include "quorate.fullname" . }}.$(NAMESPACE).svc
 {{- end }}
 
 {{- define "quorate.members" -}}
 {{- range list 1 2 3 }}
-{{- $host := printf "%s-%d.$(DOMAIN)" $.Release.Name . }}
+{{- $host := printf "%s-%d.$(DOMAIN)" (include "quorate.fullname" $) . }}
 - {{ . }}={{ $host }}:7421,{{ $host }}:7420
 {{- end }}
 {{- end }}
@@ -62,28 +113,33 @@ storageClassName: {{ quote . }}
 {{- end }}
 
 {{- define "quorate.bucketEnv" -}}
+{{- $usual := print (include "quorate.fullname" .) "-bucket" -}}
 envFrom:
   - secretRef:
-      name: {{ .Values.continuousBackup.secret | default (print .Release.Name "-bucket") | quote }}
+      name: {{ .Values.continuousBackup.secret | default $usual | quote }}
 {{- end }}
 
-{{- define "quorate.tlsEnv" -}}
+{{/* This and the next two are for all pods but those of the backup job. */}}
+{{- define "quorate.env" -}}
 {{- if .Values.tls.enabled -}}
 - {name: QUORATE_CA_FILE, value: /tls/ca.pem}
 - {name: QUORATE_CERT_FILE, value: /tls/member.pem}
 - {name: QUORATE_KEY_FILE, value: /tls/member.key}
 {{- end }}
+{{- include "quorate.items" .Values.extraEnv }}
 {{- end }}
 
-{{- define "quorate.tlsMount" -}}
+{{- define "quorate.mounts" -}}
 {{- if .Values.tls.enabled -}}
 - {name: tls, mountPath: /tls, readOnly: true}
 {{- end }}
+{{- include "quorate.items" .Values.extraVolumeMounts }}
 {{- end }}
 
-{{- define "quorate.tlsVolume" -}}
+{{- define "quorate.volumes" -}}
 {{- if .Values.tls.enabled -}}
 - name: tls
   secret: {secretName: {{ include "quorate.secret" . }}, defaultMode: 0440}
 {{- end }}
+{{- include "quorate.items" .Values.extraVolumes }}
 {{- end }}

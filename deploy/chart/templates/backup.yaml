@@ -1,20 +1,22 @@
+{{- $name := include "quorate.fullname" . -}}
 {{- if .Values.backup.enabled -}}
+{{- $user := (.Values.login).backupSecret -}}
+{{- if .Values.tls.enabled }}{{ $user = $user | default (print $name "-backup") }}{{ end -}}
 {{- $members := list -}}
 {{- range list 1 2 3 -}}
-{{- $members = append $members (printf "%s-%d.$(DOMAIN):7420" $.Release.Name .) -}}
+{{- $members = append $members (printf "%s-%d.$(DOMAIN):7420" $name .) -}}
 {{- end -}}
 apiVersion: v1
 kind: PersistentVolumeClaim
-metadata:
-  name: {{ .Release.Name }}-backups
-  annotations: {helm.sh/resource-policy: keep}
+{{- $kept := dict "helm.sh/resource-policy" "keep" }}
+{{- $bare := not (include "quorate.isScoped" .) }}
+{{ include "quorate.metadata" (dict "root" . "suffix" "-backups" "annotations" $kept "bare" $bare) }}
 spec:
   {{- include "quorate.claim" .Values.backup.storage | nindent 2 }}
 ---
 apiVersion: batch/v1
 kind: CronJob
-metadata:
-  name: {{ .Release.Name }}-backup
+{{ include "quorate.metadata" (dict "root" . "suffix" "-backup") }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   concurrencyPolicy: Forbid
@@ -22,35 +24,47 @@ spec:
     spec:
       activeDeadlineSeconds: 1800
       template:
+        {{- include "quorate.podMetadata" (dict "root" . "job" "backup") | nindent 8 }}
         spec:
           restartPolicy: OnFailure
           {{- include "quorate.pod" . | nindent 10 }}
           containers:
             - name: backup
-              {{- include "quorate.container" . | nindent 14 }}
+              {{- include "quorate.jobContainer" . | nindent 14 }}
               args: [snapshot, save, --dir=/backups, --keep={{ int .Values.backup.keep }}]
               env:
                 {{- include "quorate.domain" . | nindent 16 }}
                 - {name: QUORATE_COORDINATORS, value: {{ join "," $members | quote }}}
                 {{- if .Values.tls.enabled }}
                 - {name: QUORATE_CA_FILE, value: /tls/ca.pem}
+                {{- else if $user }}
+                - {name: QUORATE_TOKEN_WITHOUT_TLS, value: "true"}
+                {{- end }}
+                {{- if $user }}
                 - {name: QUORATE_TOKEN_FILE, value: /user/backup.token}
                 {{- end }}
+                {{- include "quorate.items" .Values.extraEnv | indent 16 }}
               volumeMounts:
                 - {name: backups, mountPath: /backups}
                 {{- if .Values.tls.enabled }}
                 - {name: tls, mountPath: /tls, readOnly: true}
+                {{- end }}
+                {{- if $user }}
                 - {name: user, mountPath: /user, readOnly: true}
                 {{- end }}
+                {{- include "quorate.items" .Values.extraVolumeMounts | indent 16 }}
           volumes:
             - name: backups
-              persistentVolumeClaim: {claimName: {{ .Release.Name }}-backups}
+              persistentVolumeClaim: {claimName: {{ $name }}-backups}
             {{- if .Values.tls.enabled }}
             - name: tls
               secret:
                 secretName: {{ include "quorate.secret" . }}
                 items: [{key: ca.pem, path: ca.pem}]
-            - name: user
-              secret: {secretName: {{ .Release.Name }}-backup, defaultMode: 0440}
             {{- end }}
+            {{- if $user }}
+            - name: user
+              secret: {secretName: {{ quote $user }}, defaultMode: 0440}
+            {{- end }}
+            {{- include "quorate.items" .Values.extraVolumes | indent 12 }}
 {{- end }}

@@ -2,29 +2,30 @@
 No hook: one that runs after the pods are ready would wait forever. And no consent for a new Milvus:
 after the loss of all volumes it would let Milvus start empty, and delete its files.
 */ -}}
-{{- if and .Values.bootstrap .Release.IsInstall (not .Values.repair.restore) -}}
+{{- $isNew := or .Release.IsInstall .Values.bootstrapOnUpgrade -}}
+{{- if and .Values.bootstrap $isNew (not .Values.repair.restore) -}}
 apiVersion: batch/v1
 kind: Job
-metadata:
-  name: {{ .Release.Name }}-bootstrap
+{{ include "quorate.metadata" (dict "root" . "suffix" "-bootstrap") }}
 spec:
   backoffLimit: 20
   template:
+    {{- include "quorate.podMetadata" (dict "root" . "job" "bootstrap") | nindent 4 }}
     spec:
       restartPolicy: OnFailure
       {{- include "quorate.pod" . | nindent 6 }}
       containers:
         - name: bootstrap
-          {{- include "quorate.container" . | nindent 10 }}
+          {{- include "quorate.jobContainer" . | nindent 10 }}
           args:
             - member
             - bootstrap
             {{- include "quorate.members" . | trim | nindent 12 }}
           env:
             {{- include "quorate.domain" . | nindent 12 }}
-            {{- include "quorate.tlsEnv" . | nindent 12 }}
+            {{- include "quorate.env" . | nindent 12 }}
           volumeMounts:
-            {{- include "quorate.tlsMount" . | default "[]" | nindent 12 }}
+            {{- include "quorate.mounts" . | default "[]" | nindent 12 }}
       volumes:
-        {{- include "quorate.tlsVolume" . | default "[]" | nindent 8 }}
+        {{- include "quorate.volumes" . | default "[]" | nindent 8 }}
 {{- end }}

@@ -1,30 +1,25 @@
+{{- $name := include "quorate.fullname" . -}}
+{{- /* Not for the jobs that make a group: members without one refuse every token. */ -}}
+{{- $admin := and (not .Values.tls.enabled) (.Values.login).adminSecret -}}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.tls.enabled -}}
+{{- if .Release.IsUpgrade }}{{ include "quorate.refuseRenaming" . }}{{ end -}}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ .Release.Name }}
+{{ include "quorate.metadata" (dict "root" .) }}
 spec:
-  serviceName: {{ .Release.Name }}
+  serviceName: {{ quote $name }}
   replicas: 3
   ordinals: {start: 1}
   podManagementPolicy: Parallel
   updateStrategy: {type: OnDelete}
   selector:
-    matchLabels: {{ include "quorate.labels" . }}
+    matchLabels: {{ include "quorate.matchLabels" . }}
   template:
-    metadata:
-      labels: {{ include "quorate.labels" . }}
+    {{- include "quorate.podMetadata" (dict "root" .) | nindent 4 }}
     spec:
       {{- include "quorate.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 30
-      {{- with .Values.spreadBy }}
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: {{ quote . }}
-              labelSelector:
-                matchLabels: {{ include "quorate.labels" $ }}
-      {{- end }}
+      {{- include "quorate.placement" . | indent 6 }}
       containers:
         - name: quorate
           {{- include "quorate.container" . | nindent 10 }}
@@ -69,9 +64,13 @@ spec:
               valueFrom:
                 fieldRef: {fieldPath: metadata.namespace}
             - name: HOST
-              value: {{ .Release.Name }}-$(QUORATE_MEMBER).{{ .Release.Name }}.$(NAMESPACE).svc
+              value: {{ $name }}-$(QUORATE_MEMBER).{{ $name }}.$(NAMESPACE).svc
             - {name: QUORATE_COORDINATORS, value: "$(HOST):7420"}
-            {{- include "quorate.tlsEnv" . | nindent 12 }}
+            {{- if $admin }}
+            - {name: QUORATE_TOKEN_FILE, value: /user/admin.token}
+            - {name: QUORATE_TOKEN_WITHOUT_TLS, value: "true"}
+            {{- end }}
+            {{- include "quorate.env" . | nindent 12 }}
           ports:
             - {name: client, containerPort: 7420}
             - {name: peer, containerPort: 7421}
@@ -92,20 +91,30 @@ spec:
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/quorate}
-            {{- include "quorate.tlsMount" . | nindent 12 }}
+            {{- if $admin }}
+            - {name: user, mountPath: /user, readOnly: true}
+            {{- end }}
+            {{- include "quorate.mounts" . | nindent 12 }}
       volumes:
-        {{- include "quorate.tlsVolume" . | default "[]" | nindent 8 }}
+        {{- if $admin }}
+        - name: user
+          secret: {secretName: {{ quote $admin }}, defaultMode: 0440}
+        {{- include "quorate.volumes" . | nindent 8 }}
+        {{- else }}
+        {{- include "quorate.volumes" . | default "[]" | nindent 8 }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
         {{- include "quorate.claim" .Values.storage | nindent 8 }}
+{{- if dig "enabled" true (default dict .Values.podDisruptionBudget) }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ .Release.Name }}
+{{ include "quorate.metadata" (dict "root" .) }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{ include "quorate.labels" . }}
+    matchLabels: {{ include "quorate.matchLabels" . }}
+{{- end }}

@@ -1,12 +1,10 @@
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ .Release.Name }}
-  labels: {{ include "quorate.labels" . }}
+{{ include "quorate.metadata" (dict "root" . "annotations" (.Values.service).annotations) }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {{ include "quorate.labels" . }}
+  selector: {{ include "quorate.matchLabels" . }}
   ports:
     - {name: client, port: 7420}
     - {name: peer, port: 7421}
@@ -16,11 +14,10 @@ spec:
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata:
-  name: {{ .Release.Name }}
+{{ include "quorate.metadata" (dict "root" .) }}
 spec:
   podSelector:
-    matchLabels: {{ include "quorate.labels" . }}
+    matchLabels: {{ include "quorate.matchLabels" . }}
   policyTypes: [Ingress]
   ingress:
     - from:
@@ -34,4 +31,5 @@ spec:
       ports:
         - port: etcd
     {{- end }}
+    {{- include "quorate.items" .Values.networkPolicy.extraIngress | indent 4 }}
 {{- end }}

@@ -1,19 +1,20 @@
+{{- $name := include "quorate.fullname" . -}}
 {{- if .Values.repair.restore }}
 {{- $continuous := eq .Values.repair.restore "continuous" }}
 ---
 apiVersion: batch/v1
 kind: Job
-metadata:
-  name: {{ .Release.Name }}-restore
+{{ include "quorate.metadata" (dict "root" . "suffix" "-restore") }}
 spec:
   backoffLimit: 20
   template:
+    {{- include "quorate.podMetadata" (dict "root" . "job" "restore") | nindent 4 }}
     spec:
       restartPolicy: OnFailure
       {{- include "quorate.pod" . | nindent 6 }}
       containers:
         - name: restore
-          {{- include "quorate.container" . | nindent 10 }}
+          {{- include "quorate.jobContainer" . | nindent 10 }}
           args:
             - snapshot
             - restore
@@ -31,37 +32,37 @@ spec:
           {{- end }}
           env:
             {{- include "quorate.domain" . | nindent 12 }}
-            {{- include "quorate.tlsEnv" . | nindent 12 }}
+            {{- include "quorate.env" . | nindent 12 }}
           volumeMounts:
             {{- if $continuous }}
             - {name: scratch, mountPath: /tmp}
             {{- else }}
             - {name: backups, mountPath: /backups}
             {{- end }}
-            {{- include "quorate.tlsMount" . | nindent 12 }}
+            {{- include "quorate.mounts" . | nindent 12 }}
       volumes:
         {{- if $continuous }}
         - {name: scratch, emptyDir: {}}
         {{- else }}
         - name: backups
-          persistentVolumeClaim: {claimName: {{ .Release.Name }}-backups}
+          persistentVolumeClaim: {claimName: {{ $name }}-backups}
         {{- end }}
-        {{- include "quorate.tlsVolume" . | nindent 8 }}
+        {{- include "quorate.volumes" . | nindent 8 }}
 {{- else if .Values.repair.survivor }}
 ---
 apiVersion: batch/v1
 kind: Job
-metadata:
-  name: {{ .Release.Name }}-recover
+{{ include "quorate.metadata" (dict "root" . "suffix" "-recover") }}
 spec:
   backoffLimit: 0
   template:
+    {{- include "quorate.podMetadata" (dict "root" . "job" "recover") | nindent 4 }}
     spec:
       restartPolicy: Never
       {{- include "quorate.pod" . | nindent 6 }}
       containers:
         - name: recover
-          {{- include "quorate.container" . | nindent 10 }}
+          {{- include "quorate.jobContainer" . | nindent 10 }}
           args:
             - member
             - recover
@@ -70,12 +71,12 @@ spec:
             - --yes
             {{- end }}
           env:
-            {{- include "quorate.tlsEnv" . | default "[]" | nindent 12 }}
+            {{- include "quorate.env" . | default "[]" | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/quorate}
-            {{- include "quorate.tlsMount" . | nindent 12 }}
+            {{- include "quorate.mounts" . | nindent 12 }}
       volumes:
         - name: data
-          persistentVolumeClaim: {claimName: data-{{ .Release.Name }}-{{ .Values.repair.survivor }}}
-        {{- include "quorate.tlsVolume" . | nindent 8 }}
+          persistentVolumeClaim: {claimName: data-{{ $name }}-{{ .Values.repair.survivor }}}
+        {{- include "quorate.volumes" . | nindent 8 }}
 {{- end }}
