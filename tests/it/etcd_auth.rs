@@ -76,16 +76,21 @@ fn ranges_hold_for_commands_and_after_a_restore_and_a_lost_password_is_replaced(
     for name in ["root", "app"] {
         save_token(&group, name);
     }
-    group.must("keys show a/1 --token-file app");
+    group.must(&format!("keys show a/1 --at {before} --token-file app"));
     let past = format!("keys show b/1 --at {before}");
     for line in ["keys show b/1", "keys list", &past, "events", "snapshot save backup"] {
         assert_eq!(group.run(&format!("{line} --token-file app")).status.code(), Some(8), "{line}");
         assert!(group.run(&format!("{line} --token-file root")).status.success(), "{line}");
     }
     group.says("user remove root --token-file root", 4, "auth disable");
-    group.member(1).wipe();
-    group.start(&[1]);
-    group.must(&format!("snapshot restore backup {}", group.listed(&[1])));
+    let restore = format!("snapshot restore backup {}", group.listed(&[1]));
+    for token in ["", " --token-file root"] {
+        group.member(1).wipe();
+        group.start(&[1]);
+        group.must(&format!("{restore}{token}"));
+    }
+    wait_for("the first read", || Http::of(&group, 1).get("/health").0 == 200);
+    assert_eq!(group.must(&format!("{restore} --token-file root"))["created"], false);
     let http = Http::of(&group, 1);
     wait_for("the first read", || http.get("/health").0 == 200);
     log_in(&http, "app").refused("kv/range", key("b/1"), 403, DENIED);

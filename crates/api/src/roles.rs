@@ -74,7 +74,7 @@ const AUDITED: &str = "ChangeMembers TransferLeader SaveSnapshot Backup Unfence 
 pub(crate) fn rules() -> Rules {
     Rules::by_path(TABLE, STREAMS, AUDITED, |rule| Rule {
         is_renewal: rule.call == "Session",
-        granted: if matches!(rule.call, "ListKeys" | "DescribeKey") {
+        granted: if matches!(rule.call, "ListKeys" | "DescribeKey" | "FindMoment") {
             Granted::ByRange
         } else {
             Granted::Never

@@ -88,6 +88,9 @@ impl Etcd {
 
     pub(crate) async fn scan(&self, asked: &pb::RangeRequest) -> Result<(Header, Scan), Status> {
         let query = request::query(asked)?;
+        if asked.key.is_empty() {
+            return Err(errors::empty_key());
+        }
         let view = self.view(asked.serializable, |rights| rights.may_read(&query.keys)).await?;
         let scan = view.state.keys().scan(&query).map_err(|error| errors::keys(&error))?;
         Ok((self.header(response::header(scan.revision())), scan))

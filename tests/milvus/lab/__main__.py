@@ -13,7 +13,7 @@ from lab.living import CASES
 from lab.processes import Failed, Processes
 
 COORDINATORS = ["quorate", "milvus"]
-MOVING = ["migrate", "standalone", "cleanup", "slips", "early", "mass-delete"]
+MOVING = ["migrate", "standalone", "rescue", "cleanup", "slips", "early", "mass-delete"]
 FAULTS = ["renewal", "node", "stop", "leader", "coordinators", "database", "all"]
 
 
@@ -63,6 +63,8 @@ def moving_commands(plain: Callable[[str, str], argparse.ArgumentParser]) -> Non
     flag("--rounds", type=positive, default=5, help="each with a new Milvus")
     flag("--signal", choices=["KILL", "TERM"], default="KILL", help="stops the frozen etcd")
     flag("--separate", action="store_true", help="a process for each role")
+    flag = plain("rescue", "all rows are back after etcd panicked on its database").add_argument
+    flag("--without-log", action="store_true", help="its log is lost too, so it needs --salvage")
     flag = plain("standalone", "takes over etcd's directory, restores it, and grows").add_argument
     flag("--embedded", action="store_true", help="the directory of Milvus' embedded etcd")
     flag("--stopped", action="store_true", help="both with --milvus-is-stopped")
@@ -151,6 +153,7 @@ def run_many(
     from lab.moving import mass_delete, migrate
     from lab.moving.cleanup import Cleanup
     from lab.moving.early import Early
+    from lab.moving.rescue import Rescue
     from lab.moving.slips import Slips
     from lab.moving.standalone import OneMachine
     from lab.stories.series import Series
@@ -161,6 +164,8 @@ def run_many(
         migrate.run(options, data, found)
     elif options.command == "standalone":
         OneMachine(processes, data, found).run(options.embedded, options.stopped)
+    elif options.command == "rescue":
+        Rescue(processes, data, found).rescue(options.without_log)
     elif options.command == "cleanup":
         Cleanup(processes, data, found).run()
     elif options.command == "slips":
@@ -242,6 +247,8 @@ def run(
         teller = Overlapping if group.coordinator else Teller
         teller(steps.Story.parse(options.file.read_text()), processes, group, data).run(found)
         return
+    if isinstance(group, Secured) and options.command == "story":
+        group.confine("by-dev/")
     separate = options.command in ("faults", "members") or options.separate
     milvus = (Separate if separate else Standalone)(processes, data / "milvus", group)
     milvus.start()

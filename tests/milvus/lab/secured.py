@@ -1,11 +1,12 @@
 """A group that speaks TLS only and serves only its users."""
 
 import ssl
+import subprocess
 from functools import partial
 from pathlib import Path
 
-from lab.groups import Identity, Quorate
-from lab.processes import Processes, wait_for
+from lab.groups import ETCDCTL, Identity, Quorate
+from lab.processes import Failed, Processes, wait_for
 
 USER = "milvus"
 
@@ -42,6 +43,21 @@ class Secured(Quorate):
     def found(self) -> None:
         super().found()
         self.order("user", "add", USER, "--role", "worker", "--certificate")
+
+    def confine(self, prefix: str) -> None:
+        """Leaves Milvus nothing but the keys that begin so, and the one that it probes."""
+        command = [str(ETCDCTL), f"--endpoints={self.endpoints}", *self.files("member").flags()]
+        for line in (
+            "role add tenant",
+            f"role grant-permission tenant --prefix readwrite {prefix}",
+            "role grant-permission tenant read health",
+            f"user grant-role {USER} tenant",
+        ):
+            subprocess.run([*command, *line.split()], capture_output=True, check=True)
+        self.order("user", "update", USER, "--role", "keys")
+        command = [*command[:2], *self.identity.flags(), "get", "other"]
+        if b"denied" not in subprocess.run(command, capture_output=True, check=False).stderr:
+            raise Failed(f"{USER} can still read outside {prefix}")
 
     def renew(self) -> None:
         """Gives the members a new key and certificate, and waits until each shows it."""

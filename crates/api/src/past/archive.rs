@@ -70,7 +70,8 @@ impl Archive {
     /// The present, with the time line brought up to it.
     pub(super) async fn present(self: &Arc<Self>) -> Result<View, Status> {
         self.touch();
-        self.catch_up().await
+        let view = self.catch_up().await?;
+        self.core.gate.confirm().map(|()| view).map_err(|refusal| status::not_admitted(&refusal))
     }
 
     /// The same, once this member has a revision.
