@@ -3,8 +3,6 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-const FROM_RUNNING: &str = "start etcd again and move with `quorate etcd import --from`";
-
 /// A file or directory that is not taken.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {cause}", .path.display())]
@@ -16,7 +14,7 @@ pub struct Error {
 /// What is wrong with it.
 #[derive(Debug, thiserror::Error)]
 pub enum Cause {
-    #[error("cannot be read: {0}; check the path and its permissions")]
+    #[error("cannot be read: {0}; {step}", step = next_step(.0))]
     Io(#[from] io::Error),
     #[error("is {0}, not an etcd snapshot: give a file made by `etcdctl snapshot save`")]
     Foreign(&'static str),
@@ -36,41 +34,27 @@ pub enum Cause {
     #[error("is locked by a running etcd: stop etcd first, or the Milvus that embeds it")]
     InUse,
     #[error(
-        "etcd's write-ahead log is missing, so the last writes may be too: put its files here; \
-         they are elsewhere if etcd ran with --wal-dir"
+        "is unreadable: {0}. Keep these files as they are, and use another copy of them or a \
+         snapshot of this etcd"
     )]
-    NoLog,
+    Unreadable(String),
     #[error(
-        "etcd's write-ahead log is damaged ({0}), so acknowledged writes may be missing: with \
-         Milvus stopped, start etcd once so that it repairs the log, and stop it"
+        "has the format of etcd {0}, and only those of 3.4 to 3.7 are known: use a newer Quorate, \
+         or copy the keys from the running etcd with `quorate etcd import --from`"
     )]
-    LogDamaged(String),
-    #[error(
-        "entry {0} of etcd's log is not in its database, and only etcd can apply it: with Milvus \
-         stopped, start etcd once, run `etcdctl put x x` and `etcdctl del x`, and stop it"
-    )]
-    NotReplayed(u64),
-    #[error("is one of {0} members of an etcd cluster, and others may have more: {FROM_RUNNING}")]
-    OneOfSeveral(usize),
-    #[error(
-        "this etcd requires a login, and its keys would become open to everybody: {FROM_RUNNING}, \
-         or start it, run `etcdctl auth disable` and stop it"
-    )]
-    Login,
-    #[error(
-        "this etcd has the alarm CORRUPT: it is damaged, or `quorate etcd switch` has moved its \
-         keys elsewhere. If they are sound and current, start it, run `etcdctl alarm disarm` and \
-         stop it"
-    )]
-    Frozen,
+    UnknownFormat(String),
 }
 
 impl Error {
-    /// Whether it is what it should be, but not whole.
+    /// Whether it is what it should be, but its content cannot be read.
     #[must_use]
     pub fn is_damage(&self) -> bool {
-        use Cause::{Cut, Damaged, LogDamaged, NoLog};
-        matches!(self.cause, Cut { .. } | Damaged(_) | NoLog | LogDamaged(_))
+        use Cause::{Cut, Damaged, UnknownFormat, Unreadable};
+        matches!(self.cause, Cut { .. } | Damaged(_) | Unreadable(_) | UnknownFormat(_))
+    }
+
+    pub(crate) fn io(path: &Path) -> impl Fn(io::Error) -> Self {
+        |error| Cause::Io(error).at(path)
     }
 }
 
@@ -82,4 +66,11 @@ impl Cause {
 
 pub(crate) fn damaged(what: impl Into<String>) -> Cause {
     Cause::Damaged(what.into())
+}
+
+fn next_step(error: &io::Error) -> &'static str {
+    match rustix::io::Errno::from_io_error(error) {
+        Some(rustix::io::Errno::IO) => "copy the files off this disk with ddrescue, and use those",
+        _ => "check the path and its permissions",
+    }
 }

@@ -5,8 +5,20 @@ use prost::Message;
 
 /// In the bucket `meta`: the last entry of the log that the database holds, big endian.
 pub(crate) const CONSISTENT_INDEX: &[u8] = b"consistent_index";
-/// There too, each a [`place`].
-pub(crate) const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];
+/// There too, each a [`Place`].
+pub(crate) const FINISHED_COMPACTION: &[u8] = b"finishedCompactRev";
+pub(crate) const SCHEDULED_COMPACTION: &[u8] = b"scheduledCompactRev";
+/// In the bucket `auth`: one byte, and a big endian number.
+pub(crate) const AUTH_ENABLED: &[u8] = b"authEnabled";
+pub(crate) const AUTH_REVISION: &[u8] = b"authRevision";
+
+/// Kinds of alarms.
+pub(crate) const NOSPACE: i32 = 1;
+pub(crate) const CORRUPT: i32 = 2;
+
+pub(crate) const TTL_MAX_S: i64 = 9_000_000_000;
+/// Decades of entries at the highest rate.
+pub(crate) const INDEX_MAX: u64 = 1 << 46;
 /// Leaves room to count on, far above what an etcd can reach.
 pub(crate) const REVISION_MAX: i64 = 1 << 62;
 
@@ -44,14 +56,34 @@ pub(crate) struct Alarm {
 }
 
 /// The name of a change in the bucket `key`: its revision, and its number within that.
-pub(crate) fn place(revision: i64, within: u64) -> Vec<u8> {
-    [&revision.to_be_bytes()[..], b"_", &within.to_be_bytes()].concat()
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Place {
+    pub(crate) revision: i64,
+    pub(crate) within: u64,
 }
 
-/// The revision of a [`place`], and whether it is marked as a delete.
-pub(crate) fn revision_of(place: &[u8]) -> Option<(i64, bool)> {
-    let (revision, rest) = place.split_first_chunk()?;
-    let (revision, mark) = (i64::from_be_bytes(*revision), rest.strip_prefix(b"_")?.get(8..)?);
-    let is_valid = matches!(mark, b"" | b"t") && (0..REVISION_MAX).contains(&revision);
-    is_valid.then_some((revision, mark == b"t"))
+impl Place {
+    pub(crate) fn first_of(revision: i64) -> Self {
+        Self { revision, within: 0 }
+    }
+
+    /// Also whether it is marked as a delete.
+    pub(crate) fn parse(bytes: &[u8]) -> Option<(Self, bool)> {
+        let (revision, rest) = bytes.split_first_chunk()?;
+        let (within, mark) = rest.strip_prefix(b"_")?.split_first_chunk()?;
+        let (revision, within) = (i64::from_be_bytes(*revision), u64::from_be_bytes(*within));
+        let is_valid = matches!(mark, b"" | b"t") && (0..REVISION_MAX).contains(&revision);
+        is_valid.then_some((Self { revision, within }, mark == b"t"))
+    }
+
+    pub(crate) fn to_bytes(self) -> Vec<u8> {
+        [&self.revision.to_be_bytes()[..], b"_", &self.within.to_be_bytes()].concat()
+    }
+
+    pub(crate) fn follows(self, before: Self) -> bool {
+        match self.within {
+            0 => self.revision == before.revision + 1,
+            within => before == Self { within: within - 1, ..self },
+        }
+    }
 }

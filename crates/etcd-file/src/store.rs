@@ -1,38 +1,67 @@
-//! The living keys and the leases of an etcd. Names are held in memory; values stay in the file.
+//! The living keys, the leases and the accounts of an etcd. Names are held in memory; values stay
+//! in the files.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
-use std::path::{Path, PathBuf};
+use std::fmt;
+use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::path::Path;
 
 use bytes::Bytes;
-use prost::Message;
 
-use crate::bolt::Bolt;
+use crate::accounts::{Access, Accounts};
+use crate::database::{History, Image};
 use crate::error::{Cause, Error, damaged};
-use crate::records::{self, Alarm, Key, Lease, REVISION_MAX, revision_of};
-use crate::{recognise, wide};
+use crate::ranges::bounds;
+use crate::recognise::{self, Hash};
+use crate::records::{CORRUPT, Key, NOSPACE};
+use crate::report::{Loss, Names, Report};
+use crate::source::Value;
+
+/// For a lease whose record is lost: its holder has time to come back, and the session of a
+/// Milvus that is gone still ends.
+const LOST_LEASE_TTL_S: i64 = 600;
 
 /// What an etcd would serve, without its history.
-#[derive(Debug)]
 pub struct Store {
-    path: PathBuf,
-    bolt: Bolt,
-    living: BTreeMap<Bytes, Living>,
-    attached: BTreeSet<(i64, Bytes)>,
-    has_login: bool,
-    pub(crate) leases: BTreeMap<i64, i64>,
+    pub(crate) living: BTreeMap<Box<[u8]>, Living>,
+    attached: BTreeSet<(i64, Box<[u8]>)>,
     pub(crate) revision: i64,
-    /// As in etcd, -1 before the first compaction.
-    pub(crate) compacted: i64,
-    pub(crate) consistent_index: u64,
-    /// Kind and member.
-    pub(crate) alarms: BTreeSet<(i32, u64)>,
+    pub(crate) tables: Tables,
 }
 
-#[derive(Debug)]
-enum Living {
-    Stored { offset: u64, length: u64, lease: i64 },
-    Replayed(Box<Key>),
+#[derive(Clone, PartialEq)]
+pub(crate) struct Living {
+    pub(crate) value: Value,
+    pub(crate) numbers: Numbers,
+    /// The audit has found the request that wrote it.
+    pub(crate) is_confirmed: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(crate) struct Numbers {
+    pub(crate) created: i64,
+    pub(crate) modified: i64,
+    pub(crate) version: i64,
+    pub(crate) lease: i64,
+}
+
+/// What became of a key; none if it was deleted.
+#[derive(Clone, PartialEq)]
+pub(crate) struct Change {
+    pub(crate) name: Bytes,
+    pub(crate) after: Option<Living>,
+}
+
+/// Everything but the keys.
+#[derive(Clone, Default)]
+pub(crate) struct Tables {
+    pub(crate) leases: BTreeMap<i64, i64>,
+    pub(crate) access: Access,
+    /// Kind and member.
+    pub(crate) alarms: BTreeSet<(i32, u64)>,
+    /// etcd may not have enforced them: of two kinds, 3.4 and 3.5 heed only the last change.
+    pub(crate) has_doubtful_alarms: bool,
+    pub(crate) compacted: Option<i64>,
 }
 
 impl Store {
@@ -42,8 +71,36 @@ impl Store {
     /// # Errors
     /// When it is something else, is not whole, or is used by an etcd.
     pub fn open_snapshot(path: &Path, needs_hash: bool) -> Result<Self, Error> {
-        let bolt = recognise::snapshot(path, needs_hash);
-        bolt.and_then(|bolt| Self::read(path, bolt)).map_err(|cause| cause.at(path))
+        let (image, hash) = recognise::whole_snapshot(path, needs_hash)?;
+        let (store, report) = History::read(&image, None, i64::MAX)?.into_snapshot(hash);
+        report.losses.first().map_or(Ok(store), |loss| Err(damaged(&loss.text).at(path)))
+    }
+
+    /// Reads what is left of a snapshot, or of the `db` of a member.
+    ///
+    /// # Errors
+    /// When it is something else, has no key left, or is used by an etcd.
+    pub fn salvage_snapshot(path: &Path) -> Result<(Self, Report), Error> {
+        let (bolt, hash) = recognise::snapshot(path)?;
+        let (newest, others) = Image::all(&bolt)?;
+        let mut history =
+            History::read(&newest, None, i64::MAX)?.salvage(&newest, None, i64::MAX)?;
+        newest.complete_accounts(&mut history.store.tables.access, &others, None);
+        let (store, mut report) = history.into_snapshot(hash);
+        match hash {
+            Hash::Matches => {}
+            Hash::Differs => report.lose_requests(recognise::WRONG_HASH, 1),
+            Hash::Missing => report.lose_requests(
+                "the file has no checksum, so it is cut short or is the `db` of a data directory",
+                store.revision + 1,
+            ),
+        }
+        if store.living.is_empty() && !report.is_whole() {
+            let cause =
+                recognise::what_else(path).unwrap_or(Cause::Unreadable("no key is left".into()));
+            return Err(cause.at(path));
+        }
+        Ok((store, report))
     }
 
     #[must_use]
@@ -54,13 +111,30 @@ impl Store {
     /// Id and granted seconds, by ascending id.
     #[must_use]
     pub fn leases(&self) -> Vec<(i64, i64)> {
-        self.leases.iter().map(|(id, ttl_s)| (*id, *ttl_s)).collect()
+        self.tables.leases.iter().map(|(id, ttl_s)| (*id, *ttl_s)).collect()
+    }
+
+    #[must_use]
+    pub fn accounts(&self) -> Accounts {
+        self.tables.access.accounts()
     }
 
     /// Whether `etcdctl auth enable` is in force.
     #[must_use]
     pub fn has_login(&self) -> bool {
-        self.has_login
+        self.tables.access.enabled
+    }
+
+    /// Whether it has the alarm NOSPACE.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.tables.alarms.iter().any(|(kind, _)| *kind == NOSPACE)
+    }
+
+    /// Whether it has the alarm CORRUPT.
+    #[must_use]
+    pub fn is_frozen(&self) -> bool {
+        self.tables.alarms.iter().any(|(kind, _)| *kind == CORRUPT)
     }
 
     #[must_use]
@@ -70,143 +144,106 @@ impl Store {
 
     /// The living keys, ascending. Every lease that they name is among [`Self::leases`].
     pub fn keys(&self) -> impl Iterator<Item = Result<Key, Error>> {
-        self.living.values().map(|living| self.load(living))
+        self.living.iter().map(|(name, living)| {
+            let Numbers { created, modified, version, lease } = living.numbers;
+            // etcd keeps a key forever if its lease is missing.
+            let lease = if self.tables.leases.contains_key(&lease) { lease } else { 0 };
+            let (key, value) = (name.clone().into(), living.value.load()?);
+            Ok(Key { key, created, modified, version, value, lease })
+        })
+    }
+
+    pub(crate) fn empty() -> Self {
+        let mut tables = Tables::default();
+        tables.access.revision = 1;
+        Self { living: BTreeMap::new(), attached: BTreeSet::new(), revision: 1, tables }
     }
 
     /// The keys of a range as etcd's requests give it.
-    pub(crate) fn names(&self, key: &Bytes, end: &Bytes) -> Vec<Bytes> {
-        let end = match end.as_ref() {
-            [] => Bound::Included(key),
-            [0] => Bound::Unbounded,
-            _ => Bound::Excluded(end.max(key)),
+    pub(crate) fn range(&self, key: &[u8], end: &[u8]) -> impl Iterator<Item = (&[u8], &Living)> {
+        self.living.range::<[u8], _>(bounds(key, end)).map(|(name, living)| (&**name, living))
+    }
+
+    pub(crate) fn attached_to(&self, lease: i64) -> impl DoubleEndedIterator<Item = &[u8]> {
+        let start = |lease| (lease, Box::default());
+        let end = lease.checked_add(1).map_or(Unbounded, |next| Excluded(start(next)));
+        self.attached.range((Included(start(lease)), end)).map(|(_, name)| &**name)
+    }
+
+    /// Returns the numbers that the key had before.
+    pub(crate) fn change(&mut self, Change { name, after }: &Change) -> Option<Numbers> {
+        let name = &**name;
+        let before = match after {
+            Some(living) => self.living.insert(name.into(), living.clone()),
+            None => self.living.remove(name),
         };
-        let found = self.living.range::<Bytes, _>((Bound::Included(key), end));
-        found.map(|(name, _)| name.clone()).collect()
-    }
-
-    pub(crate) fn attached_to(&self, lease: i64) -> Vec<Bytes> {
-        let from = self.attached.range((lease, Bytes::new())..);
-        from.take_while(|(id, _)| *id == lease).map(|(_, name)| name.clone()).collect()
-    }
-
-    pub(crate) fn get(&self, name: &Bytes) -> Result<Option<Key>, Error> {
-        self.living.get(name).map(|living| self.load(living)).transpose()
-    }
-
-    pub(crate) fn put(&mut self, key: Key) {
-        self.remove(&key.key);
-        if key.lease != 0 {
-            self.attached.insert((key.lease, key.key.clone()));
+        let [old, new] = [&before, after].map(|it| it.as_ref().map_or(0, |it| it.numbers.lease));
+        if old != new && old != 0 {
+            self.attached.remove(&(old, name.into()));
         }
-        self.living.insert(key.key.clone(), Living::Replayed(Box::new(key)));
+        if old != new && new != 0 {
+            self.attached.insert((new, name.into()));
+        }
+        before.map(|it| it.numbers)
     }
 
-    pub(crate) fn remove(&mut self, name: &Bytes) {
-        if let Some(living) = self.living.remove(name) {
-            self.attached.remove(&(living.lease(), name.clone()));
+    /// Checks what one bucket says about another.
+    pub(crate) fn check_references(&mut self, report: &mut Report) {
+        self.check_leases(report);
+        if !self.tables.access.is_consistent() {
+            self.tables.access.is_incomplete = true;
+            report.lose(Loss::accounts("a user, a role or a password is missing or damaged"));
         }
     }
 
-    fn load(&self, living: &Living) -> Result<Key, Error> {
-        match *living {
-            Living::Replayed(ref key) => Ok(Key::clone(key)),
-            Living::Stored { offset, length, lease } => {
-                let bytes = self.bolt.bytes(offset, length).map_err(Cause::Io);
-                let key = bytes.and_then(|bytes| decode(bytes, "key"));
-                Ok(Key { lease, ..key.map_err(|cause| cause.at(&self.path))? })
+    /// Old releases of etcd have left keys without their lease. That is damage only beside other
+    /// damage, or if the log shows that the lease was there.
+    fn check_leases(&mut self, report: &mut Report) {
+        let orphans = self.attached.iter().filter(|(id, _)| !self.tables.leases.contains_key(id));
+        let orphans: Vec<_> =
+            orphans.map(|(_, it)| (it.clone(), self.living[it].clone())).collect();
+        let Some(first) = orphans.iter().map(|(_, it)| it.numbers.modified).min() else { return };
+        let is_damage = !report.is_whole() || orphans.iter().any(|(_, it)| it.is_confirmed);
+        let mut names = Names::default();
+        for (name, Living { value, numbers, .. }) in orphans {
+            names.add(&name);
+            if is_damage {
+                self.tables.leases.insert(numbers.lease, LOST_LEASE_TTL_S);
+            } else {
+                self.change(&Change::put(name.into(), value, Numbers { lease: 0, ..numbers }));
             }
         }
-    }
-
-    pub(crate) fn read(path: &Path, bolt: Bolt) -> Result<Self, Cause> {
-        let (mut compacted, mut consistent_index, mut has_login) = (-1, 0, false);
-        let (mut leases, mut alarms) = (BTreeMap::new(), BTreeSet::new());
-        let has_meta = bolt.each("meta", &mut |item| {
-            if records::COMPACTIONS.contains(&&*item.key) {
-                compacted = revision_of(&item.value).ok_or_else(|| bad("meta"))?.0.max(compacted);
-            } else if item.key == records::CONSISTENT_INDEX {
-                let index = item.value.first_chunk().ok_or_else(|| bad("meta"))?;
-                consistent_index = u64::from_be_bytes(*index);
-            }
-            Ok(())
-        })?;
-        bolt.each("lease", &mut |item| {
-            let Lease { id, ttl_s } = decode(item.value, "lease")?;
-            leases.insert(id, ttl_s);
-            if id != 0 && *item.key == id.to_be_bytes() { Ok(()) } else { Err(bad("lease")) }
-        })?;
-        bolt.each("auth", &mut |item| {
-            has_login |= item.key == "authEnabled" && *item.value == [1];
-            Ok(())
-        })?;
-        bolt.each("alarm", &mut |item| {
-            let Alarm { member, kind } = decode(item.key, "alarm")?;
-            alarms.insert((kind, member));
-            Ok(())
-        })?;
-        let found = index(&bolt, &leases)?.filter(|_| has_meta);
-        let (living, last) = found.ok_or(Cause::Foreign("the bolt database of another program"))?;
-        let leased = living.iter().filter(|(_, living)| living.lease() != 0);
-        Ok(Self {
-            path: path.to_owned(),
-            attached: leased.map(|(name, living)| (living.lease(), name.clone())).collect(),
-            revision: last.max(compacted).max(1),
-            bolt,
-            living,
-            has_login,
-            leases,
-            compacted,
-            consistent_index,
-            alarms,
-        })
-    }
-}
-
-impl Living {
-    fn lease(&self) -> i64 {
-        match self {
-            Self::Stored { lease, .. } => *lease,
-            Self::Replayed(key) => key.lease,
-        }
-    }
-}
-
-/// The living keys, and the revision of the last change.
-type Index = (BTreeMap<Bytes, Living>, i64);
-
-fn index(bolt: &Bolt, leases: &BTreeMap<i64, i64>) -> Result<Option<Index>, Cause> {
-    let (mut living, mut last) = (BTreeMap::new(), 0);
-    let exists = bolt.each("key", &mut |item| {
-        let (revision, is_delete) = revision_of(&item.key).ok_or_else(|| bad("key"))?;
-        last = revision;
-        // `etcdutl snapshot restore --bump-revision` leaves such a record.
-        if item.value.is_empty() {
-            return Ok(());
-        }
-        let (offset, length) = (item.offset, wide(item.value.len()));
-        let Key { key, created, modified, version, lease, .. } = decode(item.value, "key")?;
-        let is_sound = modified == revision
-            && (1..=revision).contains(&created)
-            && (1..REVISION_MAX).contains(&version);
-        if key.is_empty() || !(is_delete || is_sound) {
-            return Err(bad("key"));
-        }
-        if is_delete {
-            living.remove(&key);
+        let cause = format!("the lease of {names} is missing");
+        if is_damage {
+            report.lose(Loss::keys(&cause, first, None));
+            report.lose(Loss::leases(format!(
+                "missing leases that keys refer to are granted again, for {LOST_LEASE_TTL_S} s"
+            )));
         } else {
-            // etcd keeps a key forever if its lease is missing.
-            let lease = if leases.contains_key(&lease) { lease } else { 0 };
-            living.insert(Bytes::copy_from_slice(&key), Living::Stored { offset, length, lease });
+            report.repairs.push(format!("{cause}: as in etcd, such a key never expires"));
         }
-        Ok(())
-    })?;
-    Ok(exists.then_some((living, last)))
+    }
 }
 
-fn decode<M: Message + Default>(bytes: Bytes, bucket: &str) -> Result<M, Cause> {
-    M::decode(bytes).map_err(|_| bad(bucket))
+impl fmt::Debug for Store {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} keys at revision {}", self.key_count(), self.revision)
+    }
 }
 
-fn bad(bucket: &str) -> Cause {
-    damaged(format!("a record in the bucket `{bucket}` is malformed"))
+impl Numbers {
+    pub(crate) fn after_put(before: Option<Self>, modified: i64, lease: i64) -> Self {
+        let (created, version) = before.map_or((modified, 0), |it| (it.created, it.version));
+        Self { created, modified, version: version + 1, lease }
+    }
+}
+
+impl Change {
+    pub(crate) fn put(name: Bytes, value: Value, numbers: Numbers) -> Self {
+        Self { name, after: Some(Living { value, numbers, is_confirmed: false }) }
+    }
+
+    pub(crate) fn delete(name: &[u8]) -> Self {
+        Self { name: Bytes::copy_from_slice(name), after: None }
+    }
 }

@@ -4,7 +4,7 @@
 mod read;
 mod write;
 
-pub(crate) use read::Bolt;
+pub(crate) use read::{Bolt, Leaves, Node, Tree};
 pub(crate) use write::{Bucket, Layout, Pair};
 
 pub(crate) const MAGIC: u32 = 0xED0C_DAED;

@@ -1,66 +1,77 @@
-//! The data directory of a stopped etcd that was the only member of its cluster. Its database is
-//! synced only now and then, so the last acknowledged writes are replayed from its log.
+//! The data directory of a stopped etcd. Its database has no checksums and is synced only now and
+//! then; its log has both, but not all of the past. `weigh` makes the best store out of the two.
 
-pub(crate) mod frames;
-pub(crate) mod log;
-pub(crate) mod messages;
-mod replay;
+mod anchors;
+mod lock;
+mod members;
+mod weigh;
+mod witness;
 
-use std::fs;
-use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use prost::Message;
+pub use lock::Lock;
+pub use witness::Witness;
 
-use crate::bolt::Bolt;
-use crate::error::{Cause, Error, damaged};
-use crate::recognise;
+use crate::bolt::{Bolt, Tree};
+use crate::database::Image;
+use crate::error::{Cause, Error};
+use crate::log::{Log, numbered};
+use crate::replay::Replay;
+use crate::report::{Loss, NAMED_MAX, Report, Scope};
+use crate::source::Source;
 use crate::store::Store;
-use log::Log;
-use messages::{Snap, SnapFile, SnapMeta};
 
-/// All that a stopped etcd has acknowledged. No etcd can start on its files while this exists.
+const NO_LOG: &str = "etcd's write-ahead log is missing. If etcd ran with --wal-dir, give that \
+    directory as --etcd-wal-dir";
+const FROZEN: &str = "this etcd has the alarm CORRUPT, so it has found itself damaged, or `quorate \
+    etcd switch` has moved its keys to a group that may have newer ones";
+
+/// What a stopped etcd has acknowledged: all of it, if the report is whole.
 #[derive(Debug)]
 pub struct Directory {
     pub store: Store,
-    /// The last entry of its log. It rises whenever etcd runs.
-    pub last_index: u64,
-    /// Revisions that were only in the log.
-    pub revisions_replayed: i64,
+    pub report: Report,
+    pub witness: Witness,
+    pub lock: Lock,
+}
+
+/// All that the files say.
+struct Evidence {
+    log: Log,
+    newest: Image,
+    /// Earlier commits, and other database files.
+    others: Vec<Image>,
 }
 
 impl Directory {
-    /// Reads the folder `member` of an etcd, embedded or not.
+    /// Reads the folder `member` of an etcd, embedded or not. `wal` is etcd's `--wal-dir`.
     ///
     /// # Errors
-    /// When etcd runs, has other members or a login, or may have acknowledged more than is found.
-    pub fn open(member: &Path) -> Result<Self, Error> {
-        let (database, wal) = (Self::database(member), member.join("wal"));
-        let mut store = read_database(&database).map_err(|cause| cause.at(&database))?;
-        let snap = newest_snap(&member.join("snap")).map_err(|it| Cause::Io(it).at(member))?;
-        let log = Log::read(&wal, snap.index, store.consistent_index)?;
-        let members = log.members(snap.members.unwrap_or_default());
-        if members > 1 {
-            return Err(Cause::OneOfSeveral(members).at(member));
+    /// When etcd runs, a file cannot be opened or has an unknown format, or no key is left.
+    pub fn open(member: &Path, wal: Option<&Path>) -> Result<Self, Error> {
+        let lock = Lock::take(member, wal)?;
+        let named = wal.unwrap_or(member);
+        named.read_dir().map_err(Error::io(named))?;
+        let (witness, wal) = (Witness::read(member, wal), log_folder(member, wal));
+        let (newest, others) = images(member)?;
+        let evidence = Evidence { log: Log::read(&numbered(&wal, ".wal")?)?, newest, others };
+        let mut replay = evidence.weigh()?;
+        evidence.check_end(&mut replay, member)?;
+        evidence.check_repaired_files(&mut replay.report, &wal)?;
+        if replay.store.living.is_empty() && !replay.report.is_whole() {
+            let log = if evidence.log.files.is_empty() { NO_LOG } else { "its log has none" };
+            let cause = Cause::Unreadable(format!("no key is left in its database, and {log}"));
+            return Err(cause.at(member));
         }
-        if store.has_login() {
-            return Err(Cause::Login.at(member));
+        members::check(&evidence, member, &mut replay)?;
+        let Replay { mut store, mut report, .. } = replay;
+        if store.is_frozen() {
+            report.lose(Loss::keys(FROZEN, 1, None));
         }
-        let before = store.revision;
-        // Also those not marked as committed: the mark is not synced, and an only member commits
-        // all that it finds.
-        replay::run(&mut store, &log.requests, member)?;
-        Ok(Self { revisions_replayed: store.revision - before, store, last_index: log.last_index })
-    }
-
-    /// Reads only [`Self::last_index`].
-    ///
-    /// # Errors
-    /// When etcd runs, or its last log file cannot be read.
-    pub fn read_last_index(member: &Path) -> Result<u64, Error> {
-        let database = Self::database(member);
-        let _locked = recognise::lock(&database).map_err(|cause| cause.at(&database))?;
-        Log::read_last_index(&member.join("wal"))
+        evidence.finish_accounts(&mut store, &mut report);
+        evidence.name_damage(&mut report);
+        report.revisions_replayed = (store.revision - evidence.newest.revision()?).max(0);
+        Ok(Self { store, report, witness, lock })
     }
 
     /// Where a member has its database.
@@ -70,37 +81,104 @@ impl Directory {
     }
 }
 
-fn read_database(path: &Path) -> Result<Store, Cause> {
-    if !path.try_exists()? {
-        return Err(damaged("it is missing"));
+impl Evidence {
+    /// The last entry that the database has, or 0.
+    fn applied(&self) -> u64 {
+        self.newest.applied.unwrap_or(0)
     }
-    let bolt = Bolt::open(recognise::lock(path)?)?;
-    Store::read(path, bolt.ok_or_else(|| damaged("it has no header"))?).map_err(|it| match it {
-        Cause::Foreign(_) => damaged("a bucket is missing"),
-        other => other,
-    })
-}
 
-/// Says who the members were. The database does too, but etcd 3.4 leaves those of the old cluster
-/// in it when it restores a snapshot. Like etcd, this passes over a broken file.
-fn newest_snap(folder: &Path) -> io::Result<SnapMeta> {
-    for path in files(folder, "snap")?.iter().rev() {
-        let file = SnapFile::decode(&*fs::read(path)?).ok();
-        let whole = file.filter(|file| frames::crc(0, &file.data) == file.crc);
-        if let Some(meta) = whole.and_then(|file| Snap::decode(file.data).ok()?.meta) {
-            return Ok(meta);
+    fn check_end(&self, replay: &mut Replay<'_>, member: &Path) -> Result<(), Error> {
+        let others = self.others.iter().filter_map(|image| image.applied);
+        let known = others.fold(self.applied().max(last_snapshot(member)?), u64::max);
+        let cause = match self.log.files.is_empty() {
+            true => Some(NO_LOG.to_owned()),
+            false => self.log.lost_end(replay.index, known),
+        };
+        if let Some(cause) = cause {
+            replay.report.lose_requests(&cause, replay.store.revision + 1);
+        }
+        Ok(())
+    }
+
+    /// At a start, etcd takes a sector of zeros for a torn write. It cuts its log there, however
+    /// much follows, and keeps a copy.
+    fn check_repaired_files(&self, report: &mut Report, wal: &Path) -> Result<(), Error> {
+        for segment in numbered(wal, ".wal.broken")? {
+            let name = segment.1.display().to_string();
+            let copy = Log::read(&[segment])?;
+            let first = self.log.slots.first().map_or(0, |slot| slot.index - 1);
+            let discarded = copy.between(first, copy.committed).iter().filter(|slot| {
+                let kept = self.log.between(slot.index - 1, slot.index).first();
+                kept.map_or(slot.index > self.log.last, |kept| kept.term != slot.term)
+            });
+            if let count @ 1.. = discarded.count() {
+                let cause = format!(
+                    "etcd has cut its log at a start, and discarded {count} committed entries. \
+                     They are only in {name}"
+                );
+                report.lose_requests(&cause, 1);
+            }
+        }
+        Ok(())
+    }
+
+    fn finish_accounts(&self, store: &mut Store, report: &mut Report) {
+        let access = &mut store.tables.access;
+        if access.hash_passwords(&self.newest.tables.access).is_none() {
+            report.lose(Loss::accounts("the passwords in the log could not be hashed"));
+        }
+        if !report.has(Scope::Accounts) {
+            return;
+        }
+        access.drop_damaged();
+        if !self.newest.knows_login {
+            access.enabled |= access.has_root();
+            report.lose(Loss::accounts(match access.enabled {
+                true => "etcd may have required a login, so a salvage requires one",
+                false => "nothing that is left shows a login, so a salvage requires none",
+            }));
         }
     }
-    Ok(SnapMeta::default())
+
+    fn name_damage(&self, report: &mut Report) {
+        if self.newest.is_substitute {
+            let text = "a header or the root page of the database is damaged, so its last intact \
+                commit was read";
+            report.repairs.push(text.to_owned());
+        }
+        for (file, offset) in self.log.damaged.iter().take(NAMED_MAX) {
+            let name = self.log.files[*file].name();
+            report
+                .repairs
+                .push(format!("torn or damaged records at byte {offset} of {name} were skipped"));
+        }
+    }
 }
 
-/// Oldest first.
-fn files(folder: &Path, ending: &str) -> io::Result<Vec<PathBuf>> {
-    let mut files = match fs::read_dir(folder) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-        listed => listed?.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>()?,
+/// A database that a leader has sent lies beside `db` until etcd renames it.
+fn images(member: &Path) -> Result<(Image, Vec<Image>), Error> {
+    let read = |path: &Path| Image::all(&Bolt::open(Source::open(path)?)?);
+    let path = Directory::database(member);
+    let (mut newest, mut others) = match path.try_exists().map_err(Error::io(&path))? {
+        true => read(&path)?,
+        false => (Image::read(None, Tree::Lost)?, Vec::new()),
     };
-    files.retain(|path: &PathBuf| path.extension().is_some_and(|it| it == ending));
-    files.sort();
-    Ok(files)
+    if let Some((_, path)) = numbered(&member.join("snap"), ".snap.db")?.pop() {
+        let (mut sent, _) = read(&path)?;
+        if sent.applied > newest.applied {
+            std::mem::swap(&mut sent, &mut newest);
+        }
+        others.push(sent);
+    }
+    Ok((newest, others))
+}
+
+/// By the names of the files, whatever is in them.
+fn last_snapshot(member: &Path) -> Result<u64, Error> {
+    let files = numbered(&member.join("snap"), ".snap")?;
+    Ok(files.iter().map(|(index, _)| *index).max().unwrap_or(0))
+}
+
+fn log_folder(member: &Path, wal: Option<&Path>) -> PathBuf {
+    wal.map_or_else(|| member.join("wal"), Path::to_owned)
 }
