@@ -100,6 +100,7 @@ pub(crate) fn ended(error: server::Error) -> Failure {
         server::Error::Listen { .. } | server::Error::Start(_) => Code::Conflict,
         server::Error::Standalone(Refusal::BackupsInside(_) | Refusal::Memory) => Code::Usage,
         server::Error::Standalone(Refusal::Io { .. }) => Code::Failed,
+        server::Error::Standalone(Refusal::NoEtcd(_)) => Code::NotFound,
         server::Error::Standalone(_) => Code::Conflict,
         // Service managers do not restart after a wrong configuration.
         server::Error::Tls(error) if net::tls::is_out_of_date(error) => Code::Unavailable,

@@ -50,7 +50,7 @@ impl Error {
             Self::Fault(fault) => fault.is_integrity(),
             Self::Start(StartError::Damaged { .. }) => true,
             Self::Start(StartError::Fault(fault)) => fault.is_integrity(),
-            Self::Standalone(refusal) => matches!(refusal, Refusal::EtcdDamaged { .. }),
+            Self::Standalone(refusal) => refusal.is_damage(),
             Self::Listen { .. } | Self::Tls(_) | Self::Start(_) | Self::Io { .. } => false,
         }
     }

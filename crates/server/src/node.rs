@@ -352,7 +352,7 @@ fn doors(
         Arc::new(api::ApiDoor),
         backup.clone(),
     ];
-    always.into_iter().chain(standalone.map(Duties::door)).collect()
+    always.into_iter().chain(standalone.into_iter().flat_map(Duties::doors)).collect()
 }
 
 const fn etcd_port(config: &Config) -> etcd::PortConfig {

@@ -10,6 +10,7 @@ mod newcomers;
 mod snapshots;
 mod space;
 mod standalone;
+mod take_over;
 mod undo;
 mod watches;
 

@@ -13,13 +13,13 @@ use tests::processes::{json, quorate};
 
 use super::*;
 
-const MILVUS: &str = "by-dev/meta/session/id";
+pub(super) const MILVUS: &str = "by-dev/meta/session/id";
 
 /// Member 1 runs as `standalone`, on the volume `1`.
-struct Machine(Group);
+pub(super) struct Machine(pub(super) Group);
 
 impl Machine {
-    fn new(mut group: Group) -> Self {
+    pub(super) fn new(mut group: Group) -> Self {
         if group.members.is_empty() {
             group.add(None);
         }
@@ -30,17 +30,17 @@ impl Machine {
         Self(group)
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
         self.0.folder.path().join(name)
     }
 
-    fn put_etcd(&self, dir: &str, keys: i64, requests: &[Vec<u8>]) {
+    pub(super) fn put_etcd(&self, dir: &str, keys: i64, requests: &[Vec<u8>]) {
         let (database, log) = (forge::database(keys).unwrap(), forge::log_of(requests));
         forge::directory(&self.path(dir).join("member"), &database, &log).unwrap();
     }
 
     /// What the very first call gets, even if it asks for no leader.
-    fn start(&mut self) -> pb::RangeResponse {
+    pub(super) fn start(&mut self) -> pb::RangeResponse {
         self.0.member(1).start();
         self.read()
     }
@@ -52,13 +52,13 @@ impl Machine {
         self.0.runtime.block_on(kv.range(asked)).unwrap().into_inner()
     }
 
-    fn put(&mut self, key: &str) -> bool {
+    pub(super) fn put(&mut self, key: &str) -> bool {
         let mut kv = kv(&connect(&mut self.0, 1));
         self.0.runtime.block_on(kv.put(put(key, 1))).is_ok()
     }
 
     #[track_caller]
-    fn refuses(&mut self, text: &str) {
+    pub(super) fn refuses(&mut self, text: &str) {
         let member = self.0.member(1);
         let before = member.log().len();
         member.start();
@@ -103,7 +103,7 @@ impl Machine {
         json(&done)["backup"]["keys"].as_u64().unwrap()
     }
 
-    fn reports(&self, reason: &str) -> bool {
+    pub(super) fn reports(&self, reason: &str) -> bool {
         String::from_utf8_lossy(&self.0.run("health").stdout).contains(reason)
     }
 }
@@ -369,7 +369,7 @@ fn a_released_volume_opens_whole_and_its_backup_is_restored() {
         }))
     };
     assert_eq!(listed(machine.start()), then);
-    assert!(machine.put("later"));
+    assert!(machine.put("later") && machine.path("1/proxy").exists());
     machine.backup_of(then.len() + 1);
     machine.0.member(1).kill();
     assert_eq!(machine.start().kvs.len(), then.len() + 1);

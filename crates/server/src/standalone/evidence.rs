@@ -50,7 +50,7 @@ impl Evidence {
             Vec::new()
         });
         timelines.retain(|timeline| timeline.end().is_some());
-        let files = fs::create_dir_all(dir).and_then(|()| backup_dir::list(dir, None));
+        let files = backup_dir::list(dir, None);
         let with_headers = files.iter().flatten().map(|file| (file.clone(), header(file)));
         Self { files: with_headers.collect(), unlisted: files.err(), timelines, location }
     }
@@ -191,7 +191,8 @@ fn name(file: &Path) -> &str {
 }
 
 /// As one word of a shell.
-fn quoted(text: &str) -> String {
-    let is_plain = text.chars().all(|it| it.is_alphanumeric() || "/._-:".contains(it));
+#[must_use]
+pub fn quoted(text: &str) -> String {
+    let is_plain = text.chars().all(|it| it.is_alphanumeric() || "/._-:=,".contains(it));
     if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::Nearby;
+
 /// Nothing was served, and no data was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum Refusal {
@@ -16,8 +18,12 @@ pub enum Refusal {
     Memory,
     #[error("both {0} and {1} hold a member's data: move one of them away")]
     TwoMembers(PathBuf, PathBuf),
-    #[error("there is an etcd's data in {0}: give that as --data-dir, or move it away")]
-    EtcdElsewhere(PathBuf),
+    #[error("{found}: {remedy}", found = .0, remedy = .0.remedy())]
+    EtcdElsewhere(Nearby),
+    #[error(
+        "{0} is no data directory of an etcd: give the one that contains `member` as --data-dir"
+    )]
+    NoEtcd(PathBuf),
     #[error(
         "{own} has no data, but there are backups. If the right volume is mounted, stop Milvus and \
          run this command once with {restore}. To do without them, move them away"
@@ -43,28 +49,41 @@ pub enum Refusal {
     Stale { own: PathBuf, note: PathBuf },
     #[error(
         "etcd has run on {etcd} since Quorate's data in {own} was made, or was never taken over, \
-         so the two differ. If etcd was started on its stale files, even with Milvus, move {etcd} \
-         away. Only if it has all that Milvus wrote, as after a restore of our snapshot, move \
-         away everything beside it and the backups instead. Milvus deletes files that its keys \
-         do not reference: set dataCoord.enableGarbageCollection to false until you are sure"
+         so the two differ ({sign}). If etcd was started on its stale files, even with Milvus, \
+         move {etcd} away. Only if it has all that Milvus wrote, as after a restore of our \
+         snapshot, move away everything beside it and the backups instead. Milvus deletes files \
+         that its keys do not reference: set dataCoord.enableGarbageCollection to false until you \
+         are sure"
     )]
-    Diverged { own: PathBuf, etcd: PathBuf },
+    Diverged { own: PathBuf, etcd: PathBuf, sign: String },
     #[error("cannot take over etcd's data: {0}")]
     Etcd(etcd_file::Error),
     #[error(
-        "cannot take over etcd's data: {source}. Failing that, move {etcd} away, start again, and \
-         run `quorate etcd import --file` with a snapshot, or with its snap/db and \
-         --skip-hash-check"
+        "cannot take over etcd's data: {0}. To import it instead, start with a new folder as \
+         --data-dir, and run `quorate etcd import`"
     )]
-    EtcdDamaged { etcd: PathBuf, source: etcd_file::Error },
+    EtcdDamaged(etcd_file::Error),
+    #[error(
+        "etcd's data is salvageable, but not whole: {0}. Keep etcd off these files, which it may \
+         cut short. Unless another member or a snapshot has more, stop Milvus and add `--salvage`: \
+         that takes over what can be read, with Milvus' garbage collection off"
+    )]
+    Salvageable(String),
+    #[error(
+        "cannot take over etcd's data: {0}. Correct that with etcd on a copy of its directory, or \
+         leave it out with `--skip-unstorable`"
+    )]
+    Unstorable(String),
+    #[error("what was written to {draft} cannot be read back ({why}): check the disk")]
+    NotReadBack { draft: PathBuf, why: Box<dyn std::error::Error + Send + Sync> },
     #[error(
         "etcd's keys take {needed_mib} MiB, more than the quota of {quota_mib} MiB: add \
-         `--take-over-quota {}MiB` if this machine has twice that in memory, or start etcd again \
-         and delete keys",
+         `--take-over-quota {}MiB` if this machine has twice that in memory, or delete keys with \
+         etcd on a copy of its directory",
         .needed_mib + .needed_mib.div_ceil(2)
     )]
     Quota { needed_mib: u64, quota_mib: u64 },
-    #[error("cannot take over etcd's data: {0}. Its files are unchanged: start etcd to correct it")]
+    #[error("cannot take over etcd's data: {0}. Correct that with etcd on a copy of its directory")]
     Rejected(String),
     #[error(
         "{0} has data, and a restore overwrites nothing: start without --restore, or move it away \
@@ -79,6 +98,14 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    pub(crate) const fn is_damage(&self) -> bool {
+        matches!(self, Self::EtcdDamaged(_) | Self::Salvageable(_) | Self::NotReadBack { .. })
+    }
+
+    pub(super) fn of_etcd(error: etcd_file::Error) -> Self {
+        if error.is_damage() { Self::EtcdDamaged(error) } else { Self::Etcd(error) }
+    }
+
     pub(super) fn io(path: &Path) -> impl Fn(io::Error) -> Self {
         |source| Self::Io { path: path.to_owned(), source }
     }

@@ -1,6 +1,7 @@
 //! Decides from what is on the volume and among the backups how to begin. New data is written
 //! beside its place and renamed, so that a crash leaves all of it or none.
 
+use std::error::Error;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -8,38 +9,33 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use etcd_file::{Cause, Directory};
-use raft::offline::{SnapshotHeader, has_group, is_in_use};
+use coordinator::machine::read_state;
+use etcd_file::{Directory, Witness};
+use raft::offline::{SnapshotHeader, has_group, is_in_use, list_snapshots, read_snapshot};
 use raft::{Member, Seed};
 use tracing::{info, warn};
 
+use super::assessment::{Assessment, Contents};
+use super::etcd_files::EtcdFiles;
 use super::evidence::{Evidence, restore_flag};
-use super::{Options, Refusal, seat, take_over};
+use super::nearby::Nearby;
+use super::{Options, Refusal, accounts, seat, take_over};
 use crate::backup_dir;
 use crate::config::{Backend, Config};
 
 const OWN: &str = "quorate";
 const DRAFT: &str = "quorate.unfinished";
-const ETCD: &str = "member";
-/// In our own directory: where etcd's log ended when that was made.
-const ETCD_INDEX: &str = "etcd-index";
-const NOTE: &str = "ETCD-FILES-ARE-STALE.txt";
-const NOTE_TEXT: &str = "\
-Quorate has taken the place of this etcd. Its data is in `quorate`; `member` is no longer updated.
-
-Do not start etcd on `member` again: Milvus would delete every file that it has written since.
-To go back to etcd, run `etcdctl snapshot save` against Quorate, and restore that snapshot.
-
-Quorate does not need `member`. You can delete it, and this file with it.
-";
 const CONNECT_WAIT: Duration = Duration::from_secs(2);
 
 pub(super) struct Volume {
     /// The data directory of the member: the volume itself if `serve` has made it.
     pub(super) own: PathBuf,
+    pub(super) etcd: EtcdFiles,
+    /// Only if the volume itself has no etcd.
+    pub(super) nearby: Option<Nearby>,
     root: PathBuf,
-    etcd: PathBuf,
     me: Member,
+    config: Config,
     options: Options,
     backups: Evidence,
     /// The volume, locked.
@@ -54,35 +50,34 @@ impl Volume {
         let root = config.data_dir.clone();
         let handle = fs::create_dir_all(&root).and_then(|()| File::open(&root));
         let handle = handle.map_err(Refusal::io(&root))?;
-        let real = root.canonicalize().map_err(Refusal::io(&root))?;
-        let backups = Path::new(".").join(&options.backup_dir);
-        let existing = backups.ancestors().find_map(|path| path.canonicalize().ok());
-        if existing.is_some_and(|path| path.starts_with(real)) {
-            return Err(Refusal::BackupsInside(options.backup_dir.clone()));
-        }
-        let inner = root.join(OWN);
+        check_outside(&root, &options.backup_dir)?;
         // Where a directory cannot be locked, the member's own lock still holds.
-        if matches!(handle.try_lock(), Err(TryLockError::WouldBlock)) || is_in_use(&inner) {
+        if matches!(handle.try_lock(), Err(TryLockError::WouldBlock)) || is_in_use(&root.join(OWN))
+        {
             return Err(Refusal::InUse(root));
         }
-        let own = match (has_group(&root), has_group(&inner)) {
-            (true, true) => return Err(Refusal::TwoMembers(root, inner)),
-            (true, false) => root.clone(),
-            (false, _) => inner,
-        };
+        let own = own_dir(&root)?;
+        let etcd = EtcdFiles::lock(&root, &own, options.take_over.wal_dir.as_deref())?;
+        let nearby = if etcd.has_member() { None } else { Nearby::find(&root) };
         let me = seat::advertised(config, config.peer_listen, config.client_listen);
-        let backups = Evidence::gather(&options.backup_dir, config.backup.to.as_ref()).await;
-        Ok(Self { own, etcd: root.join(ETCD), root, me, options: options.clone(), backups, handle })
+        let unmade = fs::create_dir_all(&options.backup_dir).err();
+        let mut backups = Evidence::gather(&options.backup_dir, config.backup.to.as_ref()).await;
+        backups.unlisted = unmade.or(backups.unlisted);
+        let (config, options) = (config.clone(), options.clone());
+        Ok(Self { own, etcd, nearby, root, me, config, options, backups, handle })
     }
 
     /// Makes it ready for the member. True: nothing says that there was data before, so a member
     /// that has none may bootstrap.
     pub(super) fn prepare(&self) -> Result<bool, Refusal> {
-        let (own, note) = (self.own.clone(), self.root.join(NOTE));
+        let (own, note) = (self.own.clone(), self.etcd.note.clone());
         if has_group(&own) {
-            self.check_etcd_unchanged()?;
+            self.etcd.check_unchanged(&own)?;
             self.backups.check_current(&own)?;
-            self.leave_note()?;
+            self.etcd.mark_stale()?;
+            if self.options.take_over.may_salvage {
+                info!("--salvage has no effect, because the volume has Quorate's data already");
+            }
             return Ok(!note.exists() && self.check_listed().is_ok() && self.backups.is_empty());
         }
         self.check_listed()?;
@@ -93,17 +88,15 @@ impl Volume {
             let other = other.ok_or(Refusal::Lost { own, restore })?;
             let member = self.me.member;
             warn!(%other, "no data, but the group still runs: `quorate member replace {member}`");
-            return self.make_own(&self.own, self.etcd_index()?).map(|()| false);
+            return self.make_own(&self.own, &self.etcd.witness()).map(|()| false);
         }
         if note.exists() {
             return Err(Refusal::Stale { own, note });
         }
-        if self.has_etcd() {
-            return self.take_over().map(|()| false);
-        }
-        match self.etcd_nearby() {
-            Some(other) => Err(Refusal::EtcdElsewhere(other)),
-            None => self.make_own(&own, None).map(|()| true),
+        match &self.nearby {
+            Some(other) => Err(Refusal::EtcdElsewhere(other.clone())),
+            None if self.etcd.exist() => self.take_over().map(|()| false),
+            None => self.make_own(&own, &Witness::default()).map(|()| true),
         }
     }
 
@@ -120,13 +113,17 @@ impl Volume {
     }
 
     /// Makes the only member of a new group, and returns the id of that.
-    pub(super) fn found(&self, seed: Seed, etcd_index: Option<u64>) -> Result<String, Refusal> {
+    pub(super) fn found(&self, seed: Seed, witness: &Witness) -> Result<String, Refusal> {
         let draft = self.root.join(DRAFT);
         if draft.exists() {
             fs::remove_dir_all(&draft).map_err(Refusal::io(&draft))?;
         }
-        self.make_own(&draft, etcd_index)?;
-        let cluster = seed.found_alone(&draft, &self.me).map_err(Refusal::io(&draft));
+        let cluster = self.make_own(&draft, witness).and_then(|()| {
+            let digest = seed.job.digest();
+            let cluster = seed.found_alone(&draft, &self.me).map_err(Refusal::io(&draft))?;
+            let unsound = |why| Refusal::NotReadBack { draft: draft.clone(), why };
+            read_back(&draft, digest).map_err(unsound).map(|()| cluster)
+        });
         let cluster = cluster.inspect_err(|_| _ = fs::remove_dir_all(&draft))?;
         let place = || {
             if self.own.exists() {
@@ -136,31 +133,27 @@ impl Volume {
             self.handle.sync_all()
         };
         place().map_err(Refusal::io(&self.own))?;
-        self.leave_note().map(|()| cluster.to_string())
-    }
-
-    /// None: there are no files on which an etcd could have run.
-    pub(super) fn etcd_index(&self) -> Result<Option<u64>, Refusal> {
-        match self.has_etcd().then(|| Directory::read_last_index(&self.etcd)).transpose() {
-            Err(error) if matches!(error.cause, Cause::InUse) => Err(Refusal::Etcd(error)),
-            Err(error) => {
-                warn!(file = %error.path.display(), "cannot read etcd's old files; ignoring them");
-                Ok(None)
-            }
-            Ok(index) => Ok(index),
-        }
+        self.etcd.mark_stale().map(|()| cluster.to_string())
     }
 
     fn take_over(&self) -> Result<(), Refusal> {
-        info!(from = %self.etcd.display(), "taking over etcd's data");
-        let found = Directory::open(&self.etcd).map_err(|source| match source.is_damage() {
-            true => Refusal::EtcdDamaged { etcd: self.etcd.clone(), source },
-            false => Refusal::Etcd(source),
-        })?;
-        let Directory { store, last_index, revisions_replayed } = found;
-        self.found(take_over::seed(&store, &self.options)?, Some(last_index))?;
-        let (keys, leases, revision) = (store.key_count(), store.leases().len(), store.revision());
-        info!(keys, leases, revision, revisions_replayed, "took over etcd's data");
+        info!(from = %self.etcd.member.display(), "taking over etcd's data");
+        let (options, directory) = (&self.options.take_over, self.etcd.open()?);
+        let mut found = Assessment::of(&self.etcd.member, &directory);
+        options.check_consent(&found)?;
+        let Directory { store, witness, .. } = directory;
+        let state = options.state(&store, &mut found)?;
+        drop(store);
+        found.notes.extend(accounts::way_in(&self.config, found.contents));
+        // Before it is durable: no later start would say this.
+        found.repairs.iter().for_each(|text| warn!("damage without loss: {text}"));
+        found.losses.iter().for_each(|loss| warn!("loss: {}", loss.text));
+        found.notes.iter().for_each(|text| warn!("{text}"));
+        self.found(take_over::seed(state), &witness)?;
+        let Contents { keys, leases, revision, revisions_replayed, users, .. } =
+            found.contents.unwrap_or_default();
+        let verdict = found.verdict;
+        info!(keys, leases, revision, revisions_replayed, users, %verdict, "took over etcd's data");
         warn!(
             "etcd's files are stale from now on, and a Milvus that is started on them deletes its \
              newer files: the way back is `etcdctl snapshot save`, never the old image alone"
@@ -170,51 +163,20 @@ impl Volume {
 
     /// Backups of a rehearsal are older than the etcd that has gone on since.
     fn check_no_current_etcd(&self, restore: &str) -> Result<(), Refusal> {
-        if self.has_etcd() && !self.root.join(NOTE).exists() {
+        if self.etcd.has_member() && !self.etcd.note.exists() {
             return Err(Refusal::EtcdAndBackups {
-                etcd: self.etcd.clone(),
+                etcd: self.etcd.member.clone(),
                 restore: restore.into(),
             });
         }
         Ok(())
     }
 
-    fn check_etcd_unchanged(&self) -> Result<(), Refusal> {
-        let noted = fs::read_to_string(self.own.join(ETCD_INDEX)).unwrap_or_default();
-        if self.etcd_index()?.is_some_and(|index| noted.trim().parse() != Ok(index)) {
-            return Err(Refusal::Diverged { own: self.own.clone(), etcd: self.etcd.clone() });
-        }
-        Ok(())
-    }
-
     /// For its owner alone, as etcd's directory is.
-    fn make_own(&self, dir: &Path, etcd_index: Option<u64>) -> Result<(), Refusal> {
-        let note = |index| write(dir, ETCD_INDEX, &format!("{index}\n"));
+    fn make_own(&self, dir: &Path, witness: &Witness) -> Result<(), Refusal> {
+        let note = |()| if self.etcd.exist() { self.etcd.remember(dir, witness) } else { Ok(()) };
         let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-        made.and_then(|()| etcd_index.map_or(Ok(()), note)).map_err(Refusal::io(&self.root))
-    }
-
-    /// After the data is in place and before the first write: it forbids another take-over.
-    fn leave_note(&self) -> Result<(), Refusal> {
-        let is_there = self.root.join(NOTE).metadata().is_ok_and(|file| file.len() > 0);
-        if self.has_etcd() && !is_there {
-            write(&self.root, NOTE, NOTE_TEXT).map_err(Refusal::io(&self.root))?;
-        }
-        Ok(())
-    }
-
-    /// Also if it cannot be read, or is a link to nowhere.
-    fn has_etcd(&self) -> bool {
-        self.etcd.symlink_metadata().is_ok()
-    }
-
-    /// The embedded etcd lies one level down in Milvus' volume, and so do those of some images.
-    fn etcd_nearby(&self) -> Option<PathBuf> {
-        if Directory::database(&self.root).exists() {
-            return Some(self.root.join(".."));
-        }
-        let mut inside = fs::read_dir(&self.root).ok()?.flatten().map(|entry| entry.path());
-        inside.find(|dir| Directory::database(&dir.join(ETCD)).exists())
+        made.and_then(note).map_err(Refusal::io(&self.root))
     }
 
     /// A volume without data must not begin while it is unknown whether there are backups.
@@ -231,6 +193,34 @@ impl Volume {
             addresses.any(|address| TcpStream::connect_timeout(&address, CONNECT_WAIT).is_ok())
         })
     }
+}
+
+/// Where the member has its data, or will have it.
+pub(super) fn own_dir(root: &Path) -> Result<PathBuf, Refusal> {
+    let inner = root.join(OWN);
+    match (has_group(root), has_group(&inner)) {
+        (true, true) => Err(Refusal::TwoMembers(root.to_owned(), inner)),
+        (true, false) => Ok(root.to_owned()),
+        (false, _) => Ok(inner),
+    }
+}
+
+pub(super) fn check_outside(root: &Path, backup_dir: &Path) -> Result<(), Refusal> {
+    let real = root.canonicalize().map_err(Refusal::io(root))?;
+    let backups = Path::new(".").join(backup_dir);
+    let existing = backups.ancestors().find_map(|path| path.canonicalize().ok());
+    if existing.is_some_and(|path| path.starts_with(real)) {
+        return Err(Refusal::BackupsInside(backup_dir.to_owned()));
+    }
+    Ok(())
+}
+
+/// As a start will: once the draft has its name, etcd's files count as stale.
+fn read_back(draft: &Path, digest: [u8; 16]) -> Result<(), Box<dyn Error + Send + Sync>> {
+    let (file, checked) = list_snapshots(draft)?.pop().ok_or("it has no snapshot")?;
+    checked?;
+    let state = read_state(&mut read_snapshot(io::BufReader::new(File::open(file)?))?)?;
+    if state.digest().0 == digest { Ok(()) } else { Err("it holds another state".into()) }
 }
 
 pub(super) fn write(dir: &Path, name: &str, text: &str) -> io::Result<()> {
