@@ -5,15 +5,18 @@ installed; another version is built when LAB_ETCD names it.
 """
 
 import sys
+from functools import partial
 from pathlib import Path
 
 from lab.go import go_build, sources
 from lab.network import LeftOut
 from lab.tools import NotInstalled, Part, conda_forge, debian, install, make_alone, pip, run
-from reference import FOLDER, PACKAGED, VERSION
+from reference import BUILT, PACKAGED, VERSION
 
 MODULE = Path(__file__).absolute().parent / "versions" / VERSION
 CHECKER = Path(__file__).absolute().parent / "robustness/checker"
+TENANT = Path(__file__).absolute().parent / "moving/tenant/main.go"
+TENANT_MODULE = MODULE.with_name("3.5.36")
 GO_PACKAGES = {"etcd": "server", "etcdctl": "etcdctl", "etcdutl": "etcdutl"}
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 POSTGRESQL = "postgresql==18.6"
@@ -57,15 +60,19 @@ def old_etcd(folder: Path) -> None:
     etcd(folder, "bookworm", "3.4.23")
 
 
-def built_etcd(folder: Path) -> None:
-    print(f"building etcd {VERSION}, which takes minutes the first time", file=sys.stderr)
+def built_etcd(version: str, folder: Path) -> None:
+    print(f"building etcd {version}, which takes minutes the first time", file=sys.stderr)
     for program, package in GO_PACKAGES.items():
-        go_build(folder, MODULE, program, f"go.etcd.io/etcd/{package}/v3")
+        go_build(folder, MODULE.with_name(version), program, f"go.etcd.io/etcd/{package}/v3")
 
 
 def checker(folder: Path) -> None:
     print("building etcd's robustness tests, which takes minutes the first time", file=sys.stderr)
     go_build(folder, CHECKER, "checker", ".")
+
+
+def tenant(folder: Path) -> None:
+    go_build(folder, TENANT_MODULE, "tenant", str(TENANT))
 
 
 def build(name: str, part: Part, module: Path) -> None:
@@ -85,10 +92,15 @@ def kubernetes(folder: Path) -> None:
 
 if __name__ == "__main__":
     more = {"patroni": patroni, "kubernetes": kubernetes}
-    more |= dict.fromkeys(["import", "import-faults", "replay"], old_etcd)
+    more |= dict.fromkeys(["import", "import-faults", "move-tenants", "replay"], old_etcd)
+    more["volumes"] = more["damage"] = old_etcd
     named = [part for test, part in more.items() if test in sys.argv[2:]]
     install(Path(__file__), etcd, *named)
-    if VERSION != PACKAGED:
-        build(FOLDER, built_etcd, MODULE)
+    for version in BUILT:
+        if version == VERSION or {"auth", "damage"} & set(sys.argv[2:]):
+            build(f"etcd-{version}", partial(built_etcd, version), MODULE.with_name(version))
+    if "move-tenants" in sys.argv[2:]:
+        made_from = sources(TENANT_MODULE) + TENANT.read_text()
+        make_alone(Path(sys.argv[1]).absolute() / "tenant", tenant, made_from)
     if "robustness" in sys.argv[2:]:
         build("checker", checker, CHECKER)

@@ -13,9 +13,14 @@ from reference import PACKAGED, VERSIONS
 
 TMPFS = Path("/dev/shm")
 MOVING = {"takeover": "moving.takeover", "import": "moving.large", "import-faults": "moving.faults"}
+MOVING |= {"volumes": "moving.volumes", "takeover-large": "moving.takeover_large"}
+ACCESS = {"auth": "access.beside", "tenants": "access.tenants", "auth-speed": "access.speed"}
+MOVING |= {"move-tenants": "moving.tenants"}
+MOVING |= {"damage": "damage"}
 MODULES = MOVING | {"outages": "outages.table"}
-# Answers do not depend on the disk, and the other two decide themselves how long a sync takes.
-IN_MEMORY = ("compare", "outages", "robustness")
+MODULES |= ACCESS
+# Answers do not depend on the disk, and `outages` and `robustness` decide how long a sync takes.
+IN_MEMORY = ("auth", "damage", "tenants", "compare", "outages", "robustness")
 
 
 def arguments() -> argparse.Namespace:
@@ -26,7 +31,7 @@ def arguments() -> argparse.Namespace:
     def test(name: str, text: str) -> argparse.ArgumentParser:
         made = tests.add_parser(name, help=text, description=text)
         made.add_argument("--keep", type=Path, metavar="FOLDER", help="keep the logs there")
-        if name not in ("compare", "streams", "replay", "bench", "robustness", *MOVING):
+        if name not in ("compare", "streams", "replay", "bench", "robustness", *ACCESS, *MOVING):
             made.add_argument("--only", choices=["quorate", "etcd"], help="leave the other out")
         return made
 
@@ -35,6 +40,13 @@ def arguments() -> argparse.Namespace:
     flag("--calls", type=positive, default=2000, help="for each seed")
     flag("--jobs", type=positive, default=3, help="seeds that run at the same time")
     flag("--plant", action="store_true", help="also put in faults, all of which must be found")
+    flag = test("auth", "nothing is allowed that etcd 3.5.36 or 3.7.4 denies").add_argument
+    flag("--seeds", type=seeds, default=[1], help="such as 1-10; 0 is etcdctl alone")
+    flag("--calls", type=positive, default=5000, help="for each seed")
+    flag("--plant", action="store_true", help="also put in faults, all of which must be found")
+    test("tenants", "a user of one prefix finds no other key at any port")
+    flag = test("auth-speed", "puts with a login keep 90 percent of their rate").add_argument
+    flag("--rounds", type=positive, default=9, help="of two seconds for each side and load")
     flag = test("crowd", "heavy clients cost no election, little memory and no delay").add_argument
     flag("--keys", type=positive, default=300_000, help="the loads shrink in proportion")
     flag("--load", default="", help="only the loads with this in their name")
@@ -49,6 +61,16 @@ def arguments() -> argparse.Namespace:
     test("kubernetes", "a Kubernetes API server streams a list")
     flag = test("takeover", "`standalone` takes over a stopped or killed etcd").add_argument
     flag("--seeds", type=seeds, default=seeds("1-20"), help="each has one stop and one kill")
+    flag = test("volumes", "`standalone` on a damaged, tuned or restarted etcd").add_argument
+    flag("case", nargs="*", metavar="CASE", help="such as login; each also runs on etcd 3.4")
+    flag = test("takeover-large", "time and memory of a take-over, beside a release").add_argument
+    flag("--old", type=Path, required=True, metavar="BINARY", help="0.1.2 or later")
+    flag("--keys", type=positive, default=1_000_000)
+    flag("--rounds", type=positive, default=3)
+    flag("--directory", type=Path, help="etcd's, which is written if it is missing, and kept")
+    flag = test("damage", "damaged directories of etcd 3.4 to 3.7 are judged rightly").add_argument
+    flag("--directories", type=positive, default=1000, help="with drawn damage, beside 57 others")
+    flag("--seed", type=positive, default=1, help="of the histories and the damage")
     flag = test("replay", "etcd's log is replayed exactly, and etcd restores that").add_argument
     flag("--seeds", type=seeds, default=seeds("1-10"), help="each also runs on etcd 3.4")
     flag("--calls", type=positive, default=1000, help="for each seed")
@@ -57,6 +79,7 @@ def arguments() -> argparse.Namespace:
     flag = test("import-faults", "imports with bad input, and with failures half-way").add_argument
     flag("case", nargs="*", metavar="CASE", help=f"of {', '.join(CASES)}")
     flag("--seeds", type=seeds, default=seeds("1-20"), help="of the case `kills`")
+    test("move-tenants", "an etcd with a login moves in and back under two running tenants")
     flag = test("outages", "a connected majority writes under faults that last").add_argument
     flag("--rows", nargs="+", choices=ROWS, default=ROWS, metavar="ROW", help=", ".join(ROWS))
     flag("--rounds", type=positive, default=3, help="of each row on each store")

@@ -21,8 +21,8 @@ pub(crate) const GATE: [&[&str]; 3] = [
     &["migrate --rounds 1", "wipes --times 1 --calm"],
 ];
 /// These also need the etcd 3.5 that tests/etcd installs.
-const FROM_ETCD: [&str; 6] =
-    ["migrate", "standalone", "stall", "kills", "failovers", "collections"];
+const FROM_ETCD: [&str; 7] =
+    ["migrate", "standalone", "rescue", "stall", "kills", "failovers", "collections"];
 
 /// Installs what the tests need, and prints the interpreter.
 pub(crate) fn print(workspace: &Workspace) -> anyhow::Result<()> {

@@ -36,17 +36,8 @@ def once(processes: Processes, data: Path, seed: int, signal: Signals, done: Cou
     before, outcome = stamps(ours.volume), "whole"
     typed = ours.attempt()
     require(stamps(ours.volume) == before, "etcd's files were changed")
-    if not ours.members:
-        typed.expect(signal == SIGKILL, "a proper stop was refused")
-        typed.fails("log", "start .* once")
-        for each in (etcd, judge):
-            each.start()
-            for line in re.findall(r"`etcdctl (.*?)`", typed.said()):
-                each.ctl(*line.split())
-            each.end()
-        ours.start()
-        outcome = "refused, and whole after the step"
-    elif re.search(r"revisions_replayed=[1-9]", typed.said()):
+    typed.expect(ours.members, "it was refused")
+    if re.search(r"revisions_replayed=[1-9]", typed.said()):
         outcome = "whole, with writes that were only in the log"
     judge.start()
     revision = same(judge.endpoints, ours.endpoints)["revision"]
@@ -58,32 +49,6 @@ def once(processes: Processes, data: Path, seed: int, signal: Signals, done: Cou
     judge.stop()
     shutil.rmtree(data)
     return outcome
-
-
-def refusals(processes: Processes, data: Path) -> None:
-    ours = Single(processes, data / "one")
-    etcd = Source(processes, ours.data)
-    etcd.start()
-    ours.refuses("running|lock", "stop")
-    etcd.ctl("user", "add", "root:secret")
-    etcd.ctl("auth", "enable")
-    etcd.end()
-    ours.refuses("login|authentication", "auth disable")
-    etcd.start_member(1)
-    etcd.ctl("--user=root:secret", "--dial-timeout=30s", "auth", "disable")
-    etcd.end()
-    ours.start()
-    ours.stop()
-    etcd.start()
-    etcd.ctl("put", "after", "the take-over")
-    etcd.end()
-    ours.refuses("since", "stale files, even with Milvus", "enableGarbageCollection")
-
-    ours = Single(processes, data / "three")
-    etcd = Source(processes, ours.data, 3)
-    etcd.start()
-    etcd.end()
-    ours.refuses("members", "import --from")
 
 
 def run(
@@ -99,4 +64,3 @@ def run(
             except Failed as error:
                 raise Failed(f"{signal.name}, --seeds {seed}: {error}") from error
     require(set(done) == set(KINDS), "some kind of write never succeeded")
-    refusals(processes, data)

@@ -135,6 +135,13 @@ class Single(Quorate):
         typed = self.attempt()
         typed.expect(1 in self.members, "it did not start")
 
+    def follow(self, dry_run: Typed) -> None:
+        """From now on it is started by the command that this prints."""
+        dry_run.process.exited()
+        printed = re.findall(r"To take it over, run:\n(.*)", dry_run.said())
+        dry_run.expect(printed, "no command is printed")
+        self.arguments = [*shlex.split(printed[0])[1:]]
+
     def refuses(self, *patterns: str) -> None:
         typed = self.attempt()
         typed.expect(1 not in self.members, "it started")
