@@ -1,5 +1,5 @@
-//! `etcdctl snapshot save`: keys, leases and users in the file that etcd restores. A background thread
-//! writes it from one view, as fast as the caller reads.
+//! `etcdctl snapshot save`: keys, leases and users in the file that etcd restores. A background
+//! thread writes it from one view, as fast as the caller reads.
 
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;

@@ -93,6 +93,7 @@ pub enum Credential {
 }
 
 impl Credential {
+    /// The token that it accepts, if any.
     #[must_use]
     pub const fn token(&self) -> Option<TokenHash> {
         match *self {

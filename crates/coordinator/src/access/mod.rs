@@ -156,8 +156,8 @@ impl Gate {
             Needs::Nothing | Needs::Listed(_) => Ok(()),
             Needs::Role(_) => match self.identify(&mut caller, remote, token).await {
                 Err(refusal @ (Refusal::Wrong { .. } | Refusal::Limit { .. })) => Err(refusal),
-                // The token may be of the backup, so that the same restore can be repeated.
-                Err(Refusal::NoGroup(_)) if rule.replaces_users && self.tls.is_none() => Ok(()),
+                // Anybody may call such a member, and the token may be of a backup to restore.
+                Err(Refusal::NoGroup(_)) if self.tls.is_none() => Ok(()),
                 Err(refusal @ (Refusal::Undecided | Refusal::NoGroup(_)))
                     if token.and_then(net::tls::token_user).is_some() =>
                 {

@@ -16,6 +16,7 @@ use crate::state::State;
 use crate::tx::Tx;
 use crate::{level, limits};
 
+/// All the access control of an etcd.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Accounts {
     pub status: AuthStatus,
@@ -23,6 +24,7 @@ pub struct Accounts {
     pub roles: BTreeMap<RoleName, Vec<Permission>>,
 }
 
+/// A user as etcd has it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EtcdUser {
     /// None: it needs a certificate.

@@ -77,6 +77,7 @@ impl Use {
 }
 
 impl State {
+    /// Whether a member that is configured so refuses anonymous callers, and enforces ranges.
     #[must_use]
     pub fn demands_login(&self, login: Login) -> bool {
         match login {
@@ -120,6 +121,7 @@ impl Rights<'_> {
         self.is_root || self.role >= role
     }
 
+    /// The whole range counts, whichever keys exist.
     #[must_use]
     pub fn may_read(&self, keys: &KeyRange) -> bool {
         self.covers(Use::Read, &keys.key, &keys.end)
@@ -150,6 +152,7 @@ impl Rights<'_> {
         self.covers_lease(Use::Write, lease)
     }
 
+    /// Whether it may read all keys of the lease.
     #[must_use]
     pub fn may_read_lease(&self, lease: LeaseId) -> bool {
         self.covers_lease(Use::Read, lease)

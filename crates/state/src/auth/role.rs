@@ -17,6 +17,7 @@ pub enum Access {
     ReadWrite,
 }
 
+/// A right on a range of keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Permission {
     pub access: Access,
@@ -42,6 +43,7 @@ pub(super) enum End {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Spans(Vec<(Octets, End)>);
 
+/// Only its permissions are stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Permission>")]
 pub struct Role {

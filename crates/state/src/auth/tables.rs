@@ -21,6 +21,7 @@ pub struct Account {
     pub password: PasswordHash,
 }
 
+/// The roles, and who has them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Auth {
     status: Option<AuthStatus>,
@@ -37,6 +38,7 @@ pub struct Records {
 }
 
 impl Auth {
+    /// As in a new etcd until the first change.
     #[must_use]
     pub fn status(&self) -> AuthStatus {
         self.status.unwrap_or(AuthStatus { is_enabled: false, revision: 1 })
@@ -48,30 +50,35 @@ impl Auth {
         self.status.is_some()
     }
 
+    /// None for a user without etcd roles or a bcrypt hash.
     #[must_use]
     pub fn account(&self, user: &UserName) -> Option<&Account> {
         self.accounts.get(user).map(Arc::as_ref)
     }
 
-    /// In name order, like the next.
+    /// In name order.
     pub fn roles_of(&self, user: &UserName) -> impl Iterator<Item = &RoleName> + use<'_> {
         self.account(user).into_iter().flat_map(|account| &account.roles)
     }
 
+    /// In name order.
     pub fn roles(&self) -> impl ExactSizeIterator<Item = (&RoleName, &Role)> {
         self.roles.iter().map(|(name, role)| (name, role.as_ref()))
     }
 
+    /// `root` can be granted without being here.
     #[must_use]
     pub fn role(&self, name: &RoleName) -> Option<&Role> {
         self.roles.get(name).map(Arc::as_ref)
     }
 
+    /// False for an unknown user.
     #[must_use]
     pub fn has_role(&self, user: &UserName, role: &str) -> bool {
         self.account(user).is_some_and(|account| account.roles.contains(role))
     }
 
+    /// Whether it has the role [`ROOT`], whatever its name.
     #[must_use]
     pub fn is_root(&self, user: &UserName) -> bool {
         self.has_role(user, ROOT)
