@@ -6,9 +6,10 @@ use client::proto::ImportPhase;
 use console::{Code, Failure, Output};
 
 use crate::changes::Changes;
+use crate::orphans::Orphans;
 use crate::pages::{Pages, Span};
 use crate::source::Source;
-use crate::survey::Survey;
+use crate::survey::{Survey, check_size, check_sizes};
 use crate::target::{Target, behind, unequal};
 
 const ATTEMPTS: usize = 5;
@@ -19,6 +20,8 @@ pub(crate) enum Setback {
     Compacted,
     /// A former value is gone, which only the fingerprint needs.
     Forgotten,
+    /// A change cannot be stored, but its key may be smaller or gone by now.
+    TooLarge(Failure),
     Unequal,
     Failed(Failure),
 }
@@ -38,7 +41,7 @@ impl From<Setback> for Failure {
                  compact less often if it happens again",
             ),
             Setback::Unequal => unequal("keys"),
-            Setback::Failed(failure) => failure,
+            Setback::TooLarge(failure) | Setback::Failed(failure) => failure,
         }
     }
 }
@@ -83,6 +86,11 @@ impl<'a> Copier<'a> {
                     output.note("etcd has compacted changes that were not copied: starting over");
                     resumes = false;
                 }
+                Err(Setback::TooLarge(_)) => {
+                    check_sizes(&Survey::take(source, &[Span::ALL], None, output).await?.sizes)?;
+                    output.note("a former value is too large to be copied: starting over");
+                    resumes = false;
+                }
                 Err(Setback::Forgotten) => output.note("etcd was compacted: reading it again"),
                 // etcd tells a wrong former value of a key that one revision changes twice.
                 Err(Setback::Unequal) if !std::mem::replace(&mut was_unequal, true) => {
@@ -105,8 +113,10 @@ impl<'a> Copier<'a> {
         // Only what was copied beside a watch is of one revision.
         let resumes = resumes && target.describe().await?.through > 0;
         let group = target.begin(source.cluster_id, resumes).await?;
+        let (_, revision) = Span::ALL.count(source).await?;
+        source.orphans.replace(Orphans::new(revision, source.lease_ids().await?));
         if group.through == 0 {
-            target.through = Span::ALL.count(source).await?.1;
+            target.through = revision;
         }
         let is_listed = group.phase() != ImportPhase::Listing;
         let mut copier = Self {
@@ -157,9 +167,12 @@ impl<'a> Copier<'a> {
         }
         while let Some((order, event)) = self.changes.next(until, self.source).await? {
             let pair = event.kv.unwrap_or_default();
+            check_size(&pair).map_err(Setback::TooLarge)?;
             if self.surveyed.has(&pair.key) {
                 if pair.version != 1 {
-                    self.survey.remove(&event.prev_kv.ok_or(Setback::Forgotten)?);
+                    let mut former = event.prev_kv.ok_or(Setback::Forgotten)?;
+                    self.source.orphans.borrow_mut().detach(&mut former);
+                    self.survey.remove(&former);
                 }
                 if pair.version != 0 {
                     self.survey.add(&pair);

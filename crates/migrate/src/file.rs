@@ -4,33 +4,32 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use client::proto::ImportPhase;
-use console::{Code, Failure, Output};
-use etcd_file::{Error, Key, Store};
+use console::{Failure, Output};
+use etcd_file::{Key, Store};
 use milvus_keys::woodpecker::advice_on;
 use proto::mvccpb::KeyValue;
 use state::keys::import::STALE_GAP;
 use state::keys::woodpecker::{Lag, Logs};
 
-use crate::import::{DRY_RUN, NO_USERS};
+use crate::import::DRY_RUN;
 use crate::report::Report;
+use crate::stored::{Stored, unreadable};
 use crate::survey::Survey;
-use crate::target::{Target, check_quota, unequal};
+use crate::target::{Target, check_leases, check_room, unequal};
+use crate::users::Users;
 
 const STOP_MILVUS: &str = "stop Milvus before it reaches this group, or it deletes every file that \
-    is newer than the snapshot. From its next start its garbage collection is off, until `quorate \
+    is newer than these keys. From its next start its garbage collection is off, until `quorate \
     milvus allow-cleanup`";
+const FROZEN: &str = "warning: this etcd had the alarm CORRUPT, which is not copied: it was \
+    damaged, or a switch has moved its keys elsewhere";
 
-pub(crate) fn open(path: &Path, needs_hash: bool) -> Result<Store, Failure> {
-    if input::file::is_stdin(path) {
-        return Err(Failure::usage("a snapshot cannot be read from a pipe: save it to a file"));
-    }
-    Store::open_snapshot(path, needs_hash).map_err(unreadable)
-}
-
+/// `unwanted`: why the users are to stay behind.
 pub(crate) async fn import(
     path: &Path,
-    store: &Store,
+    Stored { store, verdict, .. }: &Stored,
     is_dry_run: bool,
+    unwanted: Option<&str>,
     target: &mut Target,
     output: &Output,
 ) -> Result<(), Failure> {
@@ -43,6 +42,7 @@ pub(crate) async fn import(
     }
     let (leases, group) = (store.leases().into_iter().collect(), target.describe().await?);
     let mut report = Report::new(path.display().to_string(), &survey, &leases, &group);
+    report.verdict = Some(verdict.clone());
     let source = u64::try_from(survey.keys.sum >> 64).unwrap_or_default();
     if group.phase() == ImportPhase::Open && group.source == source && group.keys > 0 {
         (report.open, report.revision) = (true, group.revision);
@@ -51,9 +51,12 @@ pub(crate) async fn import(
     }
     let lag = lag(&logs);
     let reservations = reserve(store, &logs, lag, &mut survey)?;
-    check_quota(&target.check(source).await?, survey.keys)?;
-    if store.has_login() {
-        output.note(NO_USERS);
+    check_room(&target.check(source).await?, &survey)?;
+    check_leases(leases.len())?;
+    let users = Users::of_file(store.accounts(), unwanted, target).await?;
+    report.note_limits(&survey, &users, target, output).await?;
+    if store.is_frozen() && verdict.losses.is_empty() {
+        report.note(FROZEN.to_owned(), output);
     }
     if !survey.milvus.is_empty() {
         output.note(STOP_MILVUS);
@@ -80,7 +83,7 @@ pub(crate) async fn import(
         return Err(unequal("keys"));
     }
     target.seal(leases, survey.leases()).await?;
-    target.open(true).await?;
+    target.open(true, &users).await?;
     (report.open, report.revision) = (true, survey.revision.saturating_add(STALE_GAP));
     report.show("Copied and compared. The group serves these keys.", output)
 }
@@ -129,8 +132,4 @@ fn pairs(store: &Store) -> impl Iterator<Item = Result<KeyValue, Failure>> {
             lease,
         })
     })
-}
-
-fn unreadable(error: Error) -> Failure {
-    Failure::new(if error.is_damage() { Code::Integrity } else { Code::Usage }, error.to_string())
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use console::{Failure, Global, Output};
+use etcd_file::Sizes;
 use milvus_keys::names;
 use milvus_keys::woodpecker::FOLDER;
 use proto::etcdserverpb::alarm_request::AlarmAction;
@@ -11,16 +12,19 @@ use serde_json::json;
 use state::keys::{Alarm, Fingerprint};
 
 use crate::copier::Copier;
+use crate::orphans::Orphans;
 use crate::pages::Span;
 use crate::report::{Report, own_prefix};
 use crate::source::{Source, SourceFlags};
+use crate::stored::StoredFlags;
 use crate::survey::Survey;
-use crate::target::{KeySpace, Target, behind, check_quota, is_importing};
+use crate::target::{KeySpace, Target, behind, check_leases, check_room, is_importing};
+use crate::users::{UNWANTED, Users};
 use crate::{advised, conflict, file, shown, woodpecker};
 
 pub(crate) const DRY_RUN: &str = "The group can import this. Nothing was changed.";
-pub(crate) const NO_USERS: &str = "etcd's users are not copied: `quorate user add` makes them, and \
-    TLS or auth.require_login makes the group demand them";
+const UNSEEN_WOODPECKER: &str = "warning: this user may not read woodpecker/, so keys there are \
+    left out. If this Milvus keeps its log there, it would overwrite it";
 
 /// Arguments of `etcd import`.
 #[derive(Debug, Args)]
@@ -33,12 +37,15 @@ pub struct Import {
     /// Copy only the keys that begin so, from a shared etcd; repeatable. Implies --milvus-stopped.
     #[arg(long, requires = "from", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     prefix: Vec<String>,
-    /// A file of `etcdctl snapshot save`. It may be old, so this is a restore: stop Milvus first.
+    /// A file of `etcdctl snapshot save`, or a stopped member's data directory. It may be old, so
+    /// this is a restore: stop Milvus first.
     #[arg(long, conflicts_with_all = ["from", "prefix", "milvus_stopped"], value_name = "SNAPSHOT")]
     file: Option<PathBuf>,
-    /// Take a file without a checksum, such as member/snap/db, which may lack the last writes.
-    #[arg(long, requires = "file")]
-    skip_hash_check: bool,
+    #[command(flatten)]
+    stored: StoredFlags,
+    /// Leave etcd's users, roles and login behind.
+    #[arg(long)]
+    without_users: bool,
     /// Only read the source, and say whether the group can import it.
     #[arg(long)]
     dry_run: bool,
@@ -60,20 +67,36 @@ impl Import {
             return self.abort(target, global, output).await;
         }
         if let Some(path) = &self.file {
-            let store = file::open(path, !self.skip_hash_check)?;
-            return file::import(path, &store, self.dry_run, target, output).await;
+            let stored = self.stored.open(path, self.dry_run, output)?;
+            return file::import(path, &stored, self.dry_run, self.unwanted(), target, output)
+                .await;
         }
         if self.source.from.is_empty() {
             return Err(Failure::usage("give --from HOST:PORT, --file SNAPSHOT or --abort"));
         }
-        let source = &Source::connect(&self.source, global).await?;
+        let source = &self.connect(global).await.map_err(or_from_files)?;
         if self.dry_run || self.is_stopped() {
             return self.without_watch(source, target, output).await;
         }
-        let (_, report) = follow(source, target, output).await?;
+        let (_, report, _) = follow(source, self.unwanted(), target, output).await?;
         let next = "Copied and compared. Milvus still uses the etcd. Point its name for etcd at \
             the group,\nthen run `quorate etcd switch` with the same --from.";
         report.show(next, output)
+    }
+
+    async fn connect(&self, global: &Global) -> Result<Source, Failure> {
+        let mut source = Source::new(&self.source, global)?;
+        if let Some(prefix) = self.prefix.first() {
+            source.readable = prefix.clone().into();
+        }
+        source.connect().await?;
+        Ok(source)
+    }
+
+    /// Why the users stay behind.
+    fn unwanted(&self) -> Option<&'static str> {
+        let is_part = !self.prefix.is_empty();
+        self.without_users.then_some(UNWANTED).or(is_part.then_some("--prefix moves only keys"))
     }
 
     const fn is_stopped(&self) -> bool {
@@ -90,15 +113,19 @@ impl Import {
         let (group, is_whole) = (check(source, target, output).await?, self.prefix.is_empty());
         let spans = Span::of_prefixes(self.prefix.iter().map(String::as_bytes).collect());
         let spans = if is_whole { vec![Span::ALL] } else { spans };
-        let survey = Survey::take(source, &spans, None, output).await?;
+        let survey = survey(source, &spans, output).await?;
         if is_importing(&group) && survey.revision < group.through {
             return Err(behind(survey.revision, group.through));
         }
-        check_quota(&group, survey.keys)?;
-        if !is_whole {
-            self.check_prefixes(source, &survey).await?;
+        check_room(&group, &survey)?;
+        if is_whole {
+            check_leases(source.lease_ids().await?.len())?;
+        } else {
+            self.check_prefixes(source, &survey, output).await?;
         }
-        let mut report = Report::of(source, &survey, is_whole, &group).await?;
+        let mut report = Report::of(source, &survey, is_whole, &group, output).await?;
+        let mut users = Users::of_source(source, self.unwanted(), target, output).await?;
+        report.note_limits(&survey, &users, target, output).await?;
         if survey.keys.count == 0 && self.is_stopped() {
             return Err(conflict("this etcd has no keys: check --from"));
         }
@@ -126,8 +153,10 @@ impl Import {
         }
         let leases = source.leases((!is_whole).then(|| survey.leases().collect())).await?;
         report.update(&copied, &leases);
+        users.refresh(source, target, output).await?;
+        report.note_limits(&survey, &users, target, output).await?;
         target.seal(leases, survey.leases()).await?;
-        target.open(false).await?;
+        target.open(false, &users).await?;
         report.open = true;
         let end = "Copied and compared. Start Milvus with the group as its etcd, and never again \
             with the old one.";
@@ -136,7 +165,12 @@ impl Import {
     }
 
     /// With a part of its keys, a Milvus would hand out ids twice or delete files.
-    async fn check_prefixes(&self, source: &Source, survey: &Survey) -> Result<(), Failure> {
+    async fn check_prefixes(
+        &self,
+        source: &Source,
+        survey: &Survey,
+        output: &Output,
+    ) -> Result<(), Failure> {
         let covers = |own: &[u8]| self.prefix.iter().any(|it| own.starts_with(it.as_bytes()));
         if survey.keys.count == 0 {
             return Err(conflict(
@@ -155,9 +189,13 @@ impl Import {
             let own = shown(own);
             return Err(conflict(format!("this is only a part of a Milvus: use --prefix {own}")));
         }
-        // The user may not be allowed to look there.
-        if covers(FOLDER) || !matches!(Span::of_prefix(FOLDER).count(source).await, Ok((1.., _))) {
-            return Ok(());
+        match Span::of_prefix(FOLDER).count(source).await {
+            Ok((1.., _)) if !covers(FOLDER) => {}
+            Err(Failure::Because(console::Code::Denied, _)) => {
+                output.note(UNSEEN_WOODPECKER);
+                return Ok(());
+            }
+            counted => return counted.map(drop),
         }
         if !self.without_woodpecker {
             return Err(conflict(
@@ -193,9 +231,7 @@ impl Import {
         } else {
             "There is no import."
         });
-        let unfreeze = async {
-            Source::connect(&self.source, global).await?.alarm(AlarmAction::Deactivate).await
-        };
+        let unfreeze = async { self.connect(global).await?.alarm(AlarmAction::Deactivate).await };
         if self.source.from.is_empty() {
             text += &format!("\n{DISARM}.");
         } else {
@@ -206,22 +242,47 @@ impl Import {
     }
 }
 
+/// Reads the keys as they will be copied. It asks only for their own leases, which any user may.
+async fn survey(source: &Source, spans: &[Span], output: &Output) -> Result<Survey, Failure> {
+    let (_, before) = spans.first().unwrap_or(&Span::ALL).count(source).await?;
+    let survey = Survey::take(source, spans, None, output).await?;
+    check_leases(survey.leases().count())?;
+    let living = source.leases(Some(survey.leases().collect())).await?;
+    if survey.leases().all(|lease| living.contains_key(&lease)) {
+        return Ok(survey);
+    }
+    source.orphans.replace(Orphans::new(before, living.into_keys().collect()));
+    Survey::take(source, spans, None, output).await
+}
+
 /// Copies or resumes until the group is equal to the source.
 pub(crate) async fn follow<'a>(
     source: &'a Source,
+    unwanted: Option<&str>,
     target: &mut Target,
     output: &Output,
-) -> Result<(Copier<'a>, Report), Failure> {
+) -> Result<(Copier<'a>, Report, Users), Failure> {
     let group = check(source, target, output).await?;
     let each = Fingerprint::of_key(&[], &[], [0; 4]).bytes;
     let most =
         Span::ALL.count(source).await?.0.saturating_mul(each).saturating_add(source.file_bytes);
-    if most > group.quota_bytes && !is_importing(&group) {
-        check_quota(&group, Survey::take(source, &[Span::ALL], None, output).await?.keys)?;
+    let has_room = most <= group.quota_bytes && source.file_bytes <= Sizes::PAIR_BYTES_MAX;
+    if !has_room && !is_importing(&group) {
+        check_room(&group, &Survey::take(source, &[Span::ALL], None, output).await?)?;
     }
+    check_leases(source.lease_ids().await?.len())?;
+    let users = Users::of_source(source, unwanted, target, output).await?;
     let copier = Copier::copy(source, target, output).await?;
-    let report = Report::of(source, &copier.survey, true, &group).await?;
-    Ok((copier, report))
+    let mut report = Report::of(source, &copier.survey, true, &group, output).await?;
+    report.note_limits(&copier.survey, &users, target, output).await?;
+    Ok((copier, report, users))
+}
+
+fn or_from_files(failure: Failure) -> Failure {
+    const ADVICE: &str = "If it cannot start or has lost its quorum, stop it and give its data \
+        directory to `quorate etcd import --file`";
+    let is_down = matches!(failure, Failure::Because(console::Code::Unavailable, _));
+    if is_down { advised(failure, ADVICE) } else { failure }
 }
 
 async fn check(source: &Source, target: &Target, output: &Output) -> Result<KeySpace, Failure> {
@@ -230,12 +291,12 @@ async fn check(source: &Source, target: &Target, output: &Output) -> Result<KeyS
     let corrupt = match source.alarm(AlarmAction::Get).await {
         // The user of a prefix may not be allowed to ask.
         Err(Failure::Because(console::Code::Denied, _)) => Vec::new(),
-        listed => listed?,
+        listed => listed.map_err(or_from_files)?,
     };
     if let Some(member) = corrupt.iter().find(|member| **member != Alarm::FREEZE.member) {
         return Err(conflict(format!(
-            "etcd has the alarm CORRUPT for member {member:x}: repair it first, or save a \
-             snapshot of a sound member and import that with --file"
+            "etcd has the alarm CORRUPT for member {member:x}: repair it first, or import \
+             the snapshot or data directory of a sound member with --file"
         )));
     }
     if !corrupt.is_empty() && !is_importing(&group) {
@@ -244,9 +305,6 @@ async fn check(source: &Source, target: &Target, output: &Output) -> Result<KeyS
              backup of that group, or as a last resort import a snapshot with --file. If it was \
              not, run `etcdctl alarm disarm` and repeat the command",
         ));
-    }
-    if source.has_login() {
-        output.note(NO_USERS);
     }
     Ok(group)
 }

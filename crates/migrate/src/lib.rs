@@ -1,20 +1,25 @@
-//! `quorate etcd` and `quorate milvus`. The command copies, not the leader: no credentials of an
-//! etcd get into the group, and no member calls one.
+//! `quorate etcd` and `quorate milvus`. The command copies, not the leader: no member calls an
+//! etcd, or holds what it would take.
 
+mod accounts;
 mod arrival;
 mod changes;
 mod copier;
 mod file;
+mod forward;
 mod import;
 mod milvus;
+mod orphans;
 mod pages;
 mod probe;
 mod report;
 mod source;
 mod status;
+mod stored;
 mod survey;
 mod switch;
 mod target;
+mod users;
 mod woodpecker;
 
 use clap::Subcommand;
@@ -25,7 +30,7 @@ pub use self::milvus::Milvus;
 /// Subcommands of `etcd`.
 #[derive(Debug, Subcommand)]
 pub enum Etcd {
-    /// Copy all keys and leases from a running etcd or a snapshot file into an empty group.
+    /// Copy keys, leases and users from a running etcd or its files into an empty group.
     Import(import::Import),
     /// Freeze the etcd, compare, and serve its clients as soon as it is stopped.
     Switch(switch::Switch),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use console::{Failure, Output, pairs, render};
+use etcd_file::options::NOT_MOVED;
 use milvus_keys::names;
 use milvus_keys::session::Session;
 use milvus_keys::woodpecker;
@@ -14,8 +15,10 @@ use crate::arrival::Arrival;
 use crate::pages::Span;
 use crate::shown;
 use crate::source::Source;
+use crate::stored::Verdict;
 use crate::survey::Survey;
-use crate::target::KeySpace;
+use crate::target::{KeySpace, Target};
+use crate::users::{Summary, Users};
 
 const EXAMPLES: u8 = 3;
 const SESSIONS_MAX: i64 = 10_000;
@@ -23,6 +26,9 @@ const SESSIONS_MAX: i64 = 10_000;
 #[derive(Serialize, Default)]
 pub(crate) struct Report {
     source: String,
+    /// Only of files.
+    #[serde(flatten)]
+    pub(crate) verdict: Option<Verdict>,
     keys: u64,
     bytes: u64,
     quota_bytes: u64,
@@ -34,6 +40,9 @@ pub(crate) struct Report {
     /// Those outside every Milvus; none: they were not looked for.
     other_keys: Option<u64>,
     other_key_examples: Vec<String>,
+    accounts: Summary,
+    /// What does not move, or works differently afterwards.
+    notes: Vec<String>,
     /// Whether the group serves them.
     pub(crate) open: bool,
     /// From the freeze to the opening.
@@ -76,12 +85,38 @@ impl Report {
         self.longest_lease_s = leases.values().copied().max();
     }
 
+    /// Says it at once, and only once.
+    pub(crate) fn note(&mut self, text: String, output: &Output) {
+        if !self.notes.contains(&text) {
+            output.note(&text);
+            self.notes.push(text);
+        }
+    }
+
+    /// Names what stays behind, and the limits that these keys need.
+    pub(crate) async fn note_limits(
+        &mut self,
+        survey: &Survey,
+        users: &Users,
+        target: &Target,
+        output: &Output,
+    ) -> Result<(), Failure> {
+        self.accounts = users.summary.clone();
+        self.note(NOT_MOVED.to_owned(), output);
+        let sizes = survey.sizes.warnings(target.request_bytes().await?);
+        for text in sizes.into_iter().chain(users.summary.warnings()) {
+            self.note(format!("warning: {text}"), output);
+        }
+        Ok(())
+    }
+
     /// `is_whole`: the survey is of all keys.
     pub(crate) async fn of(
         source: &Source,
         survey: &Survey,
         is_whole: bool,
         group: &KeySpace,
+        output: &Output,
     ) -> Result<Self, Failure> {
         let leases = source.leases((!is_whole).then(|| survey.leases().collect())).await?;
         let name = format!("etcd {}, cluster {:x}", source.version, source.cluster_id);
@@ -107,6 +142,18 @@ impl Report {
             report.other_key_examples.extend(first.kvs.iter().map(|pair| shown(&pair.key)));
         }
         report.other_key_examples.truncate(EXAMPLES.into());
+        if let Some(key) = &source.orphans.borrow().example {
+            let text = format!("etcd has lost the leases of keys such as {key}: they never expire");
+            report.note(text, output);
+        }
+        if source.quota_bytes > group.quota_bytes {
+            let text = format!(
+                "warning: etcd's quota is higher than the group's. If all members have the memory, \
+                 run `quorate settings set etcd_quota_bytes={}`",
+                source.quota_bytes
+            );
+            report.note(text, output);
+        }
         Ok(report)
     }
 
@@ -134,8 +181,10 @@ impl Report {
         let milvus: Vec<String> = self.milvus.iter().map(Found::text).collect();
         let table = pairs([
             ("source", self.source.clone()),
+            ("verdict", self.verdict.as_ref().map_or("", |it| it.word).to_owned()),
             ("keys", format!("{} at revision {}; {bytes} of {quota}", self.keys, self.revision)),
             ("leases", format!("{}{leases}", self.leases)),
+            ("users", self.accounts.text()),
             ("Milvus", if milvus.is_empty() { "none found".into() } else { milvus.join("; ") }),
             ("other keys", self.other_keys().unwrap_or_default()),
         ]);

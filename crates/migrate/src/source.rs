@@ -6,6 +6,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bytes::Bytes;
 use clap::Args;
 use console::{Code as Exit, Failure, Global};
 use futures::future::join_all;
@@ -24,7 +25,10 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status};
 
-use crate::conflict;
+use crate::orphans::Orphans;
+use crate::pages::EDGE;
+use crate::survey::SHRINK;
+use crate::{conflict, shown};
 
 pub(crate) const CONNECT_WAIT: Duration = Duration::from_secs(1);
 const MESSAGE_BYTES_MAX: usize = 32 << 20;
@@ -32,7 +36,8 @@ pub(crate) const AGAIN: Duration = Duration::from_millis(100);
 /// The connection has more, so that a watch that is not read holds up no other call.
 const WINDOW_BYTES: u32 = 4 << 20;
 /// Finds a machine that is gone. etcd allows one every 5 s.
-const PING: Duration = Duration::from_secs(6);
+pub(crate) const PING: Duration = Duration::from_secs(6);
+pub(crate) const NO_LOGIN: &str = "authentication is not enabled";
 const LEASES_AT_ONCE: usize = 64;
 
 /// How to reach the etcd.
@@ -50,7 +55,7 @@ pub(crate) struct SourceFlags {
     /// Private key of that certificate (PEM).
     #[arg(long, requires = "from_cert", value_name = "FILE")]
     from_key: Option<PathBuf>,
-    /// User of the etcd; a switch needs the role root.
+    /// User of the etcd; a switch, and copying the users, need the role root.
     #[arg(long, requires_all = ["from", "from_password_file"], value_name = "NAME")]
     from_user: Option<String>,
     /// File with that user's password; `-` is standard input.
@@ -58,48 +63,36 @@ pub(crate) struct SourceFlags {
     from_password_file: Option<PathBuf>,
 }
 
+#[derive(Clone)]
 pub(crate) struct Member {
     pub(crate) address: String,
     pub(crate) id: u64,
     pub(crate) channel: Channel,
 }
 
+#[derive(Default)]
 pub(crate) struct Source {
+    /// All of --from.
+    pub(crate) named: Vec<Member>,
     /// Those that answered at first.
     pub(crate) members: Vec<Member>,
     pub(crate) cluster_id: u64,
     pub(crate) version: String,
+    /// One of 3.4 or before.
+    pub(crate) has_old_member: bool,
+    /// Only from 3.6 on.
+    pub(crate) quota_bytes: u64,
     /// Its keys and values take no more.
     pub(crate) file_bytes: u64,
     /// For one attempt; all attempts of a call take about twice that.
     pub(crate) patience: Duration,
-    login: Option<pb::AuthenticateRequest>,
+    /// A key that the user may read.
+    pub(crate) readable: Bytes,
+    pub(crate) orphans: RefCell<Orphans>,
+    tls: Option<Connector>,
+    pub(crate) login: Option<pb::AuthenticateRequest>,
     token: RefCell<Option<AsciiMetadataValue>>,
     turn: Cell<usize>,
-}
-
-impl SourceFlags {
-    fn members(&self) -> Result<Vec<Member>, Failure> {
-        let own = self.from_cert.clone().zip(self.from_key.clone());
-        let own = own.map(|(cert, key)| KeyPairFiles { cert, key });
-        let tls = self.from_cacert.as_deref().map(|ca| Connector::open(ca, own)).transpose();
-        let tls = tls.map_err(|error| Failure::usage(format!("TLS for the etcd: {error}")))?;
-        let member = |url: &String| {
-            let address = url.trim_start_matches("https://").to_owned();
-            if address != *url && tls.is_none() {
-                return Err(Failure::usage(format!("{url} needs --from-cacert")));
-            }
-            let endpoint = Endpoint::from_shared(format!("http://{address}"))
-                .map_err(|error| Failure::usage(format!("--from {url}: {error}")))?
-                .connect_timeout(CONNECT_WAIT)
-                .http2_keep_alive_interval(PING)
-                .keep_alive_timeout(PING)
-                .initial_stream_window_size(WINDOW_BYTES)
-                .initial_connection_window_size(4 * WINDOW_BYTES);
-            Ok(Member { address, id: 0, channel: client_channel(&endpoint, tls.clone()) })
-        };
-        self.from.iter().map(member).collect()
-    }
 }
 
 fn password(path: &Path) -> Result<String, Failure> {
@@ -109,41 +102,86 @@ fn password(path: &Path) -> Result<String, Failure> {
 }
 
 impl Source {
-    pub(crate) async fn connect(flags: &SourceFlags, global: &Global) -> Result<Self, Failure> {
+    /// Calls nobody yet.
+    pub(crate) fn new(flags: &SourceFlags, global: &Global) -> Result<Self, Failure> {
         let password = flags.from_password_file.as_deref().map(password).transpose()?;
         let login = flags.from_user.clone().zip(password);
         let login = login.map(|(name, password)| pb::AuthenticateRequest { name, password });
-        let (members, cluster_id, version, file_bytes, token, turn) = Default::default();
-        let patience = global.timeout;
-        let mut source =
-            Self { members, cluster_id, version, file_bytes, patience, login, token, turn };
-        let (members, mut failed) = (flags.members()?, Failure::usage("--from is missing"));
-        let ask = async |member| {
-            source.log_in(member).await?;
-            source.status(member).await
+        let own = flags.from_cert.clone().zip(flags.from_key.clone());
+        let own = own.map(|(cert, key)| KeyPairFiles { cert, key });
+        let tls = flags.from_cacert.as_deref().map(|ca| Connector::open(ca, own)).transpose();
+        let tls = tls.map_err(|error| Failure::usage(format!("TLS for the etcd: {error}")))?;
+        let source =
+            Self { patience: global.timeout, readable: EDGE, tls, login, ..Self::default() };
+        let named = flags.from.iter().map(|url| source.member(url)).collect::<Result<_, _>>()?;
+        Ok(Self { named, ..source })
+    }
+
+    pub(crate) fn member(&self, url: &str) -> Result<Member, Failure> {
+        if url.starts_with("https://") && !self.has_tls() {
+            return Err(Failure::usage(format!("{url} needs --from-cacert")));
+        }
+        let address = url.trim_start_matches("https://").trim_start_matches("http://").to_owned();
+        let endpoint = Endpoint::from_shared(format!("http://{address}"))
+            .map_err(|error| Failure::usage(format!("--from {url}: {error}")))?
+            .connect_timeout(CONNECT_WAIT)
+            .http2_keep_alive_interval(PING)
+            .keep_alive_timeout(PING)
+            .initial_stream_window_size(WINDOW_BYTES)
+            .initial_connection_window_size(4 * WINDOW_BYTES);
+        Ok(Member { address, id: 0, channel: client_channel(&endpoint, self.tls.clone()) })
+    }
+
+    /// Finds the members that answer; calls need one.
+    pub(crate) async fn connect(&mut self) -> Result<(), Failure> {
+        let mut failed = Failure::usage("--from is missing");
+        let ask = async |member: &Member| {
+            self.log_in(member).await?;
+            self.status(&member.channel).await
         };
-        let answers = join_all(members.iter().map(|it| limited(patience, ask(it)))).await;
-        for (member, answer) in members.into_iter().zip(answers) {
+        let answers = join_all(self.named.iter().map(|it| limited(self.patience, ask(it)))).await;
+        for (member, answer) in self.named.iter().zip(answers) {
             let status = match answer {
                 Ok(status) => status,
-                Err(status) if is_denied(&status) => return Err(failure(&member, &status)),
+                Err(status) if is_denied(&status) => return Err(failure(member, &status)),
                 Err(status) => {
-                    failed = failure(&member, &status);
+                    failed = failure(member, &status);
                     continue;
                 }
             };
             let header = status.header.unwrap_or_default();
-            if let Some(first) = source.members.first()
-                && header.cluster_id != source.cluster_id
+            if let Some(first) = self.members.first()
+                && header.cluster_id != self.cluster_id
             {
                 let both = format!("{} and {}", first.address, member.address);
                 return Err(conflict(format!("{both} belong to different clusters: check --from")));
             }
-            (source.cluster_id, source.version) = (header.cluster_id, status.version);
-            source.file_bytes = source.file_bytes.max(status.db_size.unsigned_abs());
-            source.members.push(Member { id: header.member_id, ..member });
+            let minor = status.version.strip_prefix("3.").and_then(|it| it.split('.').next());
+            self.has_old_member |=
+                minor.and_then(|it| it.parse().ok()).is_none_or(|it: u32| it < 5);
+            (self.cluster_id, self.version) = (header.cluster_id, status.version);
+            self.file_bytes = self.file_bytes.max(status.db_size.unsigned_abs());
+            self.quota_bytes = status.db_size_quota.try_into().unwrap_or(0);
+            self.members.push(Member { id: header.member_id, ..member.clone() });
         }
-        if source.members.is_empty() { Err(failed) } else { Ok(source) }
+        if self.members.is_empty() { Err(failed) } else { Ok(()) }
+    }
+
+    /// Who answers there. It logs in only if it must: at a group that imports, a login would wait.
+    pub(crate) async fn cluster_at(&self, member: &Member) -> Result<u64, Failure> {
+        let ask = async {
+            match self.status(&member.channel).await {
+                Err(status) if is_denied(&status) => self.log_in(member).await?,
+                answer => return answer,
+            }
+            self.status(&member.channel).await
+        };
+        let status = limited(self.patience, ask).await.map_err(|it| failure(member, &it))?;
+        Ok(status.header.unwrap_or_default().cluster_id)
+    }
+
+    pub(crate) const fn has_tls(&self) -> bool {
+        self.tls.is_some()
     }
 
     pub(crate) const fn has_login(&self) -> bool {
@@ -154,7 +192,7 @@ impl Source {
         let Some(login) = self.login.clone() else { return Ok(()) };
         match AuthClient::new(member.channel.clone()).authenticate(login).await {
             Ok(answer) => drop(self.token.replace(answer.get_ref().token.parse().ok())),
-            Err(status) if status.message().ends_with("authentication is not enabled") => {}
+            Err(status) if status.message().ends_with(NO_LOGIN) => {}
             Err(status) => return Err(status),
         }
         Ok(())
@@ -168,9 +206,28 @@ impl Source {
         request
     }
 
-    pub(crate) async fn status(&self, member: &Member) -> Result<pb::StatusResponse, Status> {
-        let mut client = MaintenanceClient::new(member.channel.clone());
-        client.status(self.request(pb::StatusRequest {})).await.map(Response::into_inner)
+    /// Some releases tell only root; others get the header of a read, and no bound of the size.
+    pub(crate) async fn status(&self, channel: &Channel) -> Result<pb::StatusResponse, Status> {
+        let mut client = MaintenanceClient::new(channel.clone());
+        match client.status(self.request(pb::StatusRequest {})).await {
+            Err(status) if status.message().contains("permission denied") => {
+                let header = self.read_header(channel, true).await?;
+                let version = String::from("of unknown version");
+                Ok(pb::StatusResponse { header, version, db_size: i64::MAX, ..Default::default() })
+            }
+            answer => answer.map(Response::into_inner),
+        }
+    }
+
+    /// Unless it is `serializable`, the member catches up first.
+    pub(crate) async fn read_header(
+        &self,
+        channel: &Channel,
+        serializable: bool,
+    ) -> Result<Option<pb::ResponseHeader>, Status> {
+        let key = self.readable.clone();
+        let read = pb::RangeRequest { key, serializable, count_only: true, ..Default::default() };
+        Ok(KvClient::new(channel.clone()).range(self.request(read)).await?.get_ref().header)
     }
 
     /// The next call goes to another member.
@@ -184,6 +241,13 @@ impl Source {
         &self,
         ask: impl AsyncFn(Channel) -> Result<(Option<pb::ResponseHeader>, T), Status>,
     ) -> Result<T, Failure> {
+        self.call_member(async |member| ask(member.channel.clone()).await).await
+    }
+
+    pub(crate) async fn call_member<T>(
+        &self,
+        ask: impl AsyncFn(&Member) -> Result<(Option<pb::ResponseHeader>, T), Status>,
+    ) -> Result<T, Failure> {
         let (begun, mut needs_login) = (Instant::now(), false);
         loop {
             let turn = self.turn.get();
@@ -192,7 +256,7 @@ impl Source {
                 if needs_login {
                     self.log_in(member).await?;
                 }
-                ask(member.channel.clone()).await
+                ask(member).await
             };
             let status = match limited(self.patience, attempt).await {
                 Ok((Some(header), _)) if header.cluster_id != self.cluster_id => {
@@ -216,7 +280,7 @@ impl Source {
         &self,
         asked: pb::RangeRequest,
     ) -> Result<pb::RangeResponse, Failure> {
-        self.call(async |channel| {
+        let ask = async |channel| {
             let mut client = KvClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
             let mut asked = asked.clone();
             loop {
@@ -224,11 +288,26 @@ impl Source {
                     Err(status) if is_too_large(&status) && asked.limit > 1 => {
                         asked.limit = (asked.limit / 16).max(1);
                     }
-                    answer => return answer.map(|it| (it.get_ref().header, it.into_inner())),
+                    // One value is too large to be received. Its name is all that we need.
+                    Err(status) if status.code() == Code::OutOfRange && !asked.keys_only => {
+                        asked.keys_only = true;
+                    }
+                    answer => {
+                        let page = answer?.into_inner();
+                        return Ok((page.header, (page, asked.keys_only)));
+                    }
                 }
             }
-        })
-        .await
+        };
+        let (mut page, keys_only) = self.call(ask).await?;
+        if let Some(pair) = page.kvs.first().filter(|_| keys_only != asked.keys_only) {
+            let (key, mib) = (shown(&pair.key), MESSAGE_BYTES_MAX >> 20);
+            return Err(conflict(format!(
+                "{key} has over {mib} MiB, and cannot be stored. {SHRINK}"
+            )));
+        }
+        page.kvs.iter_mut().for_each(|pair| self.orphans.borrow_mut().detach(pair));
+        Ok(page)
     }
 
     pub(crate) async fn member_list(&self) -> Result<Vec<pb::Member>, Failure> {
@@ -240,22 +319,25 @@ impl Source {
         .await
     }
 
+    pub(crate) async fn lease_ids(&self) -> Result<BTreeSet<i64>, Failure> {
+        self.call(async |channel| {
+            // A member lists what it has applied.
+            self.read_header(&channel, false).await?;
+            let mut client = LeaseClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+            let answer = client.lease_leases(self.request(Default::default())).await?.into_inner();
+            Ok((answer.header, answer.leases.iter().map(|lease| lease.id).collect()))
+        })
+        .await
+    }
+
     /// The granted seconds of these leases, or of all.
     pub(crate) async fn leases(
         &self,
         only: Option<BTreeSet<i64>>,
     ) -> Result<HashMap<i64, i64>, Failure> {
-        let list = async |channel: Channel| {
-            // A member lists what it has applied; a read makes it catch up.
-            let read = pb::RangeRequest { key: vec![0].into(), ..Default::default() };
-            KvClient::new(channel.clone()).range(self.request(read)).await?;
-            let mut client = LeaseClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-            let answer = client.lease_leases(self.request(Default::default())).await?.into_inner();
-            Ok((answer.header, answer.leases.iter().map(|lease| lease.id).collect()))
-        };
         let ids = match only {
             Some(ids) => ids,
-            None => self.call(list).await?,
+            None => self.lease_ids().await?,
         };
         let granted = |id| {
             self.call(async move |channel| {
@@ -273,8 +355,8 @@ impl Source {
         let (member_id, alarm) = (Alarm::FREEZE.member, pb::AlarmType::Corrupt.into());
         self.call(async |channel| {
             // Looked at first: the alarm must not be raised in another cluster.
+            let header = self.status(&channel).await?.header;
             let mut client = MaintenanceClient::new(channel);
-            let header = client.status(self.request(pb::StatusRequest {})).await?.get_ref().header;
             if header.is_some_and(|header| header.cluster_id != self.cluster_id) {
                 return Ok((header, Vec::new()));
             }
@@ -289,7 +371,7 @@ impl Source {
     }
 }
 
-async fn limited<T>(
+pub(crate) async fn limited<T>(
     wait: Duration,
     call: impl Future<Output = Result<T, Status>>,
 ) -> Result<T, Status> {
@@ -319,7 +401,9 @@ fn failure(member: &Member, status: &Status) -> Failure {
     let cause = cause.map_or_else(|| status.message().to_owned(), ToString::to_string);
     let cause = if cause.is_empty() { status.code().to_string() } else { cause };
     let (code, advice) = if is_denied(status) {
-        (Exit::Denied, "give --from-user and --from-password-file of a user with the role root")
+        let advice = "give --from-user and --from-password-file of a user with the role root, or \
+            import a --prefix that the user may read";
+        (Exit::Denied, advice)
     } else {
         let advice = "check that an etcd serves clients there and has a leader, and whether it \
             needs TLS (--from-cacert, --from-cert); then repeat the command";

@@ -33,6 +33,9 @@ struct Status {
     /// Only of a freeze: what Milvus' own query coordinator has to load again.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     loaded: Vec<String>,
+    /// Only of a freeze: the users that cannot move back.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    user_warnings: Vec<String>,
     /// Only of a switch.
     #[serde(skip_serializing_if = "Option::is_none")]
     arrival: Option<Arrival>,
@@ -73,6 +76,7 @@ impl Status {
             allows_new_milvus: group.allows_new_milvus,
             paused_cleanups: group.paused_cleanups.iter().map(Setting::from).collect(),
             loaded: Vec::new(),
+            user_warnings: Vec::new(),
             arrival: None,
         }
     }
@@ -107,6 +111,9 @@ impl Status {
             text +=
                 &format!("\n\nGarbage collection stays off by the key {key}, until you {undo}.");
         }
+        for warning in &self.user_warnings {
+            text += &format!("\n\nWarning: {}.", warning.trim_end_matches('.'));
+        }
         if !self.loaded.is_empty() {
             text += "\n\nRestart Milvus with its own query coordinator, and load these again:\n  ";
             text += &self.loaded.join("\n  ");
@@ -131,12 +138,26 @@ pub(crate) async fn freeze(frozen: bool, global: &Global, output: &Output) -> Re
     }
     let loaded =
         if frozen && before.is_query_coordinator { loaded(&operator).await? } else { Vec::new() };
+    let user_warnings = if frozen { user_warnings(&operator).await? } else { Vec::new() };
     operator.freeze_keys(FreezeKeysRequest { write: None, frozen }).await.map_err(refused)?;
-    let status = Status { loaded, ..Status::of(&describe(&operator).await?) };
+    let status = Status { loaded, user_warnings, ..Status::of(&describe(&operator).await?) };
     if status.frozen && !frozen {
         return Err(conflict("another CORRUPT alarm is raised: `etcdctl alarm disarm` clears it"));
     }
     output.show(&status, if frozen { Status::way_back } else { Status::text })
+}
+
+async fn user_warnings(operator: &Operator) -> Result<Vec<String>, Failure> {
+    let listed = operator.list_users(Default::default()).await?;
+    // A member of an earlier release saves no users, and does not say so.
+    if listed.export_warnings.is_empty()
+        && !listed.users.is_empty()
+        && operator.get_status(Default::default()).await?.level < state::level::ETCD_AUTH
+    {
+        let names = Vec::from_iter(listed.users.into_iter().map(|user| user.name)).join(", ");
+        return Ok(vec![format!("these users do not move back; add them to etcd: {names}")]);
+    }
+    Ok(listed.export_warnings)
 }
 
 async fn loaded(operator: &Operator) -> Result<Vec<String>, Failure> {

@@ -4,14 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use console::{Failure, Output};
+use etcd_file::Sizes;
 use proto::mvccpb::KeyValue;
 use state::keys::Fingerprint;
 use state::keys::milvus::meta_root;
 
+use crate::conflict;
 use crate::pages::{Pages, Span};
 use crate::source::Source;
 use crate::target::Target;
 
+pub(crate) const SHRINK: &str = "Delete or shrink it in etcd, and repeat the command";
 const TELL_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
@@ -20,6 +23,8 @@ pub(crate) struct Survey {
     pub(crate) revision: i64,
     /// Meta roots.
     pub(crate) milvus: BTreeSet<Vec<u8>>,
+    /// Of all that have passed, even if they are gone by now.
+    pub(crate) sizes: Sizes,
     /// How many keys each has.
     leases: BTreeMap<i64, u64>,
     told_at: Option<Instant>,
@@ -48,6 +53,7 @@ impl Survey {
 
     pub(crate) fn add(&mut self, pair: &KeyValue) {
         self.keys = self.keys.with(fingerprint(pair));
+        self.sizes.add(&pair.key, pair.value.len());
         self.milvus.extend(meta_root(&pair.key).map(Vec::from));
         if pair.lease != 0 {
             *self.leases.entry(pair.lease).or_default() += 1;
@@ -77,6 +83,17 @@ impl Survey {
             self.told_at = Some(Instant::now());
         }
     }
+}
+
+/// Fails if the group cannot store one of them.
+pub(crate) fn check_sizes(sizes: &Sizes) -> Result<(), Failure> {
+    sizes.check().map_err(|why| conflict(format!("{why}. {SHRINK}")))
+}
+
+pub(crate) fn check_size(pair: &KeyValue) -> Result<(), Failure> {
+    let mut sizes = Sizes::default();
+    sizes.add(&pair.key, pair.value.len());
+    check_sizes(&sizes)
 }
 
 fn fingerprint(pair: &KeyValue) -> Fingerprint {

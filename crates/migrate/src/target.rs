@@ -7,14 +7,19 @@ use client::Operator;
 use client::proto::import_keys_request::{Abort, Begin, Changes, Listed, Open, Seal, Step};
 use client::proto::{
     DescribeKeySpaceRequest, DescribeKeySpaceResponse, ImportKeysRequest, ImportPhase, ImportedKey,
-    WriteOptions,
+    LogInRequest, OpenWithAccountsRequest, WriteOptions,
 };
 use console::{Code, Consistency, Failure, Global, connect, render};
 use futures::future::join_all;
+use proto::etcdserverpb::AuthenticateRequest;
 use proto::mvccpb::KeyValue;
 use state::keys::Fingerprint;
 use state::keys::import::{CHANGES_MAX, ttl_s};
+use state::limits::LEASES_MAX;
+use state::settings::Setting;
 
+use crate::survey::{Survey, check_size, check_sizes};
+use crate::users::Users;
 use crate::{advised, conflict};
 
 const STEP_BYTES: usize = 1 << 20;
@@ -61,6 +66,41 @@ impl Target {
         describe(&self.operator).await
     }
 
+    pub(crate) async fn level(&self) -> Result<u32, Failure> {
+        Ok(self.operator.get_status(Default::default()).await?.level)
+    }
+
+    /// The size of one write.
+    pub(crate) async fn request_bytes(&self) -> Result<u64, Failure> {
+        let all = self.operator.get_settings(Default::default()).await?.settings;
+        let found = all.iter().find(|it| it.name == Setting::EtcdRequestMaxBytes.name());
+        Ok(found.and_then(|it| it.value.parse().ok()).unwrap_or(u64::MAX))
+    }
+
+    /// Whether the login of an etcd has moved in, and keeps this command out. Before it gives up,
+    /// it logs in as it does at that etcd.
+    pub(crate) async fn is_locked_out(
+        &mut self,
+        login: Option<&AuthenticateRequest>,
+    ) -> Result<bool, Failure> {
+        match self.operator.describe_key_space(Default::default()).await {
+            Err(error) if is_moved_login(&error) => Ok(self.log_in(login).await.is_none()),
+            answer => Ok(answer.map(|_| false)?),
+        }
+    }
+
+    async fn log_in(&mut self, login: Option<&AuthenticateRequest>) -> Option<()> {
+        let AuthenticateRequest { name, password } = login?.clone();
+        let own = self.operator.credentials().clone();
+        // A password goes only where a token may.
+        let trial = own.clone().with_token(&format!("any.{:064}", 0))?;
+        self.global.coordinators.iter().try_for_each(|address| trial.check(address)).ok()?;
+        let token = self.operator.log_in(LogInRequest { name, password }).await.ok()?.token;
+        self.global.files = own.with_token(&token)?.into();
+        self.operator = connect(&self.global).ok()?;
+        self.describe().await.ok().map(drop)
+    }
+
     /// Fails unless this source could be imported now.
     pub(crate) async fn check(&self, source: u64) -> Result<KeySpace, Failure> {
         let found = self.describe().await?;
@@ -82,8 +122,7 @@ impl Target {
         if !all().any(|member| member.serves_etcd) {
             return Err(conflict("the group has no etcd port: restart it with --etcd-listen"));
         }
-        let group = found.header.as_ref().map_or("", |header| &header.cluster_id);
-        if group.starts_with(&format!("{source:016x}")) {
+        if is_group(&found, source) {
             return Err(conflict(
                 "--from leads to this group itself: name the members of the etcd",
             ));
@@ -109,9 +148,13 @@ impl Target {
         let (run, number, step) = (self.run, self.steps, Some(step));
         let done =
             self.operator.import_keys(ImportKeysRequest { write: None, run, number, step }).await;
+        self.ended(done.map(drop))
+    }
+
+    fn ended(&mut self, done: Result<(), client::Error>) -> Result<(), Failure> {
         self.is_superseded |=
             done.as_ref().is_err_and(|it| it.reason() == Some("IMPORT_SUPERSEDED"));
-        done.map(drop).map_err(refused)
+        done.map_err(refused)
     }
 
     /// Returns what the group has afterwards.
@@ -124,6 +167,11 @@ impl Target {
 
     /// A deleted key has version 0.
     pub(crate) async fn push(&mut self, order: u32, pair: KeyValue) -> Result<(), Failure> {
+        if pair.key.len() + pair.value.len() > STEP_BYTES {
+            check_size(&pair)?;
+            // The largest fits a step only by itself.
+            self.flush().await?;
+        }
         let KeyValue { key, value, create_revision, mod_revision, version, lease } = pair;
         self.batch_bytes += key.len() + value.len() + KEY_BYTES;
         let deleted = version == 0;
@@ -182,8 +230,18 @@ impl Target {
         Err(unequal("leases"))
     }
 
-    pub(crate) async fn open(&mut self, is_stale: bool) -> Result<(), Failure> {
-        self.step(Step::Open(Open { is_stale })).await
+    pub(crate) async fn open(&mut self, is_stale: bool, users: &Users) -> Result<(), Failure> {
+        if users.moving.is_none() {
+            return self.step(Step::Open(Open { is_stale })).await;
+        }
+        self.steps += 1;
+        let (run, number, accounts) = (self.run, self.steps, users.moving.clone());
+        let asked = OpenWithAccountsRequest { write: None, run, number, is_stale, accounts };
+        match self.operator.open_with_accounts(asked).await {
+            // An earlier attempt has counted, and its answer was lost.
+            Err(error) if is_moved_login(&error) => Ok(()),
+            done => self.ended(done.map(drop)),
+        }
     }
 
     pub(crate) async fn abort(&mut self) -> Result<(), Failure> {
@@ -199,7 +257,29 @@ pub(crate) fn is_importing(group: &KeySpace) -> bool {
     !matches!(group.phase(), ImportPhase::Unspecified | ImportPhase::Open)
 }
 
-pub(crate) fn check_quota(group: &KeySpace, keys: Fingerprint) -> Result<(), Failure> {
+/// Whether this is the id that its etcd port tells.
+pub(crate) fn is_group(group: &KeySpace, cluster: u64) -> bool {
+    group.header.as_ref().is_some_and(|it| it.cluster_id.starts_with(&format!("{cluster:016x}")))
+}
+
+fn is_moved_login(error: &client::Error) -> bool {
+    error.reason() == Some("LOGIN_AFTER_IMPORT")
+}
+
+pub(crate) fn check_leases(count: usize) -> Result<(), Failure> {
+    if count <= LEASES_MAX {
+        return Ok(());
+    }
+    Err(conflict(format!(
+        "there are {count} leases, and a group holds {LEASES_MAX}: revoke some in etcd, or import \
+         only a --prefix"
+    )))
+}
+
+/// Fails if the group cannot store these keys.
+pub(crate) fn check_room(group: &KeySpace, survey: &Survey) -> Result<(), Failure> {
+    check_sizes(&survey.sizes)?;
+    let keys = survey.keys;
     if keys.bytes <= group.quota_bytes {
         return Ok(());
     }

@@ -6,6 +6,9 @@ MODULES = {
     "milvus": "arrived astray flush-limit woodpecker refused",
     "files": "snapshots damaged",
     "switches": "abort foreign members not-stopped forwarded disarmed half watch leases huge",
+    "alive": "unheard loopback cut-off unnamed",
+    "states": "ways large-values directory last-member taken-over",
+    "users": "users by-hand own-root late-user changed-users stopped-users no-root",
     "halfway": "compacted restarted unreachable twice kills",
 }
 CASES = {case: module for module, cases in MODULES.items() for case in cases.split()}

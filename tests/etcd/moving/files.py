@@ -53,4 +53,6 @@ def damaged(scene: Scene) -> None:
     file.write_bytes(whole[: 5 * 4096])
     scene.typed("import", "--file", file, "--skip-hash-check").fails("cut|truncated|damaged")
     scene.empty()
+    file.write_bytes(whole[:-1])
+    scene.typed("import", "--file", file, "--salvage", "--dry-run").succeeds(r"keys +501\b")
     imported(scene, good)

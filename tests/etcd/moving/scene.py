@@ -6,7 +6,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 
 from filling import fill, key
-from lab.groups import Group, Quorate
+from lab.groups import Group, Identity, Quorate
 from lab.moving.servers import Source, Typed
 from lab.processes import Failed, Processes, require
 from moving.judge import EVERYTHING, same
@@ -131,6 +131,20 @@ class Scene:
         self.copy().succeeds()
         self.switch().succeeds()
         self.moved()
+
+
+def encrypt(scene: Scene) -> tuple[str, ...]:
+    """Restarts etcd with TLS; the flags that reach it then, first those for its CA."""
+    etcd, certs, url = scene.etcd, scene.data / "certs", f"https://{scene.etcd.endpoints}"
+    etcd.end()
+    for arguments in (["init"], ["member", "--host", "127.0.0.1"], ["client", "mover"]):
+        scene.group.order("cert", *arguments, "--dir", str(certs))
+    etcd.flags += [f"--listen-client-urls={url}", f"--advertise-client-urls={url}"]
+    etcd.flags += [f"--cert-file={certs}/member.pem", f"--key-file={certs}/member.key"]
+    etcd.flags += [f"--trusted-ca-file={certs}/ca.pem", "--client-cert-auth"]
+    etcd.identity = own = Identity(f"{certs}/ca.pem", f"{certs}/mover.pem", f"{certs}/mover.key")
+    etcd.start()
+    return "--from-cacert", own.ca, "--from-cert", own.cert, "--from-key", own.key
 
 
 @contextmanager

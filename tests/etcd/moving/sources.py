@@ -3,11 +3,11 @@
 from contextlib import closing, suppress
 
 from filling import key
-from lab.groups import Identity
 from lab.moving.servers import Source, save
 from lab.processes import require
 from moving.judge import EVERYTHING, same_keys
-from moving.scene import KEYS, Scene, call, populate
+from moving.logins import as_root
+from moving.scene import KEYS, Scene, call, encrypt, populate
 from wire import Connection, Refused
 from wire import prefix as under
 
@@ -64,21 +64,12 @@ def left_behind(scene: Scene) -> None:
 
 
 def tls(scene: Scene) -> None:
-    etcd, certs, others = scene.etcd, scene.data / "certs", scene.data / "others"
+    etcd, others = scene.etcd, scene.data / "others"
     populate(etcd)
-    etcd.end()
-    for folder in (certs, others):
-        scene.group.order("cert", "init", "--dir", str(folder))
-    scene.group.order("cert", "member", "--dir", str(certs), "--host", "127.0.0.1")
-    scene.group.order("cert", "client", "mover", "--dir", str(certs))
+    scene.group.order("cert", "init", "--dir", str(others))
     plain, url = list(etcd.flags), f"https://{etcd.endpoints}"
-    etcd.flags += [f"--listen-client-urls={url}", f"--advertise-client-urls={url}"]
-    etcd.flags += [f"--cert-file={certs}/member.pem", f"--key-file={certs}/member.key"]
-    etcd.flags += [f"--trusted-ca-file={certs}/ca.pem", "--client-cert-auth"]
-    etcd.identity = Identity(f"{certs}/ca.pem", f"{certs}/mover.pem", f"{certs}/mover.key")
-    etcd.start()
-    trust = ("--from-cacert", etcd.identity.ca)
-    own = ("--from-cert", etcd.identity.cert, "--from-key", etcd.identity.key)
+    flags = encrypt(scene)
+    trust, own = flags[:2], flags[2:]
     scene.copy().fails("TLS", "--from-cacert")
     scene.copy(*trust).fails("certificate", "--from-cert")
     scene.copy("--from-cacert", others / "ca.pem", *own).fails("certificate", "--from-cacert")
@@ -109,6 +100,7 @@ def login(scene: Scene) -> None:
     etcd.stop()
     etcd.start_member(1)
     etcd.ctl("--user=root:open sesame", "--dial-timeout=30s", "auth", "disable")
+    as_root(scene.group, "auth", "disable")
     scene.equal()
 
 
