@@ -26,10 +26,11 @@ tls:
 login:
   # Holds backup.token, of the role `operate`. Default with TLS: NAME-backup.
   backupSecret: ""
-  # Holds admin.token, of the role `administer`, for `kubectl exec`. Not needed with TLS.
+  # Holds admin.token, of the role `administer`, for the other jobs and `kubectl exec`.
+  # Unused with TLS.
   adminSecret: ""
 
-# Whether `helm install` bootstraps the group. Turn it off to restore, or if the volumes exist.
+# Whether `helm install` bootstraps the group. Turn it off to restore.
 bootstrap: true
 # Only for the one upgrade that adds this chart to an installed parent.
 bootstrapOnUpgrade: false

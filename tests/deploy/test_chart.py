@@ -180,12 +180,15 @@ def test_probes_and_jobs_work_after_auth_enable(site: Site, has_tls: bool) -> No
     assert cluster.delete(1, SIGTERM) == 0
     cluster.until_ready()
     assert "root" in cluster.ask("user", "list")
+    assert "exists already" in cluster.complete(chart["Job"])
     cluster.complete(chart["CronJob"]["spec"]["jobTemplate"])
     (file,) = (it.name for it in site.volume("quorate-backups").iterdir() if it.is_file())
     for ordinal in cluster.ordinals:
         cluster.wipe(ordinal)
-    cluster.complete(repair(*flags, f"--set=repair.restore={file}"))
+    restore = repair(*flags, f"--set=repair.restore={file}")
+    cluster.complete(restore)
     cluster.until_ready()
+    assert "already restored" in cluster.complete(restore)
     assert EtcdClient(site, endpoints, [*tls, ROOT_LOGIN]).has_begun()
     assert "user name is empty" in EtcdClient(site, endpoints, tls).call("get", "key").stderr
 

@@ -125,6 +125,9 @@ envFrom:
 - {name: QUORATE_CA_FILE, value: /tls/ca.pem}
 - {name: QUORATE_CERT_FILE, value: /tls/member.pem}
 - {name: QUORATE_KEY_FILE, value: /tls/member.key}
+{{- else if (.Values.login).adminSecret -}}
+- {name: QUORATE_TOKEN_FILE, value: /user/admin.token}
+- {name: QUORATE_TOKEN_WITHOUT_TLS, value: "true"}
 {{- end }}
 {{- include "quorate.items" .Values.extraEnv }}
 {{- end }}
@@ -132,6 +135,8 @@ envFrom:
 {{- define "quorate.mounts" -}}
 {{- if .Values.tls.enabled -}}
 - {name: tls, mountPath: /tls, readOnly: true}
+{{- else if (.Values.login).adminSecret -}}
+- {name: user, mountPath: /user, readOnly: true}
 {{- end }}
 {{- include "quorate.items" .Values.extraVolumeMounts }}
 {{- end }}
@@ -140,6 +145,9 @@ envFrom:
 {{- if .Values.tls.enabled -}}
 - name: tls
   secret: {secretName: {{ include "quorate.secret" . }}, defaultMode: 0440}
+{{- else if (.Values.login).adminSecret -}}
+- name: user
+  secret: {secretName: {{ quote .Values.login.adminSecret }}, defaultMode: 0440}
 {{- end }}
 {{- include "quorate.items" .Values.extraVolumes }}
 {{- end }}

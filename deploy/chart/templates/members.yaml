@@ -1,6 +1,4 @@
 {{- $name := include "quorate.fullname" . -}}
-{{- /* Not for the jobs that make a group: members without one refuse every token. */ -}}
-{{- $admin := and (not .Values.tls.enabled) (.Values.login).adminSecret -}}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.tls.enabled -}}
 {{- if .Release.IsUpgrade }}{{ include "quorate.refuseRenaming" . }}{{ end -}}
 apiVersion: apps/v1
@@ -66,10 +64,6 @@ spec:
             - name: HOST
               value: {{ $name }}-$(QUORATE_MEMBER).{{ $name }}.$(NAMESPACE).svc
             - {name: QUORATE_COORDINATORS, value: "$(HOST):7420"}
-            {{- if $admin }}
-            - {name: QUORATE_TOKEN_FILE, value: /user/admin.token}
-            - {name: QUORATE_TOKEN_WITHOUT_TLS, value: "true"}
-            {{- end }}
             {{- include "quorate.env" . | nindent 12 }}
           ports:
             - {name: client, containerPort: 7420}
@@ -91,18 +85,9 @@ spec:
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/quorate}
-            {{- if $admin }}
-            - {name: user, mountPath: /user, readOnly: true}
-            {{- end }}
             {{- include "quorate.mounts" . | nindent 12 }}
       volumes:
-        {{- if $admin }}
-        - name: user
-          secret: {secretName: {{ quote $admin }}, defaultMode: 0440}
-        {{- include "quorate.volumes" . | nindent 8 }}
-        {{- else }}
         {{- include "quorate.volumes" . | default "[]" | nindent 8 }}
-        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
