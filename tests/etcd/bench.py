@@ -2,11 +2,13 @@
 
 import argparse
 import json
+import math
 import os
 import signal
 import subprocess
 import time
 from pathlib import Path
+from typing import Any
 
 from lab.moving.servers import tool
 from lab.processes import Processes, require
@@ -14,6 +16,7 @@ from stores import ETCD
 
 # Whom each row asks, and over how many connections.
 ROWS = {"puts-1-follower": ("follower", 8), "gets-64-all": ("all", 9), "watch": ("follower", 8)}
+LONE_PUTS = ("puts-1", "puts-1-follower")
 KEYS, RECORD_BYTES = 20_000, 350
 SMALL = (
     f"--rounds 1 --round-duration 200ms --warm-up 0s --keys 64 --memory-keys {KEYS} "
@@ -34,6 +37,7 @@ def run(options: argparse.Namespace, _: Processes, data: Path, found: dict[str, 
     rows = {it["row"]: it for it in report["ratios"] + report["ratios_elsewhere"]}
     found["rows"] = " ".join(rows)
     require(options.all or rows.keys() == ROWS.keys(), "other rows than were asked for")
+    check_bare_writes(rows, report["floor"])
     for store in ("quorate", "etcd"):
         for name, row in rows.items():
             turn = row["rounds"][0][store]
@@ -49,7 +53,52 @@ def run(options: argparse.Namespace, _: Processes, data: Path, found: dict[str, 
             idle, full = (report[it][store]["peak_bytes"] for it in ("idle", "memory"))
             require(full - idle > KEYS * RECORD_BYTES, f"{store} grew from {idle} to {full} bytes")
     if options.all:
+        fails_without_a_bare_member(program, folder)
         fails_with_a_hung_member(program, folder)
+
+
+def check_bare_writes(rows: dict[str, Any], floor: dict[str, float]) -> None:
+    for name, row in rows.items():
+        bare, wrong = row["bare"], f"the bare write of {name}: {row['bare']}"
+        require((bare is not None) == (name in LONE_PUTS), wrong)
+        if bare is None:
+            continue
+        (turn,) = bare["rounds"]
+        require(turn["operations"] and not turn["errors"], wrong)
+        require(floor[f"write_at_{row['at']}_us"] == turn["p50_us"], f"{wrong}, but {floor}")
+        for store, rate in row["operations_per_second"].items():
+            require(math.isclose(bare["share"][store], rate / turn["operations_per_second"]), wrong)
+
+
+def fails_without_a_bare_member(program: str, folder: Path) -> None:
+    """The other two are still a majority, and would be faster than three."""
+    command = [program, "bench", "--spawn", "--rows", "puts-1", "--round-duration", "1s"]
+    command += ["--data-dir", str(folder), "--against-etcd", str(ETCD)]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as bench:
+        wait_for_etcd(bench, folder)
+        pids = Path(f"/proc/{bench.pid}/task/{bench.pid}/children").read_text().split()
+        children = [Path("/proc", pid) for pid in pids]
+        (third,) = (it for it in children if "--bare-member 3" in command_line(it))
+        os.kill(int(third.name), signal.SIGKILL)
+        said = bench.communicate()[1]
+    require(bench.returncode != 0 and "bare-3 ended" in said, f"it says: {said}")
+    require((folder / "bare/bare-3.log").exists(), "the log that it names is deleted")
+    require(not any(map(command_line, children)), "a process stays behind")
+
+
+def command_line(process: Path) -> str:
+    """Empty once the process has exited."""
+    try:
+        return (process / "cmdline").read_text().replace("\0", " ")
+    except OSError:
+        return ""
+
+
+def wait_for_etcd(bench: subprocess.Popen[str], folder: Path) -> None:
+    """etcd is started when all other processes are ready."""
+    while not (folder / "etcd/etcd-3.log").exists():
+        require(bench.poll() is None, "it exited before etcd was started")
+        time.sleep(0.01)
 
 
 def fails_with_a_hung_member(program: str, folder: Path) -> None:
@@ -61,10 +110,7 @@ def fails_with_a_hung_member(program: str, folder: Path) -> None:
     command = [program, *flags.split(), "--data-dir", str(folder), "--program", str(script)]
     command += ["--against-etcd", str(ETCD)]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as bench:
-        # etcd is started when Quorate's group is ready.
-        while not (folder / "etcd/etcd-1.log").exists():
-            require(bench.poll() is None, "it exited before etcd was started")
-            time.sleep(0.01)
+        wait_for_etcd(bench, folder)
         os.kill(int(pid.read_text()), signal.SIGSTOP)
         said = bench.communicate()[1]
     require(bench.returncode != 0 and "member 3 to answer" in said, f"it says: {said}")

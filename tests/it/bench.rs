@@ -340,7 +340,7 @@ fn no_key_stays_however_a_run_ends() {
 }
 
 #[test]
-fn no_etcd_outlives_a_comparison() {
+fn no_process_outlives_a_comparison() {
     for signal in [Signal::INT, Signal::KILL] {
         let folder = tempfile::tempdir().unwrap();
         // It notes its process, and never becomes ready.
@@ -348,12 +348,25 @@ fn no_etcd_outlives_a_comparison() {
         let mut running = command.spawn().unwrap();
         let pids = || fs::read_to_string(folder.path().join("pids")).unwrap_or_default();
         wait_for("three processes", || pids().lines().count() == 3);
+        let bare = bare_members(folder.path());
+        assert_eq!(bare.len(), 3);
         kill_process(Pid::from_child(&running), signal).unwrap();
         running.wait().unwrap();
         let runs = |pid| fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|it| !it.is_empty());
         let pids = pids();
-        wait_for("them to end", || !pids.lines().map(str::to_owned).any(runs));
+        wait_for("them to end", || !pids.lines().map(str::to_owned).chain(bare.clone()).any(runs));
     }
+}
+
+/// The process ids of the bare write of a comparison that was started in this folder.
+fn bare_members(folder: &Path) -> Vec<String> {
+    let directory = folder.canonicalize().unwrap().join("quorate-bench/bare");
+    let is_member = |pid: &String| {
+        let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        line.split('\0').any(|argument| Path::new(argument) == directory)
+    };
+    let entries = fs::read_dir("/proc").unwrap().flatten();
+    entries.filter_map(|entry| entry.file_name().into_string().ok()).filter(is_member).collect()
 }
 
 #[test]

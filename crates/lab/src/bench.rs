@@ -4,6 +4,7 @@
 
 mod acks;
 mod advice;
+mod bare;
 mod closed_loop;
 mod compare;
 mod connection;
@@ -181,6 +182,13 @@ pub struct Bench {
     /// Skip the measurement under load.
     #[arg(long)]
     no_load: bool,
+    /// Serve as this member of the bare write, for the comparison that started this process.
+    #[arg(long, hide = true, requires = "spawn")]
+    #[arg(value_parser = clap::value_parser!(u8).range(1..=3))]
+    bare_member: Option<u8>,
+    /// The ports of those members.
+    #[arg(long, hide = true, num_args = 3, requires = "bare_member")]
+    bare_ports: Vec<u16>,
     /// Begins the keys of this run.
     #[arg(skip)]
     key_prefix: String,
@@ -265,6 +273,9 @@ fn length(text: &str) -> Result<Duration, String> {
 
 /// Runs it.
 pub async fn run(mut arguments: Bench, global: &Global, output: &Output) -> Result<(), Failure> {
+    if let Some(number) = arguments.bare_member {
+        return bare::member::run(number, &arguments).await;
+    }
     arguments.check()?;
     for warning in ignored::warnings(&arguments)? {
         output.note(&warning);

@@ -18,6 +18,7 @@ pub(super) use self::rows::Row;
 use self::store::Store;
 pub(super) use self::store::settle;
 use self::table::{Comparison, Long, Pair, Ratio, Turn};
+use super::bare::Bare;
 use super::closed_loop::{self, Shape};
 use super::etcd::cluster::Cluster;
 use super::etcd::{self, Access, At, events, leases};
@@ -75,12 +76,22 @@ impl Contest<'_> {
         let mut loads: Vec<Load> = rows.iter().filter_map(|row| row.load()).collect();
         // These start and kill group after group, which would disturb the turns that follow.
         let acks = loads.iter().position(|it| it.row == Row::Acks).map(|at| (at, loads.remove(at)));
+        let mut bare = Bare::start(&arguments.data_dir.join("bare"), arguments.value_bytes).await?;
+        // The floor has both writes, also where no row measures them in its rounds.
+        for at in [At::Leader, At::Follower] {
+            if !loads.iter().any(|load| load.is_lone_put() && load.at == at) {
+                let duration = floor::ENOUGH.min(arguments.round_duration);
+                let shape = Shape { duration, warm_up: Duration::ZERO, ..arguments.shape(1) };
+                found.floor.note_write(at, float(bare.measure(at, shape).await?.p50_us));
+            }
+        }
         if !loads.is_empty() {
-            found.ratios = self.rounds(&loads).await?;
+            found.note_ratios(self.rounds(&loads, &mut bare).await?);
         }
         if let Some((at, acks)) = acks {
-            found.ratios.splice(at..at, self.rounds(&[acks]).await?);
+            found.ratios.splice(at..at, self.rounds(&[acks], &mut bare).await?);
         }
+        drop(bare);
         found.ratios_elsewhere = found.ratios.extract_if(.., |it| it.at != At::Leader).collect();
         for row in rows.into_iter().filter(|row| row.load().is_none()) {
             let _shown = Progress::spinner(self.output, &format!("measuring {}", row.name()));
@@ -164,31 +175,37 @@ impl Contest<'_> {
         Ok(rounds)
     }
 
-    async fn rounds(&mut self, loads: &[Load]) -> Result<Vec<Ratio>, Failure> {
+    async fn rounds(&mut self, loads: &[Load], bare: &mut Bare) -> Result<Vec<Ratio>, Failure> {
         self.start(Side::Quorate).await?;
         self.start(Side::Etcd).await?;
-        let ratios = self.turns(loads).await;
+        let ratios = self.turns(loads, bare).await;
         self.finish(ratios).await
     }
 
-    async fn turns(&self, loads: &[Load]) -> Result<Vec<Ratio>, Failure> {
+    async fn turns(&self, loads: &[Load], bare: &mut Bare) -> Result<Vec<Ratio>, Failure> {
         let progress = Progress::bar(self.output, "rounds", u64::from(self.arguments.rounds));
         let (ours, theirs) = (&self.running[0], &self.running[1]);
         tokio::join!(ours.rest(), theirs.rest());
-        let mut lines: Vec<_> = loads.iter().map(|load| (*load, Vec::new())).collect();
+        let mut lines: Vec<_> = loads.iter().map(|load| (*load, Vec::new(), Vec::new())).collect();
+        let lone = Shape { duration: self.arguments.round_duration, ..self.arguments.shape(1) };
         for number in 1..=self.arguments.rounds {
-            for (load, line) in &mut lines {
-                let (quorate, etcd) =
-                    (self.turn(*load, ours, theirs), self.turn(*load, theirs, ours));
-                // Whoever comes second meets what the first has left to the disk.
+            // Whoever comes second meets what the first has left to the disk.
+            let (one, other) = if number % 2 == 1 { (ours, theirs) } else { (theirs, ours) };
+            for (load, line, bare_line) in &mut lines {
+                let first = self.turn(*load, one, other).await?;
+                // In the middle, it is equally close in time to both turns that are divided by it.
+                if load.is_lone_put() {
+                    bare_line.push(bare.measure(load.at, lone).await?);
+                }
+                let second = self.turn(*load, other, one).await?;
                 line.push(match number % 2 {
-                    1 => Pair { quorate: quorate.await?, etcd: etcd.await? },
-                    _ => Pair { etcd: etcd.await?, quorate: quorate.await? },
+                    1 => Pair { quorate: first, etcd: second },
+                    _ => Pair { etcd: first, quorate: second },
                 });
             }
             progress.set(u64::from(number));
         }
-        Ok(lines.into_iter().filter_map(|(load, rounds)| Ratio::of(load, rounds)).collect())
+        Ok(lines.into_iter().filter_map(|(load, line, bare)| Ratio::of(load, line, bare)).collect())
     }
 
     /// After an election the clients may have asked a member in another role than the row says.

@@ -14,7 +14,7 @@ use super::{MEMBERS, PORTS_EACH};
 /// This file says that an etcd was imported. The group may be all that is left of it.
 pub(crate) const IMPORTED: &str = "imported";
 /// Groups that a benchmark starts within its directory, besides the numbered ones.
-const CHILD_GROUPS: [&str; 4] = ["quorate", "etcd", "acks", "secured"];
+const CHILD_GROUPS: [&str; 5] = ["quorate", "etcd", "bare", "acks", "secured"];
 
 /// The directory, locked while it lives. Dropping it removes the group unless it is kept, so it
 /// has to outlive the processes that write there.

@@ -8,11 +8,13 @@ use std::time::{Duration, Instant};
 use console::Failure;
 use serde::Serialize;
 
+use crate::bench::etcd::At;
+
 /// About a put, on the wire and in a log.
 const MESSAGE_BYTES: usize = 512;
 const SAMPLES: usize = 1_000;
 /// A slow disk gives fewer samples.
-const ENOUGH: Duration = Duration::from_millis(500);
+pub(super) const ENOUGH: Duration = Duration::from_millis(500);
 const STALL: Duration = Duration::from_millis(40);
 const CALM_ATTEMPTS: u32 = 10;
 
@@ -21,18 +23,26 @@ const CALM_ATTEMPTS: u32 = 10;
 pub(super) struct Floor {
     pub(super) sync_us: f64,
     pub(super) round_trip_us: f64,
-    /// Client to leader, leader to follower, and one sync: the members sync at the same time.
+    /// A bare write. It takes longer than the sum of its parts: the members share disk and cores.
     pub(super) write_at_leader_us: f64,
-    /// One more round trip, to forward it.
+    /// The same, forwarded by a follower.
     pub(super) write_at_follower_us: f64,
 }
 
+impl Floor {
+    pub(super) fn note_write(&mut self, at: At, median_us: f64) {
+        match at {
+            At::Leader => self.write_at_leader_us = median_us,
+            At::Follower | At::All => self.write_at_follower_us = median_us,
+        }
+    }
+}
+
+/// The sync and the round trip; the writes are still to be noted.
 pub(super) async fn measure(directory: &Path) -> Result<Floor, Failure> {
     let (sync_us, round_trip_us) =
         probe(directory, |place| Ok((sync_us(place)?, round_trip_us()?))).await?;
-    let [write_at_leader_us, write_at_follower_us] =
-        [2.0, 3.0].map(|trips| sync_us + trips * round_trip_us);
-    Ok(Floor { sync_us, round_trip_us, write_at_leader_us, write_at_follower_us })
+    Ok(Floor { sync_us, round_trip_us, ..Floor::default() })
 }
 
 /// Waits until no sync has stalled for so long; false if that does not happen. A virtual machine

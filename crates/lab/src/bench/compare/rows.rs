@@ -52,6 +52,13 @@ pub(super) struct Load {
     pub(super) at: At,
 }
 
+impl Load {
+    /// Many clients share their syncs, so the bare write is a limit only for a lone one.
+    pub(super) fn is_lone_put(self) -> bool {
+        matches!(self.row, Row::Puts1 | Row::Puts1Follower)
+    }
+}
+
 impl Row {
     pub(super) fn chosen(asked: &[Self], is_short: bool) -> Vec<Self> {
         use Row::{Acks, Commits, Gets64, Puts16, Puts64, Puts256, Quiet};

@@ -9,7 +9,7 @@ use super::floor::Floor;
 use super::memory::Memory;
 use super::rows::{Load, Row};
 use crate::bench::etcd::At;
-use crate::bench::rates::Rates;
+use crate::bench::rates::{Rates, median};
 use crate::bench::report::{Measured, Quiet, float};
 
 const LEGEND: &str = "\
@@ -76,6 +76,18 @@ pub(super) struct Ratio {
     /// Of operations for each processor second: higher is better.
     per_cpu_second_ratio: Option<f64>,
     rounds: Vec<Pair<Turn>>,
+    /// Only for the puts of a lone client.
+    bare: Option<Limit>,
+}
+
+/// The bare write over the same rounds, in medians.
+#[derive(Debug, Serialize)]
+struct Limit {
+    operations_per_second: f64,
+    p50_us: f64,
+    /// A store's rate divided by the bare write's of the same round.
+    share: Pair<f64>,
+    rounds: Vec<Measured>,
 }
 
 /// Puts for long enough to include snapshots, purges and compactions.
@@ -86,6 +98,15 @@ pub(super) struct Long {
 }
 
 impl Comparison {
+    pub(super) fn note_ratios(&mut self, ratios: Vec<Ratio>) {
+        for ratio in &ratios {
+            if let Some(bare) = &ratio.bare {
+                self.floor.note_write(ratio.at, bare.p50_us);
+            }
+        }
+        self.ratios = ratios;
+    }
+
     pub(super) fn note_long(&mut self, rounds: Vec<(f64, Pair<Long>)>) {
         let total = |figure: fn(&Long) -> f64| {
             Some(Pair::fold(rounds.iter().map(|round| round.1.map(figure)), |all, one| all + one))
@@ -106,7 +127,7 @@ impl Comparison {
 
 impl Ratio {
     /// None without any round.
-    pub(super) fn of(load: Load, rounds: Vec<Pair<Turn>>) -> Option<Self> {
+    pub(super) fn of(load: Load, rounds: Vec<Pair<Turn>>, bare: Vec<Measured>) -> Option<Self> {
         let medians = |figure: fn(&Turn) -> Option<f64>| {
             let both = rounds.iter().map(|it| Some([figure(&it.quorate)?, figure(&it.etcd)?]));
             Rates::of_figures(&both.collect::<Option<Vec<_>>>()?)
@@ -127,6 +148,7 @@ impl Ratio {
             p99_ratio: p99.ratio,
             cpu_us: medians(|turn| turn.cpu_us).as_ref().map(pair),
             per_cpu_second_ratio: medians(|turn| turn.cpu_us.map(f64::recip)).map(|it| it.ratio),
+            bare: Limit::of(bare, &rounds),
             rounds,
         })
     }
@@ -145,6 +167,25 @@ impl Ratio {
             self.cpu_us.as_ref().map(|us| us.cell(1)).unwrap_or_default(),
             self.per_cpu_second_ratio.map(|ratio| format!("{ratio:.2}")).unwrap_or_default(),
         ]
+    }
+}
+
+impl Limit {
+    /// None without any round.
+    fn of(rounds: Vec<Measured>, stores: &[Pair<Turn>]) -> Option<Self> {
+        let against = |store: fn(&Pair<Turn>) -> &Turn| {
+            Rates::of(stores.iter().zip(&rounds).map(|(pair, bare)| [&store(pair).measured, bare]))
+        };
+        let (quorate, etcd) = (against(|pair| &pair.quorate)?, against(|pair| &pair.etcd)?);
+        let mut times: Vec<f64> = rounds.iter().map(|round| float(round.p50_us)).collect();
+        times.sort_by(f64::total_cmp);
+        let share = Pair { quorate: quorate.ratio, etcd: etcd.ratio };
+        Some(Self { operations_per_second: quorate.second, p50_us: median(&times)?, share, rounds })
+    }
+
+    fn row(&self, name: &str) -> [String; 3] {
+        let percent = self.share.map(|share| share * 100.0);
+        [name.to_owned(), format!("{:.0}", self.operations_per_second), percent.cell(0)]
     }
 }
 
@@ -197,9 +238,15 @@ pub(super) fn text(comparison: &Comparison) -> String {
     let Floor { sync_us, round_trip_us, write_at_leader_us, write_at_follower_us } = floor;
     parts.push(format!(
         "this machine: one sync {sync_us:.0} us, one loopback round trip {round_trip_us:.0} us\n\
-         a write needs {write_at_leader_us:.0} us at the leader (a sync, 2 round trips) and \
-         {write_at_follower_us:.0} us at a follower (a sync, 3 round trips)"
+         a bare write (only the sends and syncs of a put): median {write_at_leader_us:.0} us at \
+         the leader, {write_at_follower_us:.0} us at a follower"
     ));
+    let limits = ratios.iter().filter_map(|it| Some(it.bare.as_ref()?.row(&it.row)));
+    let limits: Vec<_> = limits.collect();
+    if !limits.is_empty() {
+        let head = ["limit of", "bare writes/s", "share reached, %"];
+        parts.push(table(head).add_rows(limits).to_string());
+    }
     let errors = rounds().map(|pair| pair.map(|turn| float(turn.measured.errors)));
     let errors = errors.chain(*long_errors);
     let Pair { quorate, etcd } = Pair::fold(errors, |all, one| all + one);
@@ -244,15 +291,32 @@ fn measured_once(comparison: &Comparison) -> Vec<[String; 3]> {
 mod tests {
     use super::*;
 
-    /// Latency and processor time fall as the rate rises.
     fn ratio(rates: &[(u64, u64)]) -> Option<Ratio> {
+        with_bare(Row::Puts1, rates, &[])
+    }
+
+    /// Latency and processor time fall as the rate rises.
+    fn with_bare(row: Row, rates: &[(u64, u64)], bare: &[u64]) -> Option<Ratio> {
         let at = |rate| {
             let (operations_per_second, p99_us) = (float(rate), 180_000 / rate);
             let measured = Measured { operations_per_second, p99_us, ..Measured::default() };
             Turn { measured, cpu_us: Some(float(900 / rate)), ..Turn::default() }
         };
         let rounds = rates.iter().map(|rate| Pair { quorate: at(rate.0), etcd: at(rate.1) });
-        Ratio::of(Row::Puts1.load()?, rounds.collect())
+        let bare = bare.iter().map(|rate| Measured { p50_us: 9_000 / rate, ..at(*rate).measured });
+        Ratio::of(row.load()?, rounds.collect(), bare.collect())
+    }
+
+    #[test]
+    fn shares_and_the_floor_come_from_the_bare_writes_of_the_same_rounds() {
+        let leader = with_bare(Row::Puts1, &[(10, 10), (20, 5), (90, 30)], &[20, 200, 100]);
+        let follower = with_bare(Row::Puts1Follower, &[(15, 6)], &[60]);
+        let many = with_bare(Row::Puts64, &[(500, 400)], &[]);
+        let mut found = Comparison::default();
+        found.note_ratios([leader, follower, many].map(Option::unwrap).into());
+        let text = text(&found).split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(text.contains("90 us at the leader, 150 us at a follower"), "{text}");
+        assert!(text.contains("puts-1 100 50 / 30 puts-1-follower 60 25 / 10 failed"), "{text}");
     }
 
     #[test]
