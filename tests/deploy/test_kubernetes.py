@@ -1,5 +1,6 @@
 """The manifests and the container file: checked as text, and played with real processes."""
 
+import re
 import tomllib
 from pathlib import Path
 from signal import SIGKILL, SIGTERM
@@ -48,13 +49,17 @@ def test_no_update_takes_a_pod_while_another_is_down() -> None:
 def test_the_container_file_fits_the_workspace_and_the_pods() -> None:
     rust = tomllib.loads((ROOT / "rust-toolchain.toml").read_text())["toolchain"]["channel"]
     package = tomllib.loads((ROOT / "crates/cli/Cargo.toml").read_text())
-    build, final = instructions("FROM")
+    build, *_, final = instructions("FROM")
     # The program needs a C library that is no older than the one it was built with.
     release = final.removeprefix("debian:").removesuffix("-slim")
     assert build == f"rust:{rust}-{release} AS build"
     assert instructions("RUN")[0].endswith(f"--release --package {package['package']['name']}")
-    built = f"{instructions('WORKDIR')[0]}/target/release/{package['bin'][0]['name']}"
-    assert instructions("COPY")[-1] == f"--from=build {built} {PROGRAM}"
+    name = package["bin"][0]["name"]
+    assert instructions("RUN")[1].endswith(f"cp target/release/{name} LICENSE /out/")
+    assert instructions("COPY")[-1] == f"--from=chosen /out/{name} {PROGRAM}"
+    assert instructions("ARG")[0] == "BINARY=build", "without an argument it must compile"
+    workflow = (ROOT / ".github/workflows/ci.yml").read_text()
+    assert set(re.findall(r"image: (\S+)", workflow)) == {f"rust:{rust}-{release}"}
     user, group = map(int, instructions("USER")[-1].split(":"))
     pod = resources("quorate")["StatefulSet"]["spec"]["template"]["spec"]
     assert user != 0 and group == pod["securityContext"]["fsGroup"]

@@ -10,7 +10,17 @@ from pathlib import Path
 
 from lab.go import go_build, sources
 from lab.network import LeftOut
-from lab.tools import NotInstalled, Part, conda_forge, debian, install, make_alone, pip, run
+from lab.tools import (
+    NotInstalled,
+    Part,
+    conda_forge,
+    debian,
+    debian_source,
+    install,
+    make_alone,
+    pip,
+    run,
+)
 from reference import BUILT, PACKAGED, VERSION
 
 MODULE = Path(__file__).absolute().parent / "versions" / VERSION
@@ -18,7 +28,6 @@ CHECKER = Path(__file__).absolute().parent / "robustness/checker"
 TENANT = Path(__file__).absolute().parent / "moving/tenant/main.go"
 TENANT_MODULE = MODULE.with_name("3.5.36")
 GO_PACKAGES = {"etcd": "server", "etcdctl": "etcdctl", "etcdutl": "etcdutl"}
-KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 POSTGRESQL = "postgresql==18.6"
 KUBERNETES = "kubernetes-server==1.34.3"
 PATRONI = [
@@ -38,19 +47,10 @@ PATRONI = [
 ]
 
 
-def mirror() -> str:
-    """Where this machine gets Debian from."""
-    listed = run("apt-get", "indextargets", "--no-release-info", "--format", "$(REPO_URI)")
-    for address in listed.split():
-        if address.rstrip("/").endswith("/debian"):
-            return address
-    raise NotInstalled("none of apt's sources is a mirror of Debian")
-
-
 def etcd(folder: Path, suite: str = "trixie", version: str = PACKAGED) -> None:
     packages = [f"{name}={version}-*" for name in ("etcd-client", "etcd-server")]
     try:
-        debian(folder, *packages, source=f"deb [signed-by={KEYRING}] {mirror()} {suite} main")
+        debian(folder, *packages, source=debian_source(suite))
         run(folder / "usr/bin/etcd", "--version")  # it may need a newer C library
     except NotInstalled as error:
         raise LeftOut(f"no etcd {version} from Debian {suite}: {error}") from error

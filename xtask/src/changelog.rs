@@ -1,14 +1,17 @@
 //! Assembles the fragments of changelog.d into a section of CHANGELOG.md.
-//! Versions, commits and tags are made in release.rs.
+//! Versions, commits and tags are made in release/.
 //! Called by `cargo xtask changelog` and by release.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, ensure};
 
 use crate::workspace::Workspace;
+
+/// The heading of notes that were written before their release.
+const UNRELEASED: &str = "Unreleased";
 
 /// What kind of change a fragment tells of; sections stand in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,27 +43,32 @@ impl Kind {
 
 /// Prints the section that the next release would get.
 pub(crate) fn print(workspace: &Workspace) -> anyhow::Result<()> {
-    let (section, _) = section(workspace, "next")?;
-    print!("{section}");
+    let text = with_fragments(&read(workspace)?, UNRELEASED, &fragments(workspace)?);
+    println!("## {}", text.split("\n## ").nth(1).unwrap_or_default().trim_end());
     Ok(())
 }
 
-/// Moves the fragments into CHANGELOG.md under the version; fails when there is none.
+/// Moves the unreleased notes and the fragments under the version; fails if that leaves it empty.
 pub(crate) fn assemble(workspace: &Workspace, version: &str) -> anyhow::Result<()> {
-    let (section, fragments) = section(workspace, version)?;
-    if fragments.is_empty() {
-        bail!("changelog.d has no fragment: a release without a change");
-    }
-    let path = workspace.root.join("CHANGELOG.md");
-    let text = fs::read_to_string(&path).context("cannot read CHANGELOG.md")?;
-    fs::write(&path, insert(&text, &section))?;
-    for fragment in fragments {
-        fs::remove_file(fragment)?;
-    }
-    Ok(())
+    let (text, fragments) = (read(workspace)?, fragments(workspace)?);
+    let has_notes = [version, UNRELEASED].iter().any(|it| text.contains(&heading(it)));
+    ensure!(has_notes || !fragments.is_empty(), "no notes and no fragment: nothing to release");
+    fs::write(workspace.root.join("CHANGELOG.md"), with_fragments(&text, version, &fragments))?;
+    Ok(fragments.keys().try_for_each(|(_, path)| fs::remove_file(path))?)
 }
 
-fn section(workspace: &Workspace, version: &str) -> anyhow::Result<(String, Vec<PathBuf>)> {
+pub(crate) fn is_assembled(workspace: &Workspace, version: &str) -> anyhow::Result<bool> {
+    let text = read(workspace)?;
+    Ok(with_fragments(&text, version, &fragments(workspace)?) == text)
+}
+
+type Fragments = BTreeMap<(Kind, PathBuf), String>;
+
+fn read(workspace: &Workspace) -> anyhow::Result<String> {
+    fs::read_to_string(workspace.root.join("CHANGELOG.md")).context("cannot read CHANGELOG.md")
+}
+
+fn fragments(workspace: &Workspace) -> anyhow::Result<Fragments> {
     let mut fragments = BTreeMap::new();
     for entry in fs::read_dir(workspace.root.join("changelog.d"))? {
         let path = entry?.path();
@@ -69,56 +77,69 @@ fn section(workspace: &Workspace, version: &str) -> anyhow::Result<(String, Vec<
             fragments.insert((kind, path), text);
         }
     }
-    let texts = fragments.iter().map(|((kind, _), text)| (*kind, text.as_str()));
-    let section = render(version, texts);
-    Ok((section, fragments.into_keys().map(|(_, path)| path).collect()))
+    Ok(fragments)
 }
 
 fn file_name(path: &Path) -> Option<&str> {
     path.file_name()?.to_str()
 }
 
-fn render<'a>(version: &str, fragments: impl Iterator<Item = (Kind, &'a str)>) -> String {
-    let mut section = format!("## {version}\n");
-    let mut last = None;
-    for (kind, text) in fragments {
-        if last != Some(kind) {
-            section.push_str(&format!("\n### {kind:?}\n\n"));
-            last = Some(kind);
-        }
-        section.push_str(&format!("- {}\n", text.trim().replace('\n', "\n  ")));
-    }
-    section
+fn heading(version: &str) -> String {
+    format!("\n## {version}\n")
 }
 
-/// The changelog with the section above the newest one.
-fn insert(changelog: &str, section: &str) -> String {
-    match changelog.find("\n## ") {
-        Some(at) => {
-            let (head, rest) = changelog.split_at(at);
-            format!("{head}\n{section}{rest}")
-        }
-        None => format!("{}\n\n{section}", changelog.trim_end()),
+/// The version may have its section already: a fix can come between its commit and its tag.
+fn with_fragments(changelog: &str, version: &str, fragments: &Fragments) -> String {
+    let own = heading(version);
+    let mut text = changelog.replacen(&heading(UNRELEASED), &own, 1);
+    let next = |text: &str, from: usize, mark: &str| {
+        text[from..].find(mark).map_or(text.len(), |at| from + at)
+    };
+    if !text.contains(&own) {
+        text.insert_str(next(&text, 0, "\n## "), &own);
     }
+    let start = next(&text, 0, &own) + own.len();
+    for ((kind, _), fragment) in fragments {
+        let (title, end) = (format!("\n### {kind:?}\n\n"), next(&text, start, "\n## "));
+        let item = format!("- {}\n", fragment.trim().replace('\n', "\n  "));
+        match text[start..end].find(&title) {
+            Some(at) => text.insert_str(next(&text, start + at + 1, "\n##"), &item),
+            None => text.insert_str(end, &(title + &item)),
+        }
+    }
+    text
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn fragments_become_sections_by_kind() {
-        let fragments =
-            [(Kind::Added, "One.\n"), (Kind::Added, "Two\nlines."), (Kind::Fixed, "X.")];
-        let expected = "## 0.2.0\n\n### Added\n\n- One.\n- Two\n  lines.\n\n### Fixed\n\n- X.\n";
-        assert_eq!(render("0.2.0", fragments.into_iter()), expected);
+    const OLD: &str = "\n## 0.1.0\n\n### Fixed\n\n- Old.\n";
+
+    fn released(changelog: &str, fragments: &[(Kind, &str)]) -> String {
+        let fragments = fragments.iter().map(|&(kind, text)| ((kind, text.into()), text.into()));
+        with_fragments(changelog, "0.2.0", &fragments.collect())
     }
 
     #[test]
-    fn the_newest_section_comes_first() {
-        let once = insert("# Changelog\n\nText.\n", "## 0.1.0\n\n- A\n");
-        let twice = insert(&once, "## 0.2.0\n\n- B\n");
-        assert_eq!(twice, "# Changelog\n\nText.\n\n## 0.2.0\n\n- B\n\n## 0.1.0\n\n- A\n");
+    fn fragments_become_the_first_section_by_kind() {
+        let fragments =
+            [(Kind::Added, "One.\n"), (Kind::Added, "Two\nlines."), (Kind::Fixed, "X.")];
+        let new = "\n## 0.2.0\n\n### Added\n\n- One.\n- Two\n  lines.\n\n### Fixed\n\n- X.\n";
+        for old in [OLD, ""] {
+            assert_eq!(
+                released(&format!("# Log\n{old}"), &fragments),
+                format!("# Log\n{new}{old}")
+            );
+        }
+    }
+
+    #[test]
+    fn written_notes_get_the_version_and_later_fragments_join_them() {
+        let once = released(&format!("\n## Unreleased\n\nNotes.\n{OLD}"), &[(Kind::Fixed, "A.")]);
+        assert_eq!(released(&once, &[]), once);
+        let twice = released(&once, &[(Kind::Fixed, "B.")]);
+        assert_eq!(twice, format!("\n## 0.2.0\n\nNotes.\n\n### Fixed\n\n- A.\n- B.\n{OLD}"));
     }
 
     #[test]

@@ -48,6 +48,7 @@ const ALL: &[Step] = &[
     ("installation of etcd", Beside(|workspace| Ok(milvus::installer(workspace, "etcd")))),
     ("python environment", Beside(|workspace| Ok(workspace.xtask(&["python-env"])))),
     ("lints of Python", Beside(|workspace| Ok(workspace.xtask(&["python-lint"])))),
+    ("lints of workflows", Beside(|workspace| Ok(workspace.xtask(&["workflow-lint"])))),
     ("walls", Check(walls::check)),
     ("codegen is fresh", Check(codegen::check)),
     ("dependencies", Check(|workspace| cargo(workspace, "fetch --locked"))),

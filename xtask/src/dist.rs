@@ -2,40 +2,48 @@
 //! A debugger, and the backtrace of a panic, find that file by themselves while it lies there.
 //! Called by `cargo xtask dist`.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 
-use crate::pgo;
-use crate::workspace::{Workspace, output, run as run_command};
+use crate::glibc;
+use crate::pgo::Pgo;
+use crate::workspace::{Workspace, emptied, output, run as run_command};
+
+/// All that the program is compiled from.
+pub(crate) const SOURCES: [&str; 5] =
+    [".cargo", "Cargo.lock", "Cargo.toml", "crates", "rust-toolchain.toml"];
 
 /// Builds both files, and prints where they are.
 pub(crate) fn run(workspace: &Workspace, with_pgo: bool) -> anyhow::Result<()> {
-    let folder = workspace.target.join("dist");
-    let built = if with_pgo {
-        pgo::build(workspace)?
+    if with_pgo {
+        let pgo = Pgo::new(workspace)?;
+        pgo.instrument()?;
+        pgo.train()?;
+        pgo.optimise()?;
     } else {
-        run_command(&mut build(workspace))?;
-        folder.join("quorate")
-    };
-    for file in split(workspace, &built, &folder.join("handout"))? {
+        hand_out(workspace, &glibc::compile(workspace, &[])?)?;
+    }
+    for file in [binary(workspace), binary(workspace).with_extension("debug")] {
         println!("{} bytes  {}", file.metadata()?.len(), file.display());
     }
     Ok(())
 }
 
-/// The command that compiles the program.
-pub(crate) fn build(workspace: &Workspace) -> Command {
-    let mut cargo = workspace.cargo();
-    cargo.args(["build", "--locked", "--profile", "dist", "--package", "quorate"]);
-    cargo
+pub(crate) fn binary(workspace: &Workspace) -> PathBuf {
+    workspace.target.join("dist/handout/quorate")
+}
+
+/// Makes this build the [`binary`].
+pub(crate) fn hand_out(workspace: &Workspace, built: &Path) -> anyhow::Result<()> {
+    let lacking = glibc::lacks(workspace, built)?.join(", ");
+    ensure!(lacking.is_empty(), "the build needs more than glibc {}: {lacking}", glibc::OLDEST);
+    split(workspace, built, &emptied(binary(workspace).with_file_name(""))?).map(drop)
 }
 
 /// Parts a binary into what runs and what a debugger reads, both in this folder.
 fn split(workspace: &Workspace, built: &Path, folder: &Path) -> anyhow::Result<[PathBuf; 2]> {
-    fs::create_dir_all(folder)?;
     let [binary, debug] = ["quorate", "quorate.debug"].map(|name| folder.join(name));
     run_command(objcopy(workspace)?.arg("--only-keep-debug").arg(built).arg(&debug))?;
     // The link holds a name without a folder, and a checksum: both files have to be there.
@@ -57,7 +65,7 @@ pub(crate) fn tools(workspace: &Workspace) -> anyhow::Result<PathBuf> {
     Ok(libraries.parent().context("the tool chain has no folder of tools")?.join("bin"))
 }
 
-fn ask_rustc(workspace: &Workspace, folder: &str) -> anyhow::Result<PathBuf> {
+pub(crate) fn ask_rustc(workspace: &Workspace, folder: &str) -> anyhow::Result<PathBuf> {
     Ok(output(workspace.command("rustc").args(["--print", folder]))?.trim_end().into())
 }
 

@@ -3,6 +3,7 @@
 //! Called by developers and by `.ci/run`.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a tool speaks on its terminal")]
 
+mod advisories;
 mod background;
 mod build;
 mod changelog;
@@ -15,16 +16,21 @@ mod documented;
 mod etcd;
 mod full;
 mod fuzz;
+mod glibc;
+mod installation;
 mod milvus;
 mod omission;
+mod package;
 mod page;
 mod pgo;
 mod python;
 mod release;
 mod released;
 mod settings_page;
+mod stamp;
 mod tests;
 mod tidy;
+mod tools;
 mod upgrade;
 mod walls;
 mod workspace;
@@ -73,9 +79,9 @@ enum Command {
         #[arg(long)]
         check: bool,
     },
-    /// Builds the binary to hand out, with its debug information in a file beside it
+    /// Builds the binary to hand out, for glibc 2.28, with its debug information beside it
     Dist {
-        /// Build twice, the second time optimised with a profile of the first; needs llvm-profdata
+        /// Build twice, the second time optimised with a profile of the first
         #[arg(long)]
         pgo: bool,
     },
@@ -140,13 +146,22 @@ enum Command {
         #[arg(value_parser = fuzz::TARGETS)]
         targets: Vec<String>,
     },
-    /// Prints what the fragments in changelog.d say about the next release
+    /// Prints the notes of the next release, with the fragments in changelog.d
     Changelog,
-    /// Assembles the changelog, sets the version, commits and tags
-    Release {
-        /// Such as 0.2.0; above the present one
-        version: String,
+    /// Checks the dependencies against RustSec's advisories
+    Advisories,
+    /// Checks the workflows for GitHub Actions
+    WorkflowLint,
+    /// Packs the archive of a binary, the Python wheel and the Helm chart
+    Package(package::Options),
+    /// Installs the program as a user would, and tries it in a minimal Debian
+    Installation {
+        /// `git` compiles the last commit
+        #[arg(value_parser = installation::WAYS)]
+        way: String,
     },
+    /// Sets the version, builds, packs, tests and tags; run it again to resume
+    Release(release::Options),
 }
 
 #[derive(Subcommand)]
@@ -168,7 +183,7 @@ fn main() -> ExitCode {
     match run(&Arguments::parse().command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if error.is::<omission::LeftOut>() => {
-            eprintln!("{error}");
+            eprintln!("{error:#}");
             ExitCode::from(omission::LEFT_OUT)
         }
         Err(error) => {
@@ -214,6 +229,13 @@ fn run(command: &Command) -> anyhow::Result<()> {
         Command::Upgrade { folder } => upgrade::run(&workspace, folder.as_deref()),
         Command::Fuzz { minutes, targets } => fuzz::run(&workspace, *minutes, targets),
         Command::Changelog => changelog::print(&workspace),
-        Command::Release { version } => release::run(&workspace, version),
+        Command::Advisories => advisories::check(&workspace),
+        Command::WorkflowLint => {
+            let files = workspace.root.join(".github/workflows").read_dir()?.flatten();
+            workspace::run(tools::ACTIONLINT.command(&workspace)?.args(files.map(|it| it.path())))
+        }
+        Command::Package(options) => package::run(&workspace, options),
+        Command::Installation { way } => installation::run(&workspace, way),
+        Command::Release(options) => release::run(&workspace, options),
     }
 }

@@ -47,10 +47,15 @@ pub(crate) fn report(omitted: &[(String, LeftOut)], allowed: Option<&str>) -> an
     let unexpected: Vec<&str> = omitted.iter().map(|it| &*it.0).filter(is_unexpected).collect();
     ensure!(
         unexpected.is_empty(),
-        "FAILED, because tests were left out; to accept that, add to {ALLOWED}: {}",
+        "FAILED, because checks were left out; to accept that, add to {ALLOWED}: {}",
         unexpected.join(",")
     );
     Ok(())
+}
+
+/// As [`report`], for a run in which nothing may be left out unless the variable names it.
+pub(crate) fn demand_allowed(omitted: &[(String, LeftOut)]) -> anyhow::Result<()> {
+    report(omitted, Some(&allowed().unwrap_or_default()))
 }
 
 #[cfg(test)]

@@ -9,11 +9,12 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 
 use crate::database;
-use crate::workspace::{Workspace, run};
+use crate::workspace::{Workspace, emptied, run};
 
 const REQUIREMENTS: &str = "examples/python/requirements.txt";
 const LINTS: &str = "xtask/python-lints.txt";
-const LINTED: [&str; 4] = ["examples/python", "tests/milvus", "tests/deploy", "tests/etcd"];
+const LINTED: [&str; 5] =
+    ["examples/python", "tests/milvus", "tests/deploy", "tests/etcd", "tests/installation"];
 /// These are checked against the types of the packages that they import.
 const TYPED: [&str; 3] = ["python", "examples/vectordb", "tests/database"];
 const STAMP: &str = "made-from";
@@ -64,7 +65,11 @@ pub(crate) fn lint(workspace: &Workspace) -> anyhow::Result<()> {
 }
 
 /// An environment under target/ with these packages.
-fn install(workspace: &Workspace, name: &str, requirements: &str) -> anyhow::Result<PathBuf> {
+pub(crate) fn install(
+    workspace: &Workspace,
+    name: &str,
+    requirements: &str,
+) -> anyhow::Result<PathBuf> {
     let folder = workspace.target.join(name);
     let interpreter = folder.join("bin/python");
     let wanted = fs::read(workspace.root.join(requirements))
@@ -72,7 +77,7 @@ fn install(workspace: &Workspace, name: &str, requirements: &str) -> anyhow::Res
     if is_made_from(&folder, &wanted) {
         return Ok(interpreter);
     }
-    clear(&folder)?;
+    let folder = emptied(folder)?;
     let mut venv = workspace.command("python3");
     quiet(venv.args(["-m", "venv"]).arg(&folder))?;
     let mut pip = workspace.command(&interpreter);
@@ -102,8 +107,7 @@ fn generate(workspace: &Workspace, interpreter: &Path) -> anyhow::Result<PathBuf
     if is_made_from(&folder, &wanted) {
         return Ok(folder);
     }
-    clear(&folder)?;
-    fs::create_dir_all(&folder)?;
+    let folder = emptied(folder)?;
     let mut protoc = workspace.command(interpreter);
     protoc.args(["-m", "grpc_tools.protoc"]).arg("--proto_path").arg(&include);
     protoc.arg("--python_out").arg(&folder).arg("--grpc_python_out").arg(&folder);
@@ -119,13 +123,6 @@ fn quiet(command: &mut std::process::Command) -> anyhow::Result<()> {
 
 fn is_made_from(folder: &Path, wanted: &[u8]) -> bool {
     fs::read(folder.join(STAMP)).is_ok_and(|found| found == wanted)
-}
-
-fn clear(folder: &Path) -> anyhow::Result<()> {
-    if folder.exists() {
-        fs::remove_dir_all(folder).with_context(|| format!("cannot clear {}", folder.display()))?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -2,11 +2,11 @@
 //! Nothing here knows what a command is for.
 //! Used by every command of xtask.
 
-use std::env;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
+use std::{env, fs};
 
 use anyhow::{Context, bail, ensure};
 
@@ -65,7 +65,12 @@ impl Workspace {
 
     /// The cargo that runs us.
     pub(crate) fn cargo(&self) -> Command {
-        let mut cargo = self.command(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+        self.like_cargo(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+    }
+
+    /// Cargo, or a program that calls it.
+    pub(crate) fn like_cargo(&self, program: impl AsRef<OsStr>) -> Command {
+        let mut cargo = self.command(program);
         // Line tables slow down every compilation; backtraces name functions without them.
         cargo.env("CARGO_PROFILE_DEV_DEBUG", "false");
         // `cargo run` sets these for xtask, and `ring` watches them: with them, nearly all of a
@@ -77,6 +82,30 @@ impl Workspace {
         cargo.env_remove("CARGO_MANIFEST_DIR");
         cargo
     }
+
+    /// What git prints, without the last line break.
+    pub(crate) fn git(&self, arguments: &[&str]) -> anyhow::Result<String> {
+        Ok(output(self.command("git").args(arguments))?.trim_end().to_owned())
+    }
+
+    /// This machine as a target of rustc.
+    pub(crate) fn host(&self) -> anyhow::Result<String> {
+        Ok(output(self.command("rustc").args(["--print", "host-tuple"]))?.trim_end().to_owned())
+    }
+
+    pub(crate) fn sha256(&self, file: &Path) -> anyhow::Result<String> {
+        Ok(format!("{:.64}", output(self.command("sha256sum").arg(file))?))
+    }
+}
+
+/// The folder, which now exists and is empty.
+pub(crate) fn emptied(folder: PathBuf) -> anyhow::Result<PathBuf> {
+    if folder.exists() {
+        fs::remove_dir_all(&folder)
+            .with_context(|| format!("cannot clear {}", folder.display()))?;
+    }
+    fs::create_dir_all(&folder)?;
+    Ok(folder)
 }
 
 /// Runs the command with our own standard streams; fails unless it exits with 0.

@@ -12,6 +12,7 @@ from pathlib import Path
 from lab.network import LEFT_OUT, LeftOut, way_in
 
 Part = Callable[[Path], None]
+KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
 
 class NotInstalled(Exception):
@@ -33,9 +34,18 @@ def pip(interpreter: Path, *arguments: str | Path) -> None:
     run(interpreter, "-m", "pip", arguments[0], *flags, *arguments[1:])
 
 
-def debian(folder: Path, *packages: str, source: str = "") -> None:
+def debian_source(suite: str) -> str:
+    """That release, from where this machine gets Debian."""
+    listed = run("apt-get", "indextargets", "--no-release-info", "--format", "$(REPO_URI)")
+    for address in listed.split():
+        if address.rstrip("/").endswith("/debian"):
+            return f"deb [signed-by={KEYRING}] {address} {suite} main"
+    raise NotInstalled("none of apt's sources is a mirror of Debian")
+
+
+def debian(folder: Path, *packages: str, source: str = "", complete: bool = False) -> None:
     """Unpacked, not installed: needs no rights, and starts no service. `source` is a line of a
-    sources.list, to be used instead of the system's."""
+    sources.list, to be used instead of the system's. `complete` adds all that they depend on."""
     lists = folder / "apt"
     (lists / "partial").mkdir(parents=True)
     own = ["-o", f"Dir::State::Lists={lists}", "-o", f"Dir::Cache={lists}"]
@@ -45,6 +55,10 @@ def debian(folder: Path, *packages: str, source: str = "") -> None:
         own += ["-o", f"Dir::Etc::SourceList={folder}/sources.list"]
         own += ["-o", "Dir::Etc::SourceParts=-"]
     run("apt-get", *own, "update")
+    if complete:
+        own += ["-o", f"Dir::State::Status={os.devnull}"]
+        plan = run("apt-get", *own, "install", "--simulate", "--no-install-recommends", *packages)
+        packages = tuple(line.split()[1] for line in plan.splitlines() if line.startswith("Inst "))
     run("apt-get", *own, "download", *packages, cwd=folder)
     for package in folder.glob("*.deb"):
         run("dpkg-deb", "--extract", package, folder)

@@ -40,7 +40,7 @@ impl<'a> Commands<'a> {
             }
             ["example", name, ..] => (self.example(name)?, &words[2..]),
             ["page", ..] => (workspace.xtask(&[]), &words[..]),
-            [tests @ ("milvus" | "etcd" | "deploy" | "database"), first, ..] => {
+            [tests @ ("milvus" | "etcd" | "deploy" | "database" | "installation"), first, ..] => {
                 let mut installer = milvus::installer(workspace, tests);
                 milvus::install(installer.arg(first).envs(variables.clone()), tests)?;
                 (workspace.xtask(&[]), &words[..])

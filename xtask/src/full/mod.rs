@@ -6,6 +6,7 @@ mod runner;
 mod suites;
 
 use std::fs::{self, File};
+use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
@@ -73,7 +74,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<()
     for suite in &failed {
         println!("FAILED: {}; see {}", suite.name, records.log(suite).display());
     }
-    let complete = omission::report(&omitted, Some(&omission::allowed().unwrap_or_default()));
+    let complete = omission::demand_allowed(&omitted);
     let part: String = options.names.iter().flat_map(|name| [" ", name]).collect();
     let (failed, omitted) = (failed.len(), omitted.len());
     let counts = format!("{passed} passed, {failed} failed, {omitted} left out");
@@ -82,12 +83,59 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<()
     complete
 }
 
+/// Forgets what passed on other binaries, so that `--resume` runs it on this one.
+pub(crate) fn keep_passes_of(workspace: &Workspace, binary: &Path) -> anyhow::Result<()> {
+    let (records, due) = due_on(workspace, binary)?;
+    records.begin(&due, false).map(drop)
+}
+
+pub(crate) fn not_passed_on(
+    workspace: &Workspace,
+    binary: &Path,
+) -> anyhow::Result<Vec<(String, LeftOut)>> {
+    let (_, due) = due_on(workspace, binary)?;
+    let reason = || LeftOut("this suite has not passed on the binary".into());
+    Ok(due.into_iter().map(|suite| (suite.name, reason())).collect())
+}
+
+fn due_on(workspace: &Workspace, binary: &Path) -> anyhow::Result<(Records, Vec<suites::Suite>)> {
+    let records =
+        Records { folder: workspace.target.join("full"), build: mark(workspace, binary)? };
+    let mut due = suites::all(workspace)?;
+    due.retain(|suite| !records.passed(suite).is_some_and(|it| it.contains(&records.build)));
+    Ok((records, due))
+}
+
+/// Tells a binary from others, wherever it lies.
+fn mark(workspace: &Workspace, binary: &Path) -> anyhow::Result<String> {
+    Ok(format!("(SHA-256 {:.8})", workspace.sha256(binary)?))
+}
+
 /// What a suite is recorded to have passed on.
 fn build_name(workspace: &Workspace) -> anyhow::Result<String> {
     if let Some(program) = std::env::var_os(crate::milvus::PROGRAM) {
-        let sum = output(workspace.command("sha256sum").arg(&program))?;
-        return Ok(format!("{} (SHA-256 {sum:.8})", program.display()));
+        return Ok(format!("{} {}", program.display(), mark(workspace, program.as_ref())?));
     }
     let described = output(workspace.command("git").args(["describe", "--always", "--dirty"]));
     Ok(described.as_deref().map_or("sources without a repository", str::trim).to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_counts_only_the_passes_of_its_own_binary() {
+        let target = tempfile::tempdir().unwrap();
+        let workspace = Workspace { target: target.path().into(), ..Workspace::find().unwrap() };
+        let [tested, other] = ["LICENSE", "README.md"].map(Path::new);
+        let (records, all) = due_on(&workspace, tested).unwrap();
+        let suite = records.begin(&all, false).unwrap()[0];
+        records.run(vec![Job { suite, command: workspace.command("true") }], 1).unwrap();
+        let passes = |binary| all.len() - not_passed_on(&workspace, binary).unwrap().len();
+        keep_passes_of(&workspace, tested).unwrap();
+        assert_eq!([passes(tested), passes(other)], [1, 0]);
+        keep_passes_of(&workspace, other).unwrap();
+        assert_eq!(records.passed(suite), None);
+    }
 }

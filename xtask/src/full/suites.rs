@@ -42,6 +42,9 @@ const TABLE: &[(&str, Load, &str)] = &[
 
     ("deploy/slow", Light, "deploy --all -m slow"),
 
+    ("installation/archive", Heavy, "installation archive"),
+    ("installation/git", Heavy, "installation git"),
+
     ("milvus/users", Light, "milvus users --failover"),
     ("milvus/stories", Heavy, "milvus stories --seeds 3-4 --steps 60 --jobs 4 --no-shrink"),
     ("milvus/stories-kills", Light, "milvus stories --seeds 1 --steps 50 --kills --no-shrink"),
@@ -99,7 +102,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("etcd/streams", Light, "etcd streams"),
     ("etcd/patroni", Light, "etcd patroni --only quorate"),
     ("etcd/kubernetes", Light, "etcd kubernetes --only quorate"),
-    ("etcd/bench", Heavy, "LAB_ETCD=3.5.36 etcd bench --all"),
+    ("etcd/bench", Heavy, "LAB_ETCD=3.7.4 etcd bench --all"),
     ("etcd/outages", Light, "etcd outages --rounds 1 --only quorate"),
     // Seventeen seeds in a row begin with each fault once.
     ("etcd/robustness", Heavy,

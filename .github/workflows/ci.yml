@@ -1,0 +1,89 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+  # An advisory can appear without a change of ours.
+  schedule:
+    - cron: "17 5 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+env:
+  MICROMAMBA: 2.9.0-0
+
+jobs:
+  gate:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    # The tests unpack Debian's packages, and create network and mount namespaces.
+    container:
+      image: rust:1.95.0-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5.0.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5.0.0
+        with:
+          node-version: 20.20.2
+      - uses: mamba-org/setup-micromamba@v2.0.5
+        with:
+          micromamba-version: ${{ env.MICROMAMBA }}
+      - run: apt-get update && apt-get install --yes python3-venv iproute2
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: bash .ci/run
+
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5.0.0
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2.0.5
+        with:
+          micromamba-version: ${{ env.MICROMAMBA }}
+      - run: cargo xtask advisories
+
+  archive:
+    if: github.ref_type == 'tag' || github.event_name == 'workflow_dispatch'
+    needs: [gate, advisories]
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { processor: x86_64, runner: ubuntu-24.04, dist: --pgo, package: "" }
+          # The tests that train the profile run on x86-64 only.
+          - { processor: aarch64, runner: ubuntu-24.04-arm, dist: "", package: --archive-only }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 180
+    container:
+      image: rust:1.95.0-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5.0.0
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2.0.5
+        with:
+          micromamba-version: ${{ env.MICROMAMBA }}
+      - run: apt-get update && apt-get install --yes python3-venv
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: cargo xtask dist ${{ matrix.dist }}
+      - run: target/dist/handout/quorate dev --drill all
+      - run: cargo xtask package ${{ matrix.package }}
+      - uses: actions/upload-artifact@v4.6.2
+        with:
+          name: quorate-${{ matrix.processor }}
+          path: target/dist/packages/
+          if-no-files-found: error

@@ -1,0 +1,161 @@
+//! Makes a release, from the version to the tag; publishing is left to people. A second run goes
+//! on where the first one ended. Called by `cargo xtask release X.Y.Z`.
+
+pub(crate) mod version;
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+
+use anyhow::{Context, ensure};
+use clap::ValueEnum;
+
+use crate::milvus::PROGRAM;
+use crate::omission::{self, LeftOut};
+use crate::pgo::Pgo;
+use crate::stamp::Stamp;
+use crate::workspace::{Workspace, run as run_command};
+use crate::{advisories, changelog, dist, full, package};
+
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// Such as 0.2.0; not below the present one
+    version: String,
+    /// Run only these steps; those that they build on must be done
+    #[arg(long, value_name = "STEP", value_delimiter = ',')]
+    only: Vec<Step>,
+    /// Release this binary, built elsewhere from the same sources, instead of building one
+    #[arg(long, value_name = "FILE")]
+    binary: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, ValueEnum)]
+enum Step {
+    /// Check the dependencies against RustSec's advisories
+    Advisories,
+    /// Commit the changelog and the versions of crates, wheel and chart
+    Version,
+    /// Build a binary that counts what it runs
+    Instrument,
+    /// Put it under load, and merge the counts into a profile
+    Train,
+    /// Build the binary with that profile
+    Optimise,
+    /// Pack the archive, the wheel and the chart
+    Package,
+    /// Run the suites of `ci full` that have not passed on this binary
+    Test,
+    /// Tag the commit, with the checksums and all that was left out
+    Tag,
+}
+
+struct Release<'a> {
+    workspace: &'a Workspace,
+    options: &'a Options,
+    /// Of the stamps.
+    folder: PathBuf,
+}
+
+pub(crate) fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<()> {
+    version::may_become(workspace, &options.version)?;
+    let release = Release { workspace, options, folder: workspace.target.join("dist/steps") };
+    fs::create_dir_all(&release.folder)?;
+    let lock = File::create(release.folder.join("lock"))?;
+    lock.try_lock().context("another release is being made in this checkout")?;
+    for step in Step::value_variants() {
+        if options.only.is_empty() || options.only.contains(step) {
+            let name = format!("{step:?}").to_lowercase();
+            println!("=== {name}");
+            release.take(*step).with_context(|| format!("the release stopped at `{name}`"))?;
+        }
+    }
+    Ok(())
+}
+
+impl Release<'_> {
+    fn take(&self, step: Step) -> anyhow::Result<()> {
+        let (workspace, Options { version, binary, .. }) = (self.workspace, self.options);
+        let changes = workspace.git(&["status", "--porcelain"])?;
+        ensure!(changes.is_empty(), "commit or stash first:\n{changes}");
+        let is_early = matches!(step, Step::Advisories | Step::Version);
+        demand("version", is_early || version::present(workspace)? == *version)?;
+        match step {
+            Step::Advisories => omission::demand_allowed(self.advisories()?.as_slice()),
+            Step::Version => version::commit(workspace, version),
+            Step::Instrument | Step::Train | Step::Optimise if binary.is_some() => Ok(()),
+            Step::Instrument => Pgo::new(workspace)?.instrument(),
+            Step::Train => Pgo::new(workspace)?.train(),
+            Step::Optimise => Pgo::new(workspace)?.optimise(),
+            Step::Package => {
+                let all = package::Options { binary: Some(self.binary()?), archive_only: false };
+                package::run(workspace, &all)?;
+                self.packed()?.remake(|| Ok(()))
+            }
+            Step::Test => self.tested()?.remake(|| {
+                let binary = self.binary()?;
+                full::keep_passes_of(workspace, &binary)?;
+                run_command(workspace.xtask(&["ci", "full", "--resume"]).env(PROGRAM, binary))
+            }),
+            Step::Tag => self.tag(),
+        }
+    }
+
+    /// The omission, if they cannot be checked here.
+    fn advisories(&self) -> anyhow::Result<Option<(String, LeftOut)>> {
+        match advisories::check(self.workspace) {
+            Ok(()) => Ok(None),
+            Err(error) => Ok(Some(("advisories".into(), error.downcast()?))),
+        }
+    }
+
+    /// It may be of an earlier commit, so that a corrected test or page does not cost a new build.
+    fn binary(&self) -> anyhow::Result<PathBuf> {
+        let workspace = self.workspace;
+        let binary = if let Some(given) = &self.options.binary {
+            std::path::absolute(given)?
+        } else {
+            demand("optimise", Pgo::new(workspace)?.optimised().is_current())?;
+            dist::binary(workspace)
+        };
+        let commit =
+            version::of(workspace, &binary)?.commit.context("the binary names no commit")?;
+        let diff = [&["diff", "--name-only", &commit, "HEAD", "--"][..], &dist::SOURCES].concat();
+        let changed = workspace.git(&diff)?;
+        ensure!(changed.is_empty(), "the binary is of {commit}, and these differ:\n{changed}");
+        Ok(binary)
+    }
+
+    /// It lies among the packages, so that it goes when they are replaced.
+    fn packed(&self) -> anyhow::Result<Stamp> {
+        let commit = self.workspace.git(&["rev-parse", "HEAD"])?;
+        let inputs = commit + &self.workspace.sha256(&self.binary()?)?;
+        Ok(Stamp::new(package::folder(self.workspace).join(".made-from"), inputs))
+    }
+
+    fn tested(&self) -> anyhow::Result<Stamp> {
+        Ok(Stamp::new(self.folder.join("tested"), self.workspace.sha256(&self.binary()?)?))
+    }
+
+    fn tag(&self) -> anyhow::Result<()> {
+        let (workspace, version, binary) = (self.workspace, &self.options.version, self.binary()?);
+        demand("version", changelog::is_assembled(workspace, version)?)?;
+        demand("package", self.packed()?.is_current())?;
+        demand("test", self.tested()?.is_current())?;
+        let mut omitted = full::not_passed_on(workspace, &binary)?;
+        // Once more, because days may have passed since the first step.
+        omitted.extend(self.advisories()?);
+        omitted.extend(package::unportable(workspace, &binary)?);
+        omission::demand_allowed(&omitted)?;
+
+        let mut message = format!("Quorate {version}\n\n{}\n", package::checksums(workspace)?);
+        message.extend(omitted.iter().map(|(name, why)| format!("Left out: {name}: {}\n", why.0)));
+        workspace.git(&["tag", "--annotate", &format!("v{version}"), "--message", &message])?;
+        let packages = package::folder(workspace);
+        println!("tagged v{version}; push it, and publish {}", packages.display());
+        Ok(())
+    }
+}
+
+fn demand(step: &str, is_done: bool) -> anyhow::Result<()> {
+    ensure!(is_done, "the step `{step}` was not completed for these sources");
+    Ok(())
+}
