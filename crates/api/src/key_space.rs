@@ -53,8 +53,10 @@ impl KeySpace {
         if given.encoded_len() > ACCOUNTS_BYTES_MAX {
             return Err(refused("the users and roles of an import may have at most 3 MiB"));
         }
-        let (accounts, gate) =
-            (accounts::import(&given).map_err(|why| refused(&why))?, &self.0.core.gate);
+        let (accounts, gate) = (
+            accounts::import_encoded(&given.encode_to_vec()).map_err(|why| refused(&why))?,
+            &self.0.core.gate,
+        );
         accounts.check(state).map_err(|rejection| status::rejection(&rejection))?;
         let mut new = accounts.users.iter().filter(|(name, _)| state.user(name).is_none());
         let is_locked_out = if gate.config().requires_login {

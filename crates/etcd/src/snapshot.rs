@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use coordinator::access::accounts;
-use etcd_file::{Accounts, Key, Snapshot};
+use etcd_file::{Key, Snapshot};
 use futures::stream::{self, BoxStream, StreamExt};
-use prost::Message;
 use proto::etcdserverpb as pb;
 use state::State;
 use tokio::runtime::Handle;
@@ -60,9 +59,7 @@ impl Etcd {
 }
 
 fn write(state: &State, mut caller: Caller) -> io::Result<()> {
-    let (keys, users) =
-        (state.keys(), Accounts::from_bytes(&accounts::export(state).encode_to_vec()));
-    let users = users.ok_or_else(|| io::Error::other("its users cannot be encoded"))?;
+    let (keys, users) = (state.keys(), accounts::export(state));
     // With our held keys in its etcd, Milvus' own query coordinator would never start.
     let mut by_age: Vec<_> = keys.with_prefix(&[]).filter(|(_, entry)| !entry.is_held()).collect();
     by_age.sort_unstable_by_key(|(key, entry)| (entry.modified, *key));

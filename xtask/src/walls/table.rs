@@ -17,7 +17,7 @@ const OURS: [(&str, &str); 20] = [
     ("net", "input"),
     ("raft", "proto net"),
     ("backup", "raft net"),
-    ("coordinator", "state planner proto net raft"),
+    ("coordinator", "state planner etcd-file proto net raft"),
     ("api", "coordinator milvus-keys state planner proto input net raft"),
     ("etcd", "coordinator milvus-keys state etcd-file proto net raft"),
     ("milvus", "coordinator milvus-keys state proto net"),

@@ -1,7 +1,6 @@
 //! Users and roles on their way from an etcd, and back to one.
 
 use bytes::Bytes;
-use proto::v1;
 use state::State;
 use state::access::{Credential, User, UserRole};
 use state::auth::{Access, Accounts, AuthStatus, EtcdUser, Permission, ROOT};
@@ -15,7 +14,7 @@ const NAMED_MAX: usize = 100;
 
 /// # Errors
 /// Names the first user or role that cannot be stored.
-pub fn import(given: &v1::EtcdAccounts) -> Result<Accounts, String> {
+pub fn import(given: &etcd_file::Accounts) -> Result<Accounts, String> {
     let named = |kind, name: &[u8], why| {
         let name = String::from_utf8_lossy(name.get(..300).unwrap_or(name));
         format!("the etcd {kind} {name:?} cannot be stored: {why}")
@@ -27,6 +26,14 @@ pub fn import(given: &v1::EtcdAccounts) -> Result<Accounts, String> {
         users: users.collect::<Result<_, _>>()?,
         roles: roles.collect::<Result<_, _>>()?,
     })
+}
+
+/// The same from their encoding in a request.
+///
+/// # Errors
+/// See [`import`].
+pub fn import_encoded(bytes: &[u8]) -> Result<Accounts, String> {
+    import(&etcd_file::Accounts::from_bytes(bytes).ok_or("the users and roles cannot be read")?)
 }
 
 /// The name for a user of etcd.
@@ -47,9 +54,9 @@ pub fn permission(kind: i32, key: &[u8], end: &[u8]) -> Option<Permission> {
 }
 
 #[must_use]
-pub fn exported(Permission { access, keys }: &Permission) -> v1::EtcdPermission {
-    let [key, range_end] = [&keys.key, &keys.end].map(|it| Bytes::copy_from_slice(it));
-    v1::EtcdPermission { access: number(*access), key, range_end }
+pub fn exported(Permission { access, keys }: &Permission) -> etcd_file::Permission {
+    let [key, end] = [&keys.key, &keys.end].map(|it| Bytes::copy_from_slice(it));
+    etcd_file::Permission { kind: number(*access), key, end }
 }
 
 const fn number(access: Access) -> i32 {
@@ -64,7 +71,7 @@ fn text(name: &[u8]) -> Result<&str, &'static str> {
     str::from_utf8(name).map_err(|_| "its name is not UTF-8")
 }
 
-fn user(given: &v1::EtcdUser) -> Result<(UserName, EtcdUser), String> {
+fn user(given: &etcd_file::User) -> Result<(UserName, EtcdUser), String> {
     let has_password = given.options.is_none_or(|it| !it.no_password);
     let password = has_password.then(|| password::checked_hash(&given.password)).transpose()?;
     // A role of such a name is refused by itself, if it exists.
@@ -72,20 +79,20 @@ fn user(given: &v1::EtcdUser) -> Result<(UserName, EtcdUser), String> {
     Ok((user_name(text(&given.name)?)?, EtcdUser { password, roles }))
 }
 
-fn role(given: &v1::EtcdRole) -> Result<(RoleName, Vec<Permission>), String> {
+fn role(given: &etcd_file::Role) -> Result<(RoleName, Vec<Permission>), String> {
     let name =
         RoleName::new(text(&given.name)?).map_err(|it| format!("its name {}", it.problem))?;
-    let all = given.permissions.iter().map(|it| permission(it.access, &it.key, &it.range_end));
+    let all = given.permissions.iter().map(|it| permission(it.kind, &it.key, &it.end));
     Ok((name, all.collect::<Option<_>>().ok_or("one of its permissions has an unknown type")?))
 }
 
 /// What a snapshot for etcd gets. Nobody has more rights there than its etcd roles give.
 #[must_use]
-pub fn export(state: &State) -> v1::EtcdAccounts {
+pub fn export(state: &State) -> etcd_file::Accounts {
     let auth = state.auth();
     let users = state.users().filter(|it| moves_back(state, *it)).map(|(name, user)| {
         let no_password = user.credential == Credential::Certificate;
-        v1::EtcdUser {
+        etcd_file::User {
             name: name.to_string().into(),
             password: auth
                 .account(name)
@@ -93,14 +100,14 @@ pub fn export(state: &State) -> v1::EtcdAccounts {
                 .unwrap_or_default()
                 .into(),
             roles: auth.roles_of(name).map(RoleName::to_string).collect(),
-            options: Some(v1::etcd_user::Options { no_password }),
+            options: Some(etcd_file::UserOptions { no_password }),
         }
     });
-    let roles = auth.roles().map(|(name, role)| v1::EtcdRole {
+    let roles = auth.roles().map(|(name, role)| etcd_file::Role {
         name: name.to_string().into(),
         permissions: role.permissions().iter().map(exported).collect(),
     });
-    v1::EtcdAccounts {
+    etcd_file::Accounts {
         enabled: stays_enabled(state),
         revision: auth.status().revision,
         users: users.collect(),

@@ -4,7 +4,7 @@ mod change;
 
 use coordinator::access::{accounts, password};
 use net::Remote;
-use proto::{authpb, etcdserverpb as pb, v1};
+use proto::{authpb, etcdserverpb as pb};
 use state::auth::{Access, Permission, ROOT};
 use state::ids::{RoleName, UserName};
 use state::keys::command::KeyRange;
@@ -95,8 +95,8 @@ impl Etcd {
         let keys = KeyRange { end: vec![0].into(), ..KeyRange::default() };
         let all = [Permission { access: Access::ReadWrite, keys }];
         let shown = if asked.role == ROOT { &all } else { granted }.iter().map(|permission| {
-            let v1::EtcdPermission { access, key, range_end } = accounts::exported(permission);
-            authpb::Permission { perm_type: access, key, range_end }
+            let etcd_file::Permission { kind, key, end } = accounts::exported(permission);
+            authpb::Permission { perm_type: kind, key, range_end: end }
         });
         let (header, perm) = (self.present_header(), shown.collect());
         Ok(Message::of(&pb::AuthRoleGetResponse { header, perm }))

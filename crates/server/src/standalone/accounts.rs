@@ -2,8 +2,6 @@
 
 use coordinator::access::accounts::import;
 use etcd_file::{Accounts, Role, User};
-use prost::Message;
-use proto::v1::EtcdAccounts;
 
 use super::{Contents, Refusal, take_over};
 use crate::config::Config;
@@ -102,8 +100,7 @@ fn without_password(found: &Accounts, is_meant: bool) -> Option<String> {
 }
 
 fn convert(found: &Accounts) -> Result<state::auth::Accounts, String> {
-    let given = EtcdAccounts::decode(&*found.to_bytes()).map_err(|error| error.to_string())?;
-    let accounts = import(&given)?;
+    let accounts = import(found)?;
     match take_over::try_alone(accounts.clone()) {
         Err(Refusal::Rejected(why)) => Err(why),
         other => other.map(|()| accounts).map_err(|error| error.to_string()),
