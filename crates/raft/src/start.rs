@@ -91,6 +91,7 @@ pub async fn start(
     let network = Network {
         peers: Arc::clone(&replica.peers),
         status: Arc::clone(&replica.status),
+        log: replica.log.clone(),
         level: Arc::clone(&replica.options.level),
         timers: replica.options.timers,
     };

@@ -9,5 +9,6 @@ mod pace;
 pub(crate) mod peers;
 pub(crate) mod piggyback;
 pub(crate) mod service;
+mod spare;
 pub(crate) mod tls_report;
 pub(crate) mod wire;

@@ -18,7 +18,8 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 
-use crate::log::record::Ballot;
+use crate::log::record::{Ballot, entry_bytes};
+use crate::log::store::LogStore;
 use crate::member::Member;
 use crate::member_status::MemberStatus;
 use crate::membership::probing::EXTENDED_LEVEL;
@@ -28,6 +29,7 @@ use crate::snapshot::snapshot_file::SnapshotFile;
 use crate::state_machine::RaftSnapshot;
 use crate::transport::pace::{Pace, STALL};
 use crate::transport::peers::{Client, Peers, Purpose};
+use crate::transport::spare::Spare;
 use crate::transport::wire;
 use crate::transport::{lent, piggyback};
 use crate::types::{
@@ -47,6 +49,7 @@ const SNAPSHOT_STALL: Duration = Duration::from_secs(60);
 pub(crate) struct Network {
     pub(crate) peers: Arc<Peers>,
     pub(crate) status: Arc<MemberStatus>,
+    pub(crate) log: LogStore,
     pub(crate) level: Arc<AtomicU32>,
     pub(crate) timers: Timers,
 }
@@ -71,6 +74,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 pub(crate) struct Link {
     peers: Arc<Peers>,
     status: Arc<MemberStatus>,
+    log: LogStore,
     level: Arc<AtomicU32>,
     timers: Timers,
     to: Member,
@@ -88,6 +92,7 @@ impl Link {
         Self {
             peers,
             status,
+            log: network.log.clone(),
             level,
             timers,
             to,
@@ -214,22 +219,37 @@ impl Link {
         let mut client = self.leader_client(&first, Purpose::Append)?;
         let (me, to, pace) = (self.peers.me(), self.to.member, Arc::default());
         let broken = self.peers.followers.streams(to);
-        let (input, lent) = lent::lend(input);
+        let ((input, lent), spare) = (lent::lend(input), Arc::default());
+        let input = Box::pin(self.batched(input, Arc::clone(&spare)));
         let opening = client.append(self.messages(first, input, Arc::clone(&pace)));
         let opened = self.answered(self.unless_stalled(&pace, &broken, opening).await)?;
-        let open = Some((opened.into_inner(), lent, broken, pace));
+        let open = Some((opened.into_inner(), lent, broken, pace, spare));
         let responses = stream::unfold(open, move |open| async move {
-            let (mut open, lent, broken, pace) = open?;
+            let (mut open, lent, broken, pace, spare) = open?;
             let answer = self.unless_stalled(&pace, &broken, open.message()).await.transpose()?;
-            pace.lock().answered();
+            let took = pace.lock().answered();
             let answer = answer.map_err(|it| rpc_error(&it)).and_then(|it| self.read(&it));
             if let Ok(Ok(Some(held))) = &answer {
                 self.peers.followers.holds(to, held.index);
+                spare.acknowledged(held.index, self.log.committed(), took);
             }
-            let open = answer.is_ok().then_some((open, lent, broken, pace));
+            let open = answer.is_ok().then_some((open, lent, broken, pace, spare));
             Some((answer, open))
         });
         Ok(responses.take_until(self.peers.faults.cut_of(to, me)).boxed())
+    }
+
+    /// Makes fewer messages of these, unless the follower's own clients wait for them.
+    fn batched<S: Stream<Item = AppendRequest> + Unpin>(
+        &self,
+        requests: S,
+        spare: Arc<Spare>,
+    ) -> impl Stream<Item = AppendRequest> + use<S> {
+        let (askers, to) = (Arc::clone(&self.peers.askers), self.to.member);
+        let may_wait = move |it: &AppendRequest| it.entries.is_empty() && !askers.is_waiting(to);
+        let merged = Box::pin(piggyback::merged(requests, may_wait));
+        let bytes = |it: &AppendRequest| it.entries.iter().map(entry_bytes).sum();
+        spare.batched(merged, bytes, (Arc::clone(&self.peers.askers), to))
     }
 
     /// What goes out on one stream.
@@ -244,12 +264,10 @@ impl Link {
     {
         let (me, to, term) = (self.peers.me(), self.to.member, Ballot::of(&first.vote).term);
         let (mut header, faults) = (Some(self.peers.header(to)), self.peers.faults.clone());
-        let [asked, speaking, counting] = [(); 3].map(|()| Arc::clone(&self.peers));
-        let may_wait =
-            move |it: &AppendRequest| it.entries.is_empty() && !asked.askers.is_waiting(to);
+        let [speaking, counting] = [(); 2].map(|()| Arc::clone(&self.peers));
         let (level, cutting, mut sent) = (Arc::clone(&self.level), Arc::clone(&pace), None);
         stream::iter([first])
-            .chain(piggyback::merged(rest, may_wait))
+            .chain(rest)
             .flat_map(move |request| {
                 let (pace, mut left) = (Arc::clone(&cutting), Some(request));
                 stream::iter(std::iter::from_fn(move || pace.lock().cut(&mut left)))

@@ -58,8 +58,8 @@ impl Pace {
     }
 
     /// A slow disk or a long round trip answers in bursts, so only a thin link shrinks messages
-    /// for good.
-    pub(super) fn answered(&mut self) {
+    /// for good. Returns for how long this answer was the next one.
+    pub(super) fn answered(&mut self) -> Duration {
         let took = std::mem::replace(&mut self.since, Instant::now()).elapsed();
         let was_full = self.owed.pop_front().is_some_and(|bytes| bytes >= self.message_bytes / 2);
         if took > SHRINK_ABOVE {
@@ -67,6 +67,7 @@ impl Pace {
         } else if took < GROW_BELOW && was_full {
             self.message_bytes = BYTES_MAX.min(self.message_bytes * 2);
         }
+        took
     }
 
     pub(super) fn is_overdue(&self) -> bool {

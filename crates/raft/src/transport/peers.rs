@@ -71,7 +71,7 @@ pub(crate) struct Peers {
     /// Of this member as the leader of a term.
     audience: Mutex<(u64, Audience)>,
     pub(crate) faults: Faults,
-    pub(crate) askers: Askers,
+    pub(crate) askers: Arc<Askers>,
     pub(crate) followers: Followers,
     /// While there is a successor, only probes pass, in either direction.
     pub(crate) fence: watch::Sender<Option<Successor>>,
@@ -92,7 +92,7 @@ impl Peers {
             runtime: Handle::try_current().ok(),
             audience: Mutex::default(),
             faults,
-            askers: Askers::default(),
+            askers: Arc::default(),
             followers: Followers::default(),
             fence: watch::Sender::new(None),
             channels: Mutex::default(),

@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::stream::{self, Stream, StreamExt};
 use parking_lot::Mutex;
 use proto::raft::v1::AppendResponse;
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use crate::membership::probing::{is_extended, shares_links};
@@ -51,16 +52,31 @@ impl Unanswered {
 
 /// When each follower last asked the leader for a read or a write, or said that it is watched.
 #[derive(Default)]
-pub(crate) struct Askers(Mutex<BTreeMap<u64, Instant>>);
+pub(crate) struct Askers {
+    asked: Mutex<BTreeMap<u64, Instant>>,
+    begins_to_wait: Notify,
+}
 
 impl Askers {
     pub(crate) fn note(&self, member: u64) {
-        self.0.lock().insert(member, Instant::now());
+        let now = Instant::now();
+        if self.asked.lock().insert(member, now).is_none_or(|at| now - at >= URGENT_FOR) {
+            self.begins_to_wait.notify_waiters();
+        }
     }
 
     pub(crate) fn is_waiting(&self, member: u64) -> bool {
-        let asked = self.0.lock();
-        asked.get(&member).is_some_and(|at| at.elapsed() < URGENT_FOR)
+        self.asked.lock().get(&member).is_some_and(|at| at.elapsed() < URGENT_FOR)
+    }
+
+    pub(super) async fn until_waiting(&self, member: u64) {
+        loop {
+            let begins = self.begins_to_wait.notified();
+            if self.is_waiting(member) {
+                return;
+            }
+            begins.await;
+        }
     }
 }
 
