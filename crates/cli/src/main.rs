@@ -67,10 +67,11 @@ fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(error) => return finish(args::refuse(&error)),
     };
-    let result = match runtimes::start(&arguments.command) {
-        Ok(runtimes) => runtimes.main.block_on(run(arguments)),
-        Err(error) => Err(Failure::failed(format!("cannot start the async runtime: {error}"))),
-    };
+    let result =
+        match runtimes::start(&arguments.command).and_then(|it| it.block_on(run(arguments))) {
+            Ok(result) => result,
+            Err(error) => Err(Failure::failed(format!("cannot start the async runtime: {error}"))),
+        };
     finish(result)
 }
 
