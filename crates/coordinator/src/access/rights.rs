@@ -41,8 +41,13 @@ impl Gate {
         self.ask(state, &enough).map_err(|refusal| self.refuse_current(refusal))
     }
 
-    /// The same in the present state. The right may have been granted a moment ago, so this member
-    /// catches up before it refuses.
+    /// The same without a refusal, which would be counted and audited.
+    pub fn allows(&self, state: &State, enough: impl Fn(Rights<'_>) -> bool) -> bool {
+        self.ask(state, &enough).is_ok()
+    }
+
+    /// As [`Self::check`], in the present state. The right may have been granted a moment ago, so
+    /// this member catches up before it refuses.
     pub async fn permit(&self, enough: impl Fn(Rights<'_>) -> bool) -> Result<(), Refusal> {
         let state = self.views.now().state;
         if self.ask(&state, &enough).is_ok() {

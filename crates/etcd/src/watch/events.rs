@@ -92,7 +92,7 @@ impl Wanted {
         pieces
     }
 
-    fn wants(&self, change: &Change) -> bool {
+    pub(super) fn wants(&self, change: &Change) -> bool {
         let kind = if change.after.is_some() { self.puts } else { self.deletes };
         kind && self.keys.contains(&change.key)
     }
@@ -111,7 +111,7 @@ impl List for Events {
                 let all = all.map(|(at, it)| ((at.revision, &it.key), it.before.as_deref()));
                 before = *earlier.get_or_insert_with(|| all.collect()).get(&(at.revision, key))?;
             }
-            let deleted = Record { key, numbers: [0, at.revision.0, 0, 0], ..Record::default() };
+            let deleted = Record::deleted(key, at.revision);
             Some(Element::Event {
                 is_delete: change.after.is_none(),
                 now: change.after.as_ref().map_or(deleted, |entry| Record::new(key, entry)),

@@ -17,6 +17,7 @@ use tokio::time::{Instant, interval};
 use tokio_util::sync::CancellationToken;
 
 use super::index::Index;
+use super::latest::Latest;
 use crate::wire::SLICE;
 
 /// Recent changes are kept for the longer time, or for the shorter while they are too large. Nearly
@@ -57,6 +58,8 @@ pub(super) struct News {
     pub(super) concerned: BTreeMap<i64, KeyRevision>,
     /// There is news, and all of it concerned few watches of this member.
     pub(super) is_for_few: bool,
+    /// What made the last of this news. Nothing later concerns the watches that were there then.
+    pub(super) latest: Option<Arc<Latest>>,
 }
 
 /// The watches of one stream, for as long as this lives.
@@ -163,11 +166,14 @@ impl Hub {
                 tokio::task::yield_now().await;
             }
         }
+        let is_shared = !has_gap && !concerned.is_empty();
+        let latest = is_shared.then(|| Latest::of(first, &changes)).flatten().map(Arc::new);
         let (mut shared, is_for_few) = (self.shared.lock(), concerned.len() <= FEW_WATCHES);
         for (stream, watch) in concerned {
             let Some(Inbox { news, wake }) = shared.inboxes.get_mut(&stream) else { continue };
             news.is_for_few = is_for_few && (news.is_for_few || news.concerned.is_empty());
             news.concerned.entry(watch).or_insert(first);
+            news.latest.clone_from(&latest);
             wake.notify_one();
         }
         self.announced.send_replace(applied.key_revision);

@@ -5,6 +5,7 @@ mod changed;
 mod events;
 mod hub;
 mod index;
+mod latest;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,6 +27,7 @@ use tonic::codegen::http::Request;
 use self::events::{ANSWER_EVENTS_AIM, Events, Wanted};
 pub(crate) use self::hub::Hub;
 use self::hub::{News, Subscription};
+use self::latest::Latest;
 use crate::wire::{Incoming, Message, Methods, Outgoing, Piece, Served, decode};
 use crate::{Etcd, errors, response};
 
@@ -111,20 +113,20 @@ impl Stream {
                 asked = incoming.try_next(), if is_open => Some(asked),
                 () = self.subscription.wake.notified() => None,
                 () = async {}, if !self.due.is_empty() => None,
-                () = sleep_until(look_at), if !self.notified.is_empty() => None,
+                () = async { sleep_until(look_at).await }, if !self.notified.is_empty() => None,
             };
             for left in (0..TOGETHER_MAX).rev() {
                 let Some(asked) = next.take().transpose()? else { break };
                 is_open = asked.is_some();
                 let Some(asked) = asked else { break };
-                self.hear(asked).await?;
+                Box::pin(self.hear(asked)).await?;
                 if left > 0 && self.progress_requests == 0 {
                     next = incoming.try_next().now_or_never();
                 }
             }
             let revision = self.round().await?;
             self.answer_progress(revision).await?;
-            if look_at <= Instant::now() {
+            if !self.notified.is_empty() && look_at <= Instant::now() {
                 look_at = Instant::now() + PROGRESS_LOOK;
                 self.notify_progress(revision).await?;
             }
@@ -248,12 +250,17 @@ impl Stream {
     /// Sends one answer for each watch that has news. Those that are not due afterwards have heard
     /// all up to the returned revision, and none has heard of a later one.
     async fn round(&mut self) -> Result<KeyRevision, Status> {
-        let (revision, News { concerned, is_for_few }) = self.subscription.take();
+        let (revision, News { concerned, is_for_few, latest }) = self.subscription.take();
         if is_for_few {
             self.out.pace.rest();
         }
         self.etcd.present()?;
         for (watch_id, first) in concerned {
+            if let Some(latest) = latest.as_deref().filter(|it| is_for_few && it.first == first)
+                && self.send_latest(watch_id, latest, revision)
+            {
+                continue;
+            }
             if let Some(Some(watched)) = self.watches.get_mut(&watch_id)
                 && self.due.insert(watch_id)
             {
@@ -266,12 +273,34 @@ impl Stream {
             let core = &self.etcd.core;
             let checked = core.gate.check(&core.views.now().state, |it| it.may_read(&wanted.keys));
             if self.is_permitted(checked)? {
-                self.advance(watch_id, revision).await?;
+                Box::pin(self.advance(watch_id, revision)).await?;
             } else {
-                self.cancel(watch_id, DENIED).await?;
+                Box::pin(self.cancel(watch_id, DENIED)).await?;
             }
         }
         Ok(revision)
+    }
+
+    /// For a watch whose only news this is. False: [`Self::round`] has to advance or cancel it.
+    fn send_latest(&mut self, watch_id: i64, latest: &Latest, until: KeyRevision) -> bool {
+        let Some(Some(watched)) = self.watches.get_mut(&watch_id) else { return false };
+        let (core, wanted) = (&self.etcd.core, &watched.wanted);
+        if watched.next > latest.first
+            || self.due.contains(&watch_id)
+            || !core.gate.allows(&core.views.now().state, |it| it.may_read(&wanted.keys))
+        {
+            return false;
+        }
+        if latest.events(wanted).next().is_some() {
+            let header = self.etcd.header(response::header(until));
+            let head = pb::WatchResponse { header, watch_id, ..Default::default() };
+            if !self.out.try_send(&head, latest.events(wanted)) {
+                return false;
+            }
+            self.notified.entry(watch_id).and_modify(|at| *at = Instant::now());
+        }
+        watched.next = until.next();
+        true
     }
 
     async fn advance(&mut self, watch_id: i64, until: KeyRevision) -> Result<(), Status> {

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes};
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
 use proto::etcdserverpb as pb;
+use proto::mvccpb::KeyValue;
 use state::keys::command::Field;
-use state::keys::record::Entry;
+use state::keys::record::{Entry, KeyRevision};
 use state::keys::{Found, Pair, Scan};
 use tonic::Status;
 
@@ -61,7 +62,6 @@ pub(crate) enum Element<'a> {
 }
 
 /// A `KeyValue` that borrows its bytes.
-#[derive(Default)]
 pub(crate) struct Record<'a> {
     pub(crate) key: &'a [u8],
     pub(crate) value: &'a [u8],
@@ -84,10 +84,23 @@ impl<'a> Record<'a> {
         Self { key, value: &entry.value, numbers }
     }
 
+    /// What the event of a delete shows.
+    pub(crate) const fn deleted(key: &'a [u8], revision: KeyRevision) -> Self {
+        Self { key, value: &[], numbers: [0, revision.0, 0, 0] }
+    }
+
     pub(crate) fn len(&self) -> usize {
         let bytes =
             [self.key, self.value].map(|it| if it.is_empty() { 0 } else { delimited(it.len()) });
         bytes.into_iter().chain(self.numbers.map(number_len)).sum()
+    }
+}
+
+impl From<Record<'_>> for KeyValue {
+    fn from(record: Record<'_>) -> Self {
+        let [create_revision, mod_revision, version, lease] = record.numbers;
+        let [key, value] = [record.key, record.value].map(Bytes::copy_from_slice);
+        Self { key, create_revision, mod_revision, version, value, lease }
     }
 }
 

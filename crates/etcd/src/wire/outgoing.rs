@@ -112,6 +112,25 @@ impl Outgoing {
         message.write(self).await
     }
 
+    /// The same for a message that ends with fields that are encoded already. False: it does not
+    /// fit without a wait, and nothing was added.
+    pub(crate) fn try_send<'a>(
+        &mut self,
+        head: &impl prost::Message,
+        fields: impl Iterator<Item = &'a [u8]> + Clone,
+    ) -> bool {
+        let bytes = head.encoded_len() + fields.clone().map(<[u8]>::len).sum::<usize>();
+        let prefix = prefix(bytes);
+        if prefix.len() + bytes > self.room() {
+            return false;
+        }
+        self.buffer.reserve(prefix.len() + bytes);
+        self.buffer.extend(prefix);
+        head.encode_raw(&mut self.buffer);
+        fields.for_each(|field| self.buffer.extend_from_slice(field));
+        true
+    }
+
     /// Sends small messages at once, outside the budget.
     pub(crate) async fn send_urgent(
         &self,
