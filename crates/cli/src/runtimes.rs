@@ -8,6 +8,8 @@ use tokio::sync::oneshot;
 
 use crate::args::Command;
 
+const WORKERS: &str = "TOKIO_WORKER_THREADS";
+
 /// They end in this order.
 pub(crate) struct Runtimes {
     aside: Option<Runtime>,
@@ -31,8 +33,11 @@ impl Runtimes {
 }
 
 pub(crate) fn start(command: &Command) -> io::Result<Runtimes> {
-    let half = std::thread::available_parallelism().map_or(1, usize::from).div_ceil(2);
+    let processors = thread::available_parallelism().map_or(1, usize::from);
+    let given = given_workers(&std::env::var_os(WORKERS).unwrap_or_default().to_string_lossy())?;
+    let (all, half) = (given.unwrap_or(processors), processors.div_ceil(2));
     let (mut main, mut aside) = (Builder::new_multi_thread(), None);
+    main.worker_threads(all);
     if let Command::Bench(_) = command {
         // Each quiet session has a connection of its own.
         server::raise_open_files();
@@ -40,11 +45,18 @@ pub(crate) fn start(command: &Command) -> io::Result<Runtimes> {
         main.worker_threads(half);
     } else if let Command::Serve(_) | Command::Standalone(_) = command {
         crate::allocator::tune_for_a_member();
-        main = for_a_member(half);
+        // The log, the machine and the kernel's network need the other half.
+        match given.unwrap_or(half) {
+            // Tasks run strictly in the order in which they were woken. So many calls take the same
+            // step one after the other, while its code is in the processor's cache.
+            1 => main = Builder::new_current_thread(),
+            several => _ = main.worker_threads(several),
+        }
         main.on_thread_park(heap::on_idle);
         #[cfg(target_os = "linux")]
         let huge_pages = server::huge_pages::defer();
         let callers = Builder::new_multi_thread()
+            .worker_threads(all)
             .thread_name("callers")
             .on_thread_park(heap::on_idle)
             .enable_all()
@@ -58,15 +70,25 @@ pub(crate) fn start(command: &Command) -> io::Result<Runtimes> {
     Ok(Runtimes { aside, main: main.enable_all().build()? })
 }
 
-/// The log, the machine and the kernel's network need the other half of the processors.
-fn for_a_member(half: usize) -> Builder {
-    let mut several = Builder::new_multi_thread();
-    match std::env::var_os("TOKIO_WORKER_THREADS") {
-        Some(given) if given != "1" => {}
-        None if half > 1 => _ = several.worker_threads(half),
-        // Tasks run strictly in the order in which they were woken. So many calls take the same
-        // step one after the other, while its code is in the processor's cache.
-        Some(_) | None => return Builder::new_current_thread(),
+/// tokio would read the variable itself, and panic unless it is a number.
+fn given_workers(text: &str) -> io::Result<Option<usize>> {
+    match text.trim().parse() {
+        Ok(count @ 1..) => Ok(Some(count)),
+        _ if text.trim().is_empty() => Ok(None),
+        _ => Err(io::Error::other(format!("{WORKERS} is {text:?}, not a number above 0"))),
     }
-    several
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_number_of_workers_is_read_as_people_type_it() {
+        let read = |text| given_workers(text).unwrap();
+        assert_eq!(["", " ", " 1", "3\r"].map(read), [None, None, Some(1), Some(3)]);
+        for text in ["0", "-1", "abc", "500m"] {
+            assert!(given_workers(text).unwrap_err().to_string().contains(WORKERS));
+        }
+    }
 }
