@@ -150,10 +150,13 @@ fn train(
     folder: &Path,
     counters: &Path,
 ) -> anyhow::Result<()> {
-    // The figures of an instrumented program would mislead.
+    // The figures of an instrumented program would mislead, and must not fail a test.
     let count = |command: &mut Command, line: &str| {
         eprintln!("training: {line}");
-        run(command.env("LLVM_PROFILE_FILE", counters).stdout(Stdio::null()))
+        run(command
+            .env("LLVM_PROFILE_FILE", counters)
+            .env("LAB_JUDGE_SPEED", "0")
+            .stdout(Stdio::null()))
     };
     let mut etcd = Some(workspace.target.join("etcd/etcd/usr/bin/etcd"));
     for line in BENCHMARKS {

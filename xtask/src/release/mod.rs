@@ -44,6 +44,8 @@ enum Step {
     Package,
     /// Run the suites of `ci full` that have not passed on this binary
     Test,
+    /// Run the gate on the commit that is to be tagged
+    Gate,
     /// Tag the commit, with the checksums and all that was left out
     Tag,
 }
@@ -95,6 +97,7 @@ impl Release<'_> {
                 full::keep_passes_of(workspace, &binary)?;
                 run_command(workspace.xtask(&["ci", "full", "--resume"]).env(PROGRAM, binary))
             }),
+            Step::Gate => self.gated()?.make(|| run_command(&mut workspace.xtask(&["ci"]))),
             Step::Tag => self.tag(),
         }
     }
@@ -135,11 +138,16 @@ impl Release<'_> {
         Ok(Stamp::new(self.folder.join("tested"), self.workspace.sha256(&self.binary()?)?))
     }
 
+    fn gated(&self) -> anyhow::Result<Stamp> {
+        Ok(Stamp::new(self.folder.join("gated"), self.workspace.git(&["rev-parse", "HEAD"])?))
+    }
+
     fn tag(&self) -> anyhow::Result<()> {
         let (workspace, version, binary) = (self.workspace, &self.options.version, self.binary()?);
         demand("version", changelog::is_assembled(workspace, version)?)?;
         demand("package", self.packed()?.is_current())?;
         demand("test", self.tested()?.is_current())?;
+        demand("gate", self.gated()?.is_current())?;
         let mut omitted = full::not_passed_on(workspace, &binary)?;
         // Once more, because days may have passed since the first step.
         omitted.extend(self.advisories()?);
