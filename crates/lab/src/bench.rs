@@ -109,7 +109,7 @@ pub struct Bench {
     #[arg(long, value_name = "PROGRAM", num_args = 0.., default_missing_value = "etcd")]
     #[arg(requires = "spawn", conflicts_with_all = NOT_AGAINST_ETCD, group = "against")]
     against_etcd: Vec<PathBuf>,
-    /// Compare with etcd within 5 minutes: the main rows, in shorter measurements.
+    /// Compare with etcd in about 7 minutes: the main rows, in shorter measurements.
     #[arg(long, requires = "against_etcd", conflicts_with_all = NOT_AGAINST_ETCD)]
     short: bool,
     /// Compare only these with etcd. A number counts clients; they ask the leader unless the name
