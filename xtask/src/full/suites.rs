@@ -96,7 +96,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("etcd/crowd", Heavy, "etcd crowd --only quorate"),
     ("etcd/scale", Heavy, "etcd scale --keys 100000 --only quorate"),
     ("etcd/sessions", Light, "etcd sessions --seconds 60 --only quorate"),
-    ("etcd/auth", Heavy, "etcd auth --seeds 0-2 --plant"),
+    ("etcd/auth", Heavy, "etcd auth --seeds 0-5 --plant"),
     ("etcd/tenants", Light, "etcd tenants"),
     ("etcd/auth-speed", Heavy, "etcd auth-speed --rounds 1"),
     ("etcd/streams", Light, "etcd streams"),
