@@ -4,6 +4,6 @@ description: Three Quorate members that take the place of etcd for Milvus
 type: application
 keywords: [etcd, milvus, raft]
 version: 0.2.0
-appVersion: 0.1.2
+appVersion: 0.2.0
 # For StatefulSets that count from 1.
 kubeVersion: ">=1.31.0-0"
