@@ -7,7 +7,7 @@ from typing import Any
 import grpc
 
 from lab.groups import Group
-from lab.keys import OPTIONS, Client
+from lab.keys import Client
 from lab.milvus import query_node_port
 from lab.processes import Failed, wait_for
 
@@ -18,7 +18,8 @@ messages = grpc.protos("lab/internal.proto")
 
 
 def call(address: str, method: str, request: Message, answer: Message, timeout: int) -> Message:
-    with grpc.insecure_channel(address, OPTIONS) as channel:
+    # Without the options for quick reconnects, which give a busy node only 100 ms to accept.
+    with grpc.insecure_channel(address) as channel:
         ask = channel.unary_unary(f"/milvus.proto.query.{method}")
         return answer.FromString(ask(request.SerializeToString(), timeout=timeout))
 

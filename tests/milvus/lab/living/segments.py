@@ -128,8 +128,16 @@ def collected(scene: Scene) -> None:
         scene.timed(f"all rows are served {what}", 45, table.readable)
         restart(milvus, leader)
 
-    leader = scene.busiest(milvus)
-    served = {it.id for it in scene.inside.distribution(3 - leader).segments}
+    def held(node: int) -> set[int]:
+        return {it.id for it in scene.inside.distribution(node).segments}
+
+    leader, server = scene.busiest(milvus), scene.inside.server
+    other = 3 - leader
+    # Segments this small can all go to the node that happens to use less memory.
+    if not held(other):
+        half = sorted(held(leader))[:2]
+        utility.load_balance(table.name, server(leader), [server(other)], half, timeout=TIMEOUT)
+    served = held(other)
     if not served:
         raise Failed("the node that does not lead holds no segment")
     milvus.signal(f"querynode-{leader}", signal.SIGSTOP)
