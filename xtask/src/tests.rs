@@ -1,9 +1,10 @@
 //! Runs the test programs that `build` has made, and says which run beside which.
 //! Called by the gate and by `cargo xtask test`.
 
+use std::ffi::OsStr;
 use std::process::Command;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 
 use crate::build::{self, Program};
 use crate::python;
@@ -73,9 +74,7 @@ pub(crate) fn some_seeds(workspace: &Workspace) -> anyhow::Result<Command> {
 pub(crate) fn matching(workspace: &Workspace, arguments: &[String]) -> anyhow::Result<()> {
     let mut commands = Vec::new();
     for program in &build::product(workspace)?.programs {
-        let listed = program.command(workspace)?.arg("--list").args(arguments).output()?;
-        ensure!(listed.status.success(), "{}", String::from_utf8_lossy(&listed.stderr).trim_end());
-        if String::from_utf8_lossy(&listed.stdout).contains(": test") {
+        if program.has_test(workspace, arguments)? {
             let mut command = program.command(workspace)?;
             command.args(arguments);
             commands.push(Ok(command));
@@ -83,6 +82,17 @@ pub(crate) fn matching(workspace: &Workspace, arguments: &[String]) -> anyhow::R
     }
     ensure!(!commands.is_empty(), "no test matches `{}`", arguments.join(" "));
     run_all(commands.into_iter())
+}
+
+/// The program that has a test for each of these filters.
+pub(crate) fn program_with(workspace: &Workspace, filters: &[&str]) -> anyhow::Result<Command> {
+    for program in &build::product(workspace)?.programs {
+        let found = filters.iter().map(|filter| program.has_test(workspace, &[filter]));
+        if !found.collect::<anyhow::Result<Vec<bool>>>()?.contains(&false) {
+            return program.command(workspace);
+        }
+    }
+    bail!("no program has a test for each of `{}`", filters.join(" "))
 }
 
 /// The program of tests/it.
@@ -111,6 +121,12 @@ fn run_all(commands: impl Iterator<Item = anyhow::Result<Command>>) -> anyhow::R
 }
 
 impl Program {
+    fn has_test(&self, workspace: &Workspace, words: &[impl AsRef<OsStr>]) -> anyhow::Result<bool> {
+        let listed = self.bare(workspace).arg("--list").args(words).output()?;
+        ensure!(listed.status.success(), "{}", String::from_utf8_lossy(&listed.stderr).trim_end());
+        Ok(String::from_utf8_lossy(&listed.stdout).contains(": test"))
+    }
+
     /// As cargo would start it.
     fn bare(&self, workspace: &Workspace) -> Command {
         let mut command = workspace.command(&self.path);

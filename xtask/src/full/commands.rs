@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::{env, fs};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 
 use super::suites::Suite;
 use crate::milvus::{self, PROGRAM};
-use crate::workspace::{Workspace, output, run};
+use crate::workspace::{Workspace, run};
 use crate::{build, fuzz, released, tests};
 
 pub(super) struct Commands<'a> {
@@ -31,13 +31,7 @@ impl<'a> Commands<'a> {
                 fuzz::build(workspace)?;
                 return Ok(workspace.xtask(&words));
             }
-            ["test", ..] => {
-                for filter in &words[1..] {
-                    let listed = output(tests::integration(workspace)?.args(["--list", filter]))?;
-                    ensure!(listed.contains(": test"), "no test matches `{filter}`");
-                }
-                (tests::integration(workspace)?, &words[1..])
-            }
+            ["test", ..] => (tests::program_with(workspace, &words[1..])?, &words[1..]),
             ["example", name, ..] => (self.example(name)?, &words[2..]),
             ["page", ..] => (workspace.xtask(&[]), &words[..]),
             [tests @ ("milvus" | "etcd" | "deploy" | "database" | "installation"), first, ..] => {
