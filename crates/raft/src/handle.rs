@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bytes::Bytes;
 use openraft::{Instant, ServerState};
 use tokio::sync::watch;
 
@@ -19,7 +18,7 @@ use crate::error::{
     BootstrapError, Fault, MembershipError, ReadError, TakeSnapshotError, TransferError,
 };
 use crate::log::record::Position;
-use crate::machine::{SnapshotError, SnapshotJob};
+use crate::machine::SnapshotJob;
 use crate::member::{ClusterId, Member};
 use crate::membership::bootstrap::{self, Seed};
 use crate::membership::probing::{self, Probed};
@@ -27,7 +26,7 @@ use crate::membership::trouble::{self, Trouble};
 use crate::membership::{self, MemberChange, Requirements};
 use crate::operate;
 use crate::replica::Replica;
-use crate::snapshot::export;
+use crate::snapshot::export::Export;
 use crate::snapshot::past::{self, PastError, Replay};
 use crate::status::{
     Leadership, MemberState, MemberWitness, PeerStatus, Place, SnapshotInfo, Status,
@@ -333,16 +332,9 @@ impl Handle {
         membership::change(&self.replica, change, requirements).await
     }
 
-    /// The bytes of a snapshot file of a state that this member had after an entry. Needs no disk.
-    ///
-    /// # Errors
-    /// When the state cannot be encoded.
-    pub async fn export(
-        &self,
-        (index, term): (u64, u64),
-        job: Box<dyn SnapshotJob>,
-    ) -> Result<Bytes, SnapshotError> {
-        export::export(&self.replica, Position { index, term }, job).await
+    /// A snapshot file of a state that this member had after an entry.
+    pub fn export(&self, (index, term): (u64, u64), job: Box<dyn SnapshotJob>) -> Export {
+        Export::new(&self.replica, Position { index, term }, job)
     }
 
     /// Writes a snapshot of the applied state now.

@@ -54,6 +54,7 @@ pub use membership::recovery::Survivor;
 pub use membership::trouble::Trouble;
 pub use membership::{MemberChange, Requirements};
 pub use options::{BackendKind, Options, Timers};
+pub use snapshot::export::Export;
 pub use snapshot::past::{AppliedEntry, PastError, Reach, Replay};
 pub use start::start;
 pub use status::{

@@ -41,6 +41,8 @@ def measure(ours: Single, binary: Path, folder: Path, keys: int) -> dict[str, fl
     wait_for("the take-over", 600, lambda: has_logged("coordinator started") and ours.writable())
     figures = {TIME: round(time.monotonic() - begin, 2), "MiB": memory_mib(ours, "VmHWM")[0]}
     wait_for("a backup", 600, lambda: has_logged("saved a backup"))
+    if binary == ours.binary:
+        wait_for("the continuous backup", 600, lambda: has_logged("uploaded a snapshot"))
     figures["MiB with a backup"] = memory_mib(ours, "VmHWM")[0]
     count = call(ours, "Range", count_only=True, **EVERYTHING).count
     require(count == keys + 1, f"{binary} serves {count} keys")

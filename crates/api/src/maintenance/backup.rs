@@ -60,7 +60,7 @@ async fn file(api: &ApiContext, view: View, revision: u64) -> Result<Bytes, Stat
     let state = if revision == 0 { view.state } else { state_at(api, Revision(revision)).await? };
     let _turn = api.forecast_turn().await?;
     let job = ancestry::backup(State::clone(&state), api.core.raft.lineage());
-    let file = api.core.raft.export((view.index, view.term), job).await;
+    let file = api.core.raft.export((view.index, view.term), job).into_bytes().await;
     file.map_err(|error| status::internal(error.to_string()))
 }
 

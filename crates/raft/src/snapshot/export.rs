@@ -1,5 +1,8 @@
-//! Makes a snapshot file in memory, for a backup: it is wanted most when the disk is full, and it
-//! leaves the kept snapshots, and so the reach of the history, as they are.
+//! Makes a snapshot file for a backup, without the data directory: it is wanted most when that disk
+//! is full, and it leaves the kept snapshots, and so the reach of the history, as they are.
+
+use std::fmt;
+use std::io::Write;
 
 use bytes::Bytes;
 
@@ -11,20 +14,47 @@ use crate::snapshot::snapshot_file;
 use crate::transport::wire::MetaRecord;
 use net::background;
 
-/// See `Handle::export`.
-pub(crate) async fn export(
-    replica: &Replica,
-    last: Position,
+/// A snapshot file that is yet to be encoded.
+#[must_use]
+pub struct Export {
+    cluster: String,
+    meta: MetaRecord,
     job: Box<dyn SnapshotJob>,
-) -> Result<Bytes, SnapshotError> {
-    let voters = replica.status.seats().into_iter().filter(|seat| seat.voter);
-    let voters: Vec<Member> = voters.map(|seat| seat.member).collect();
-    let membership = MembershipRecord::voting(&voters);
-    let meta = MetaRecord { last: Some(last), membership_at: Some(last), membership };
-    let cluster = replica.dir.cluster().map(|id| id.to_string()).unwrap_or_default();
-    let write = move || {
-        let mut file = Vec::new();
-        snapshot_file::write(&mut file, &cluster, meta, job).map(|()| file.into())
-    };
-    background::run("raft-export", write).await?
+}
+
+impl Export {
+    pub(crate) fn new(replica: &Replica, last: Position, job: Box<dyn SnapshotJob>) -> Self {
+        let voters = replica.status.seats().into_iter().filter(|seat| seat.voter);
+        let voters: Vec<Member> = voters.map(|seat| seat.member).collect();
+        let membership = MembershipRecord::voting(&voters);
+        let meta = MetaRecord { last: Some(last), membership_at: Some(last), membership };
+        let cluster = replica.dir.cluster().map(|id| id.to_string()).unwrap_or_default();
+        Self { cluster, meta, job }
+    }
+
+    /// Blocks, and holds only one section in memory at a time.
+    ///
+    /// # Errors
+    /// When the state cannot be encoded, or a write fails.
+    pub fn write(self, out: &mut dyn Write) -> Result<(), SnapshotError> {
+        snapshot_file::write(out, &self.cluster, self.meta, self.job)
+    }
+
+    /// The whole file, for a caller that must know its size or checksum before sending it.
+    ///
+    /// # Errors
+    /// When the state cannot be encoded.
+    pub async fn into_bytes(self) -> Result<Bytes, SnapshotError> {
+        let write = move || {
+            let mut file = Vec::new();
+            self.write(&mut file).map(|()| file.into())
+        };
+        background::run("raft-export", write).await?
+    }
+}
+
+impl fmt::Debug for Export {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Export").field("last", &self.meta.last).finish_non_exhaustive()
+    }
 }

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use backup::{Frozen, Group, Source};
-use bytes::Bytes;
 use coordinator::view::View;
 use coordinator::{Core, ancestry, limits};
 use futures::FutureExt;
-use raft::{AppliedEntry, PastError, SnapshotError};
+use raft::{AppliedEntry, Export, PastError};
 use state::State;
 use tokio_util::sync::CancellationToken;
 
@@ -71,7 +70,9 @@ impl Source for Member {
     fn freeze(&self) -> Frozen {
         let (core, view) = (Arc::clone(&self.core), self.core.views.now());
         let (index, time_ms, revision) = (view.index, view.state.now().0, view.state.revision().0);
-        let content = async move { export(&core, &view).await.map_err(|error| error.to_string()) };
+        let content = async move {
+            export(&core, &view).into_bytes().await.map_err(|error| error.to_string())
+        };
         Frozen { index, time_ms, revision, content: content.boxed() }
     }
 }
@@ -89,7 +90,7 @@ pub(crate) async fn confirmed_view(core: &Core) -> Result<View, String> {
 }
 
 /// The same file that `snapshot save` writes.
-pub(crate) async fn export(core: &Core, view: &View) -> Result<Bytes, SnapshotError> {
+pub(crate) fn export(core: &Core, view: &View) -> Export {
     let job = ancestry::backup(State::clone(&view.state), core.raft.lineage());
-    core.raft.export((view.index, view.term), job).await
+    core.raft.export((view.index, view.term), job)
 }

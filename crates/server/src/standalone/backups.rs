@@ -2,7 +2,7 @@
 //! empty one save none, so they cannot push good backups out.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
@@ -14,8 +14,8 @@ use coordinator::forward::{Forwarded, Reply};
 use coordinator::verdict::findings::{Reason, Verdict};
 use net::background;
 use proto::members::asked::Call;
-use raft::Member;
 use raft::offline::open_snapshot;
+use raft::{Export, Member};
 use state::State;
 use state::epoch::Revision;
 use tokio::sync::watch;
@@ -108,8 +108,8 @@ impl Backups {
         if !has_data(&view.state) {
             return Ok(Duration::ZERO);
         }
-        let bytes = export(core, &view).await.map_err(io::Error::other)?;
-        let file = background::run("backup", move || shelf.store(&bytes)).await??;
+        let snapshot = export(core, &view);
+        let file = background::run("backup", move || shelf.store(snapshot)).await??;
         info!(file = %file.display(), keys = view.state.keys().len(), "saved a backup");
         *saved = Some(view.state.revision());
         Ok(every)
@@ -152,7 +152,7 @@ impl Shelf {
     }
 
     /// It gets its name once it is durable and was read back; only then does it push out another.
-    fn store(&self, bytes: &[u8]) -> io::Result<PathBuf> {
+    fn store(&self, snapshot: Export) -> io::Result<PathBuf> {
         let dir = &self.options.backup_dir;
         // Always the same name, so that crashes leave one such file at most.
         let partial = dir.join(format!("quorate-{}.partial", self.group));
@@ -166,7 +166,7 @@ impl Shelf {
                 .truncate(true)
                 .mode(0o600)
                 .open(&partial)?;
-            file.write_all(bytes)?;
+            snapshot.write(&mut file).map_err(io::Error::other)?;
             file.sync_all()?;
             open_snapshot(&partial).map_err(io::Error::other)?;
             // A full volume is no reason to save no backup.
