@@ -20,11 +20,15 @@ pub(crate) fn run(workspace: &Workspace, way: &str) -> anyhow::Result<()> {
         test.arg(package::archive(workspace, &std::path::absolute(program)?, &folder)?);
     } else {
         let folder = workspace.target.join("installation/git");
+        // Only the dependencies are kept. Cargo takes its git checkouts to be immutable, and would
+        // link our libraries as it compiled them for an earlier commit.
+        let build = folder.join("build");
+        let clean = ["clean", "--workspace", "--release", "--target-dir"];
+        crate::workspace::run(workspace.cargo().args(clean).arg(&build))?;
         let mut cargo = workspace.cargo();
         cargo.args(["install", "--locked", "--force", "quorate", "--git"]);
         cargo.arg(format!("file://{}", workspace.root.display())).arg("--root").arg(&folder);
-        // Kept, so that the next run does not compile the dependencies again.
-        crate::workspace::run(cargo.arg("--target-dir").arg(folder.join("build")))?;
+        crate::workspace::run(cargo.arg("--target-dir").arg(build))?;
         test.arg(folder.join("bin/quorate"));
     }
     judge("installation", way, test.status().context("cannot start the interpreter")?)
