@@ -1,5 +1,5 @@
 //! Who leads. `gather` turns what a member has seen into `facts`, the pure `rules` decide by them,
-//! and the `driver` alone acts on raft. docs/design/raft.md says why each rule is safe.
+//! and the `driver` alone acts on raft. docs/design/raft.md has a table of the rules.
 
 pub(crate) mod debt;
 pub(crate) mod driver;

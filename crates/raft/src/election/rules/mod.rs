@@ -1,5 +1,6 @@
-//! Whether to vote, stand, stay or hand over, and to whom: pure functions of the facts. They only
-//! withhold or time what Raft allows anyway, so a wrong answer costs availability and no data.
+//! Whether to vote, stand, stay or hand over, and to whom: pure functions of the facts. Most only
+//! withhold or time what Raft allows anyway, so a mistake costs availability. The checks of `owed`
+//! guard data: without them a member that lost entries could help elect a leader that lacks them.
 
 pub(crate) mod stand;
 pub(crate) mod stay;
