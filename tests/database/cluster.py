@@ -2,25 +2,26 @@
 
 import asyncio
 import contextlib
-import inspect
 import json
-import os
 import random
+import socket
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Coroutine
 from pathlib import Path
 from typing import Any
 
 import quorate
 from quorate.v1 import collection_pb2 as pb
 
+from harness.checks import Failed
+from harness.paths import ROOT, quorate_binary
+from harness.relay import Relay
+from harness.waiting import until
 from judge import Judge
-from relay import Relay
 from vectordb.database import COLLECTION, COLLECTION_ID, Database
 from vectordb.processes import Processes
 from vectordb.store import Config, Store
 
-ROOT = Path(__file__).resolve().parents[2]
 # In this order of registration, replicas that ignore zones would each span both.
 NODES = ("a1", "b1", "a2", "b2")
 WRITERS = ("w1", "w2")
@@ -30,28 +31,19 @@ EVEN = {"overheads": [1 << 30], "segment_bytes": 64 << 20}
 CONFIG = Config(64, segment_rows=100, keep_files_seconds=40)
 
 
-def program() -> str:
-    return str(ROOT / os.environ["LAB_QUORATE"])
-
-
-async def until(what: str, holds: Callable[[], object], seconds: float = 45.0) -> None:
-    deadline = time.monotonic() + seconds
-    while not (await found if inspect.isawaitable(found := holds()) else found):
-        assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
-        await asyncio.sleep(0.2)
-
-
 class Cluster(Processes):
+    """The example starts its members and workers itself, and that code is under test too."""
+
     def __init__(self, folder: Path, config: Config = CONFIG, seed: int = 0) -> None:
         # An address of its own: nobody else takes the ports of a member that is restarted.
         self.host = "127." + ".".join(str(random.randint(1, 254)) for _ in range(3))
-        super().__init__(program(), folder, self.host)
+        super().__init__(str(quorate_binary()), folder, self.host)
         self.store, self.seed = Store.create(folder / "store", config), seed
         self.worker_module = "rigged"
         self.worker_env = {"PYTHONPATH": f"{ROOT}/tests/database:{ROOT}/examples/vectordb"}
         self.credentials: quorate.Credentials | None = None
         self.nodes_tls: quorate.Credentials | None = None
-        self.relay = Relay()
+        self.relays = list[Relay]()  # the router's links to the members
         self.rigs: dict[str, dict[str, object]] = {name: {} for name in NODES + WRITERS}
         self.background: list[asyncio.Task[None]] = []
         self.rig()
@@ -62,11 +54,14 @@ class Cluster(Processes):
         async with contextlib.AsyncExitStack() as stack:
             enter = stack.enter_async_context
             stack.callback(self.close)
-            stack.push_async_callback(self.relay.close)
             await self.start_group()
             self.client = await enter(quorate.Client(self.coordinators, self.credentials))
             self.operator = quorate.Operator(self.client)
-            relayed = [await self.relay.open(it) for it in self.client.addresses]
+            for address in self.client.addresses:
+                # On the members' host, which their certificate names.
+                self.relays.append(Relay(address, listener=socket.create_server((self.host, 0))))
+                stack.callback(self.relays[-1].close)
+            relayed = [it.endpoint for it in self.relays]
             self.routing = await enter(quorate.Client(relayed, self.credentials))
             self.router = await enter(quorate.Router(self.routing, tls=self.nodes_tls))
             self.judge = Judge(Database(self.store, self.router), self.seed)
@@ -162,6 +157,6 @@ class Cluster(Processes):
 
         try:
             await until("searches succeed", are_in)
-        except AssertionError as error:
+        except Failed as error:
             error.add_note(str(self.judge.failures()[-1:]))
             raise

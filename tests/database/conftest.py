@@ -1,16 +1,13 @@
-"""Options, and an event loop for each test."""
-
-import asyncio
-import inspect
+"""The options of these tests."""
 
 import pytest
 
+from harness.options import seeds
+from harness.plugin import deselect
 from vectordb.processes import forget_other_groups
 
 pytest.register_assert_rewrite("cluster", "faults", "judge")
 forget_other_groups()
-
-TEST_SECONDS_MAX = 600
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -20,16 +17,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "seed" in metafunc.fixturenames:
-        first, _, last = metafunc.config.getoption("seeds").partition("-")
-        metafunc.parametrize("seed", range(int(first), int(last or first) + 1))
+        metafunc.parametrize("seed", seeds(metafunc.config.getoption("seeds")))
     if "old" in metafunc.fixturenames:
         metafunc.parametrize("old", metafunc.config.getoption("old"))
 
 
-def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
-    test = pyfuncitem.obj
-    if not inspect.iscoroutinefunction(test):
-        return None
-    arguments = {name: pyfuncitem.funcargs[name] for name in inspect.signature(test).parameters}
-    asyncio.run(asyncio.wait_for(test(**arguments), TEST_SECONDS_MAX))
-    return True
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if not config.getoption("old"):
+        deselect(config, items, [it for it in items if "old" in getattr(it, "fixturenames", ())])

@@ -7,7 +7,8 @@ from random import Random
 
 from quorate.v1.channel_pb2 import FindOwnerRequest, FindOwnerResponse
 
-from cluster import NODES, Cluster, until
+from cluster import NODES, Cluster
+from harness.waiting import until
 from vectordb.processes import MEMBERS
 
 
@@ -59,13 +60,16 @@ async def drain(cluster: Cluster, random: Random) -> None:
 async def cut_router_off(cluster: Cluster, random: Random) -> None:
     """During deletes and a compaction, and then while a shard gets another leader."""
     searches, compactions = len(cluster.judge.searches), len(cluster.events("compacted"))
-    cluster.relay.is_cut = True
+    for relay in cluster.relays:
+        relay.is_silent = True
     if random.random() < 0.5:
-        cluster.relay.reset()
+        for relay in cluster.relays:
+            relay.reset()
     await until("a compaction", lambda: len(cluster.events("compacted")) > compactions)
     await until("a stale answer", lambda: any(it.stale for it in cluster.judge.searches[searches:]))
     await drain(cluster, random)
-    cluster.relay.is_cut = False
+    for relay in cluster.relays:
+        relay.is_silent = False
 
 
 async def lose_quorum(cluster: Cluster, random: Random) -> None:

@@ -4,10 +4,11 @@ import runpy
 import sys
 from pathlib import Path
 
+from harness.omission import announce
+
 if __name__ == "__main__":
     if sys.hexversion < 0x030B0000:
-        print("LEFT OUT: the Python package needs Python 3.11 or later", file=sys.stderr)
-        sys.exit(77)
+        sys.exit(announce("the Python package needs Python 3.11 or later", sys.stderr))
     here = Path(__file__).resolve().parent
     install = runpy.run_path(str(here.parents[1] / "examples/vectordb/run.py"))["install"]
     # Editable, which puts the generated modules where the type checker looks for them.

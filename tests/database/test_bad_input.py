@@ -11,7 +11,8 @@ import numpy as np
 import pytest
 import quorate
 
-from cluster import CONFIG, EVEN, SHORT_SESSIONS, Cluster, until
+from cluster import CONFIG, EVEN, SHORT_SESSIONS, Cluster
+from harness.waiting import until
 from vectordb import vectors
 from vectordb.database import COLLECTION, Database
 from vectordb.messages import Query
@@ -26,10 +27,10 @@ def fvecs(rows: Array) -> bytes:
 
 
 @pytest.mark.gate
-def test_files_that_are_cut(tmp_path: Path) -> None:
-    np.save(tmp_path / "a.npy", np.asfortranarray(GOOD, ">f8"))
-    (tmp_path / "a.FVECS").write_bytes(fvecs(GOOD))
-    for file in tmp_path.iterdir():
+def test_files_that_are_cut(work: Path) -> None:
+    np.save(work / "a.npy", np.asfortranarray(GOOD, ">f8"))
+    (work / "a.FVECS").write_bytes(fvecs(GOOD))
+    for file in work.iterdir():
         assert (vectors.read(file) == GOOD).all()
         whole = file.read_bytes()
         for size in range(len(whole)):
@@ -40,7 +41,7 @@ def test_files_that_are_cut(tmp_path: Path) -> None:
 
 
 @pytest.mark.gate
-def test_files_of_something_else(tmp_path: Path) -> None:
+def test_files_of_something_else(work: Path) -> None:
     arrays: dict[str, Array] = {
         "3 dimensions, not 4": GOOD[:, :3],
         "no vectors": GOOD[:0],
@@ -49,19 +50,19 @@ def test_files_of_something_else(tmp_path: Path) -> None:
         "no NumPy array of numbers": GOOD.astype(object),
     }
     for words, array in arrays.items():
-        np.save(tmp_path / "a.npy", array)
+        np.save(work / "a.npy", array)
         with pytest.raises(ValueError, match=words):
-            vectors.read(tmp_path / "a.npy", 4)
-    (tmp_path / "a.npy").write_bytes((tmp_path / "a.npy").read_bytes().replace(b"}", b"("))
+            vectors.read(work / "a.npy", 4)
+    (work / "a.npy").write_bytes((work / "a.npy").read_bytes().replace(b"}", b"("))
     with pytest.raises(ValueError, match="no NumPy array"):
-        vectors.read(tmp_path / "a.npy")
-    (tmp_path / "a.fvecs").write_bytes(fvecs(GOOD) + fvecs(GOOD[:, :3]))
+        vectors.read(work / "a.npy")
+    (work / "a.fvecs").write_bytes(fvecs(GOOD) + fvecs(GOOD[:, :3]))
     with pytest.raises(ValueError, match="vector 10 has 3 dimensions, not 4"):
-        vectors.read(tmp_path / "a.fvecs")
+        vectors.read(work / "a.fvecs")
 
 
-async def test_bad_queries_cost_no_node(tmp_path: Path) -> None:
-    async with Cluster(tmp_path).group() as cluster:
+async def test_bad_queries_cost_no_node(work: Path) -> None:
+    async with Cluster(work).group() as cluster:
         await cluster.serve(1)
         for query in (b"", b"\xff" * 99, Query(GOOD[0], 1).encode()):
             with pytest.raises(quorate.InvalidQuery):
@@ -75,8 +76,8 @@ async def test_bad_queries_cost_no_node(tmp_path: Path) -> None:
         assert not cluster.judge.failures()
 
 
-async def test_slow_and_poisonous_queries_cost_no_node(tmp_path: Path) -> None:
-    async with Cluster(tmp_path).group() as cluster:
+async def test_slow_and_poisonous_queries_cost_no_node(work: Path) -> None:
+    async with Cluster(work).group() as cluster:
         cluster.rig(poison_k=1, slow_k=2)
         await cluster.serve(2, replicas=2)
         await cluster.answers(20)
@@ -89,8 +90,8 @@ async def test_slow_and_poisonous_queries_cost_no_node(tmp_path: Path) -> None:
         assert not cluster.events("released")
 
 
-async def test_one_query_that_blocks_the_engine_costs_no_node(tmp_path: Path) -> None:
-    async with Cluster(tmp_path).group() as cluster:
+async def test_one_query_that_blocks_the_engine_costs_no_node(work: Path) -> None:
+    async with Cluster(work).group() as cluster:
         cluster.rig(blocking_k=1)
         await cluster.serve(1)
         cluster.background[0].cancel()
@@ -100,17 +101,17 @@ async def test_one_query_that_blocks_the_engine_costs_no_node(tmp_path: Path) ->
         cluster.rig(blocking_k=None)
         await until("the query ends", lambda: cluster.events("unblocked"))
         assert not (await cluster.judge.search()).error
-        assert "gives up" not in (tmp_path / "a1.log").read_text()
+        assert "gives up" not in (work / "a1.log").read_text()
 
 
 @EITHER_WAY
 @pytest.mark.parametrize("has_answered", [True, False])
 @pytest.mark.parametrize("patience", [1, 10])
 async def test_health_says_why_within_5_s(
-    tmp_path: Path, how: str, has_answered: bool, patience: int, monkeypatch: pytest.MonkeyPatch
+    work: Path, how: str, has_answered: bool, patience: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(Database, "search", partialmethod(Database.search, timeout=patience))
-    async with Cluster(tmp_path).group() as cluster:
+    async with Cluster(work).group() as cluster:
         cluster.rig("a1", search=None if has_answered else how)
         serving = cluster.beside(cluster.serve(1))
         if has_answered:
@@ -124,13 +125,13 @@ async def test_health_says_why_within_5_s(
         assert seconds < 5
 
 
-async def test_a_broken_segment_costs_no_other_collection(tmp_path: Path) -> None:
+async def test_a_broken_segment_costs_no_other_collection(work: Path) -> None:
     async def all_have_tried_it() -> bool:
         with pytest.raises(quorate.QuorateError):
             await cluster.router.search(2, Query(cluster.judge.data[0], 1).encode(), timeout=1)
         return cluster.events("released").count("1") == 2
 
-    async with Cluster(tmp_path).group() as cluster:
+    async with Cluster(work).group() as cluster:
         cluster.rig(broken_collection=2, **EVEN)
         await cluster.serve(2)
         (cluster.store.root / "broken_0").mkdir()
@@ -149,8 +150,8 @@ async def test_a_broken_segment_costs_no_other_collection(tmp_path: Path) -> Non
 
 
 @EITHER_WAY
-async def test_a_load_that_fails(tmp_path: Path, how: str) -> None:
-    async with Cluster(tmp_path).group() as cluster:
+async def test_a_load_that_fails(work: Path, how: str) -> None:
+    async with Cluster(work).group() as cluster:
         cluster.rig("a1", load=how, memory=how, QueryNode={"load_timeout": 1})
         serving = cluster.beside(cluster.serve(1))
         why = "load is rigged" if how == "raises" else "the load hangs"
@@ -165,8 +166,8 @@ async def test_a_load_that_fails(tmp_path: Path, how: str) -> None:
 
 @EITHER_WAY
 @pytest.mark.parametrize("nodes", [1, 2])
-async def test_a_search_that_fails(tmp_path: Path, how: str, nodes: int) -> None:
-    async with Cluster(tmp_path).group() as cluster:
+async def test_a_search_that_fails(work: Path, how: str, nodes: int) -> None:
+    async with Cluster(work).group() as cluster:
         await cluster.serve(nodes)
         cluster.rig("a1", search=how)
         await until("searches fail", cluster.judge.failures)
@@ -175,14 +176,14 @@ async def test_a_search_that_fails(tmp_path: Path, how: str, nodes: int) -> None
             await until("health says why", lambda: cluster.health_says(why), 15)
             await cluster.add_nodes("b1")
         await cluster.answers()
-        assert "gives up" not in (tmp_path / "b1.log").read_text()
+        assert "gives up" not in (work / "b1.log").read_text()
         cluster.running["a1"].terminate()
         await until("it exits", lambda: cluster.running["a1"].poll() == 0, 15)
 
 
 @EITHER_WAY
-async def test_a_release_that_fails(tmp_path: Path, how: str) -> None:
-    async with Cluster(tmp_path).group() as cluster:
+async def test_a_release_that_fails(work: Path, how: str) -> None:
+    async with Cluster(work).group() as cluster:
         cluster.rig("a1", release=how, QueryNode={"load_timeout": 3})
         await cluster.serve(2)
         cluster.running["a1"].terminate()
@@ -192,8 +193,8 @@ async def test_a_release_that_fails(tmp_path: Path, how: str) -> None:
 
 
 @EITHER_WAY
-async def test_a_consumer_that_fails(tmp_path: Path, how: str) -> None:
-    async with Cluster(tmp_path).group() as cluster:
+async def test_a_consumer_that_fails(work: Path, how: str) -> None:
+    async with Cluster(work).group() as cluster:
         cluster.rig("w1", write=how, Writer={"stall_timeout": 2})
         await cluster.serve(1, writers=2)
         await cluster.answers()
@@ -201,8 +202,8 @@ async def test_a_consumer_that_fails(tmp_path: Path, how: str) -> None:
         assert ("write is rigged" if how == "raises" else "the consumer hangs") in events
 
 
-async def test_a_damaged_segment_file(tmp_path: Path) -> None:
-    async with Cluster(tmp_path).group() as cluster:
+async def test_a_damaged_segment_file(work: Path) -> None:
+    async with Cluster(work).group() as cluster:
         await cluster.serve(1)
         file = min(cluster.store.root.glob("*/*.npz"))
         whole = file.read_bytes()
@@ -215,11 +216,11 @@ async def test_a_damaged_segment_file(tmp_path: Path) -> None:
         await cluster.answers()
 
 
-async def test_a_node_claims_segments_that_are_gone(tmp_path: Path) -> None:
+async def test_a_node_claims_segments_that_are_gone(work: Path) -> None:
     config = dataclasses.replace(CONFIG, keep_files_seconds=0)
-    async with Cluster(tmp_path, config).group(**SHORT_SESSIONS) as cluster:
+    async with Cluster(work, config).group(**SHORT_SESSIONS) as cluster:
         await cluster.serve(2)
-        claimed, files = set(cluster.events("loaded", "a1")), list(tmp_path.glob("store/*/*.npz"))
+        claimed, files = set(cluster.events("loaded", "a1")), list(work.glob("store/*/*.npz"))
         assert claimed and files
         cluster.running["a1"].send_signal(signal.SIGSTOP)
         cluster.beside(cluster.judge.keep_writing())

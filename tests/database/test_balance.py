@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster import CONFIG, NODES, Cluster, until
+from cluster import CONFIG, NODES, Cluster
+from harness.waiting import until
 
 MIB, GIB = 1 << 20, 1 << 30
 QUICK = {"min_move_interval_ms": 1000, "balance_report_settle_ms": 5000}
@@ -40,8 +41,8 @@ async def counts(cluster: Cluster) -> list[int]:
 
 
 @pytest.mark.parametrize("balancer", BALANCERS)
-async def test_memory_beside_the_segments(tmp_path: Path, balancer: str) -> None:
-    async with Cluster(tmp_path).group(**QUICK, **BALANCERS[balancer]) as cluster:
+async def test_memory_beside_the_segments(work: Path, balancer: str) -> None:
+    async with Cluster(work).group(**QUICK, **BALANCERS[balancer]) as cluster:
         cluster.rig(overheads=noisy(0), segment_bytes=256 * MIB)
         await cluster.serve(2, rows=1600)
         assert await counts(cluster) == [8, 8]
@@ -54,8 +55,8 @@ async def test_memory_beside_the_segments(tmp_path: Path, balancer: str) -> None
 
 @pytest.mark.parametrize("leaks", [False, True])
 @pytest.mark.parametrize("balancer", BALANCERS)
-async def test_memory_of_segments(tmp_path: Path, balancer: str, leaks: bool) -> None:
-    async with Cluster(tmp_path).group(**QUICK, **BALANCERS[balancer]) as cluster:
+async def test_memory_of_segments(work: Path, balancer: str, leaks: bool) -> None:
+    async with Cluster(work).group(**QUICK, **BALANCERS[balancer]) as cluster:
         cluster.rig(overheads=noisy(0), segment_bytes=GIB, leaks=leaks)
         await cluster.serve(1, rows=1400)
         cluster.rig("b1", overheads=noisy(2 * GIB))  # 88 % and 12 %
@@ -68,14 +69,14 @@ async def test_memory_of_segments(tmp_path: Path, balancer: str, leaks: bool) ->
         assert not cluster.judge.failures()
 
 
-async def test_skewed_queries(tmp_path: Path) -> None:
+async def test_skewed_queries(work: Path) -> None:
     def busiest(seconds: int) -> float:
         totals = [cluster.events("cpu", name) for name in NODES]  # one a second
         spent = [float(it[-1]) - float(it[-1 - seconds]) for it in totals]
         return max(spent) * len(spent) / sum(spent)
 
     config = dataclasses.replace(CONFIG, shards=4)
-    async with Cluster(tmp_path, config).group(**QUICK, balance_by_reports=True) as cluster:
+    async with Cluster(work, config).group(**QUICK, balance_by_reports=True) as cluster:
         cluster.rig(overheads=noisy(GIB), segment_bytes=64 * MIB)
         await cluster.add_nodes(*NODES, flags=("--report-loads",))
         await cluster.fill(3200)
@@ -91,8 +92,8 @@ async def test_skewed_queries(tmp_path: Path) -> None:
         assert not cluster.judge.failures()
 
 
-async def test_absurd_and_flapping_reports(tmp_path: Path) -> None:
-    async with Cluster(tmp_path).group(**QUICK, balance_by_reports=True) as cluster:
+async def test_absurd_and_flapping_reports(work: Path) -> None:
+    async with Cluster(work).group(**QUICK, balance_by_reports=True) as cluster:
         cluster.rig(overheads=noisy(GIB), segment_bytes=64 * MIB)
         await cluster.add_nodes(*NODES[:3], flags=("--report-loads",))
         await cluster.fill(1200)
@@ -103,6 +104,6 @@ async def test_absurd_and_flapping_reports(tmp_path: Path) -> None:
         print(f"{len(cluster.events('released'))} moves")
         assert not cluster.judge.failures()
         for name in NODES[:3]:
-            assert (tmp_path / f"{name}.log").read_text().count("is registered") == 1
+            assert (work / f"{name}.log").read_text().count("is registered") == 1
         cluster.rig("a1", costs=[300], overheads=noisy(GIB))
         await rest(cluster)

@@ -10,12 +10,13 @@ from random import Random
 import pytest
 
 import faults
-from cluster import EVEN, NODES, SHORT_SESSIONS, Cluster, until
+from cluster import EVEN, NODES, SHORT_SESSIONS, Cluster
+from harness.waiting import until
 from vectordb.processes import MEMBERS
 
 
-async def test_a_minute_without_a_quorum(tmp_path: Path) -> None:
-    async with Cluster(tmp_path).group(stale_read_ms=120_000) as cluster:
+async def test_a_minute_without_a_quorum(work: Path) -> None:
+    async with Cluster(work).group(stale_read_ms=120_000) as cluster:
         judge = cluster.judge
         await cluster.serve(2)
         cluster.beside(judge.keep_writing())
@@ -38,8 +39,8 @@ async def test_a_minute_without_a_quorum(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("seconds", [0, 12])
-async def test_stale_reads_end(tmp_path: Path, seconds: int) -> None:
-    async with Cluster(tmp_path).group(stale_read_ms=seconds * 1000, **SHORT_SESSIONS) as cluster:
+async def test_stale_reads_end(work: Path, seconds: int) -> None:
+    async with Cluster(work).group(stale_read_ms=seconds * 1000, **SHORT_SESSIONS) as cluster:
         await cluster.serve(1)
         await cluster.answers()
         cluster.kill(*MEMBERS)
@@ -49,18 +50,18 @@ async def test_stale_reads_end(tmp_path: Path, seconds: int) -> None:
         assert (await cluster.judge.search(accept_stale=True)).error
 
 
-async def test_a_new_session_gets_its_segments_back(tmp_path: Path) -> None:
-    async with Cluster(tmp_path).group() as cluster:
+async def test_a_new_session_gets_its_segments_back(work: Path) -> None:
+    async with Cluster(work).group() as cluster:
         await cluster.serve(1)
         await cluster.cli("node", "revoke", "a1")
         await cluster.answers()
-        assert (tmp_path / "a1.log").read_text().count("is registered") == 2
+        assert (work / "a1.log").read_text().count("is registered") == 2
         assert len(cluster.events("loaded")) == 8
 
 
-async def test_a_killed_node_is_replaced_at_once(tmp_path: Path) -> None:
+async def test_a_killed_node_is_replaced_at_once(work: Path) -> None:
     load_seconds, gaps = 0.5, []
-    async with Cluster(tmp_path).group(replace_dead_query_nodes=True) as cluster:
+    async with Cluster(work).group(replace_dead_query_nodes=True) as cluster:
         cluster.rig(load_seconds=load_seconds, **EVEN)
         await cluster.serve(4)
         await cluster.answers(20)  # the leader greets each node within one report interval
@@ -77,8 +78,8 @@ async def test_a_killed_node_is_replaced_at_once(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("zone", ["a", "b"])
-async def test_a_zone_is_killed(tmp_path: Path, zone: str) -> None:
-    async with Cluster(tmp_path).group(zone_label="zone") as cluster:
+async def test_a_zone_is_killed(work: Path, zone: str) -> None:
+    async with Cluster(work).group(zone_label="zone") as cluster:
         cluster.rig(**EVEN)
         for name in NODES:
             await cluster.add_nodes(name)
@@ -98,8 +99,8 @@ async def test_a_zone_is_killed(tmp_path: Path, zone: str) -> None:
         print(f"{len(cluster.judge.searches)} searches, none failed")
 
 
-async def test_a_rolling_restart(tmp_path: Path) -> None:
-    async with Cluster(tmp_path).group(zone_label="zone") as cluster:
+async def test_a_rolling_restart(work: Path) -> None:
+    async with Cluster(work).group(zone_label="zone") as cluster:
         cluster.rig(**EVEN)
         await cluster.serve(4, replicas=2, rows=2000)
         placed = await cluster.placement()
@@ -117,8 +118,8 @@ async def test_a_rolling_restart(tmp_path: Path) -> None:
         print(f"{sum(map(len, loads.values()))} loads for 40 copies")
 
 
-async def test_leaders_hand_over_with_their_deletions(tmp_path: Path) -> None:
-    async with Cluster(tmp_path).group() as cluster:
+async def test_leaders_hand_over_with_their_deletions(work: Path) -> None:
+    async with Cluster(work).group() as cluster:
         await cluster.serve(2, writers=2)
         cluster.judge.delete(100)
         await until("the deletions are loaded", lambda: len(cluster.events("loaded")) >= 10)

@@ -12,34 +12,36 @@ from pathlib import Path
 import pytest
 import quorate
 
-from cluster import ROOT, SHORT_SESSIONS, Cluster, program, until
+from cluster import SHORT_SESSIONS, Cluster
+from harness.paths import ROOT
+from harness.waiting import until
 from vectordb.database import COLLECTION
 from vectordb.engine import Engine
 from vectordb.processes import MEMBERS
 
 
-def test_a_wheel_runs_the_examples_outside_the_checkout(tmp_path: Path) -> None:
+def test_a_wheel_runs_the_examples_outside_the_checkout(binary: Path, work: Path) -> None:
     def run(*command: str | Path) -> str:
         env = os.environ | {"PYTHONPATH": ""}
-        return subprocess.check_output(command, cwd=tmp_path, env=env, text=True, timeout=300)
+        return subprocess.check_output(command, cwd=work, env=env, text=True, timeout=300)
 
-    shutil.copytree(ROOT / "examples/vectordb", tmp_path, dirs_exist_ok=True)
-    shutil.copytree(ROOT / "examples/python", tmp_path / "plain")
+    shutil.copytree(ROOT / "examples/vectordb", work, dirs_exist_ok=True)
+    shutil.copytree(ROOT / "examples/python", work / "plain")
     run(sys.executable, "-m", "venv", "env")
     run("env/bin/pip", "wheel", "--no-deps", ROOT / "python")
-    (wheel,) = tmp_path.glob("quorate-*.whl")
+    (wheel,) = work.glob("quorate-*.whl")
     run("env/bin/pip", "install", "--no-compile", "--constraint", "requirements.txt", wheel)
     assert "--name" in run("env/bin/python", "plain/data_node.py", "--help")
-    assert list(tmp_path.glob("env/lib/*/site-packages/quorate/py.typed"))
+    assert list(work.glob("env/lib/*/site-packages/quorate/py.typed"))
     run("env/bin/pip", "install", "--no-compile", "--no-deps", "-r", "requirements.txt")
-    said = run("env/bin/python", "-m", "vectordb", "--seconds=5", "--quorate", program())
+    said = run("env/bin/python", "-m", "vectordb", "--seconds=5", "--quorate", binary)
     assert re.search(r"in all: [1-9]\d* answered, \d+ stale, 0 failed, 0 wrong", said)
     print(said.splitlines()[-1])
 
 
-async def test_the_demo_outlives_kills_and_cleans_up(tmp_path: Path) -> None:
-    script, out = ROOT / "examples/vectordb/run.py", tmp_path / "out"
-    command = [sys.executable, str(script), "--quorate", program(), "--index=HNSW32"]
+async def test_the_demo_outlives_kills_and_cleans_up(binary: Path, work: Path) -> None:
+    script, out = ROOT / "examples/vectordb/run.py", work / "out"
+    command = [sys.executable, str(script), "--quorate", str(binary), "--index=HNSW32"]
     with out.open("w") as file, subprocess.Popen(command, stdout=file) as demo:
         try:
             await until("it searches", lambda: "answered" in out.read_text(), 300)
@@ -55,22 +57,22 @@ async def test_the_demo_outlives_kills_and_cleans_up(tmp_path: Path) -> None:
 
 
 @pytest.mark.gate
-async def test_the_program_in_the_readme(tmp_path: Path) -> None:
+async def test_the_program_in_the_readme(work: Path) -> None:
     code = (ROOT / "python/README.md").read_text().split("```python")[1].split("```")[0]
-    async with Cluster(tmp_path).group() as cluster:
+    async with Cluster(work).group() as cluster:
         env = {"QUORATE_COORDINATORS": cluster.coordinators}
         cluster.spawn("readme", [sys.executable, "-c", code], env)
         await until("it ends", lambda: cluster.running["readme"].poll() is not None)
-        assert (tmp_path / "readme.log").read_text() == "[b'apple apricot']\n"
+        assert (work / "readme.log").read_text() == "[b'apple apricot']\n"
 
 
-async def test_a_node_that_keeps_nothing_and_its_rival(tmp_path: Path) -> None:
+async def test_a_node_that_keeps_nothing_and_its_rival(work: Path) -> None:
     class Counting(Engine):
         def release(self, loaded: object) -> None:
             released.append(loaded)
 
     released: list[object] = []
-    async with Cluster(tmp_path).group(stale_read_ms=60_000, **SHORT_SESSIONS) as cluster:
+    async with Cluster(work).group(stale_read_ms=60_000, **SHORT_SESSIONS) as cluster:
         cluster.beside(quorate.QueryNode(cluster.client, "a1", Counting(cluster.store)).run())
         await cluster.serve(0)
         await cluster.answers()
@@ -82,7 +84,7 @@ async def test_a_node_that_keeps_nothing_and_its_rival(tmp_path: Path) -> None:
         await cluster.add_nodes("a1")
         await until("it gives way", lambda: len(released) == 16)
         await cluster.answers()
-        assert "is over" not in (tmp_path / "a1.log").read_text()
+        assert "is over" not in (work / "a1.log").read_text()
 
 
 async def authority(cluster: Cluster, name: str, host: str) -> dict[str, str]:
@@ -94,8 +96,8 @@ async def authority(cluster: Cluster, name: str, host: str) -> dict[str, str]:
     return {kind: str(folder / file) for kind, file in files.items()}
 
 
-async def test_tls_with_the_role_worker(tmp_path: Path) -> None:
-    cluster, token = Cluster(tmp_path), tmp_path / "token"
+async def test_tls_with_the_role_worker(work: Path) -> None:
+    cluster, token = Cluster(work), work / "token"
     group = await authority(cluster, "group", cluster.host)
     nodes = await authority(cluster, "nodes", "127.0.0.1")
     cluster.member_flags = [f"--tls-{kind}={file}" for kind, file in group.items()]

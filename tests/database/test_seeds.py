@@ -12,7 +12,8 @@ from random import Random
 import pytest
 
 import faults
-from cluster import EVEN, SHORT_SESSIONS, Cluster, until
+from cluster import EVEN, SHORT_SESSIONS, Cluster
+from harness.waiting import until
 from judge import WrongAnswer
 
 Fault = Callable[[Cluster, Random], Awaitable[None]]
@@ -32,22 +33,22 @@ RECOVERY_SECONDS, UNEXPLAINED_SECONDS = 15.0, 5.0
 CAUSES = {"worker_silent", "collection_unreadable", "no_quorum", "no_group", "commit_stalled"}
 
 
-async def test_faults(tmp_path: Path, seed: int) -> None:
-    await run(tmp_path, seed, plan(seed))
+async def test_faults(work: Path, seed: int) -> None:
+    await run(work, seed, plan(seed))
 
 
 @pytest.mark.gate
-async def test_two_faults(tmp_path: Path) -> None:
-    await run(tmp_path, 2, ALWAYS, watch_seconds=0)
+async def test_two_faults(work: Path) -> None:
+    await run(work, 2, ALWAYS, watch_seconds=0)
 
 
 @pytest.mark.parametrize("hole", ["view", "publication"])
-async def test_a_hole_is_found(tmp_path: Path, hole: str) -> None:
+async def test_a_hole_is_found(work: Path, hole: str) -> None:
     """A view that omits what nobody serves, or a publication without the owner's claim."""
     with pytest.raises(WrongAnswer) as found:
         for seed in range(1, 6):
-            (tmp_path / str(seed)).mkdir()
-            await run(tmp_path / str(seed), seed, plan(seed), hole=hole)
+            (work / str(seed)).mkdir()
+            await run(work / str(seed), seed, plan(seed), hole=hole)
     print(f"found by seed {seed}: {found.value}")
 
 
@@ -69,7 +70,9 @@ async def run(
     async with Cluster(folder, seed=seed).group(**settings) as cluster:
         judge = cluster.judge
         judge.pause_seconds = 0.3
-        cluster.relay.delay_seconds = delay = 0.1 if seed % 4 else 0
+        delay = 0.1 if seed % 4 else 0
+        for relay in cluster.relays:
+            relay.delay_seconds = delay
         cluster.rig(hole=hole, load_seconds=0.3, delay_seconds=delay, **EVEN)
         await cluster.serve(4, replicas=1 if seed % 3 else 2, rows=600, writers=2)
         cluster.beside(judge.keep_writing())
@@ -112,7 +115,7 @@ async def hold_health_to_searches(cluster: Cluster, explained: list[str]) -> Non
         await asyncio.sleep(0.1)
         if not (before := failing()) or time.monotonic() - before[-1] < UNEXPLAINED_SECONDS:
             continue
-        was_cut = cluster.relay.is_cut
+        was_cut = any(it.is_silent for it in cluster.relays)
         health = await asyncio.to_thread(subprocess.run, command, capture_output=True)
         said, complaint = health.stdout, health.stderr
         causes = CAUSES & {it["reason"] for it in json.loads(said or "{}").get("findings", [])}

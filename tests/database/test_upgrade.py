@@ -8,11 +8,13 @@ import pytest
 import quorate
 
 import faults
-from cluster import NODES, ROOT, Cluster, program, until
+from cluster import NODES, Cluster
+from harness.paths import ROOT
+from harness.waiting import until
 from vectordb.processes import MEMBERS
 
 
-async def test_upgrade(tmp_path: Path, old: str) -> None:
+async def test_upgrade(binary: Path, work: Path, old: str) -> None:
     async def lead(name: str) -> None:
         if await cluster.leader() != name:
             await cluster.cli("member", "transfer-leader", "--to", name[-1])
@@ -27,14 +29,14 @@ async def test_upgrade(tmp_path: Path, old: str) -> None:
         await cluster.restart(name)
         await until(f"{name} catches up", has_caught_up)
 
-    cluster = Cluster(tmp_path)
+    cluster = Cluster(work)
     cluster.program = str(ROOT / old)
     async with cluster.group():
         await cluster.add_nodes(*NODES[:3])
         await cluster.fill(800, writers=2, is_sealed=False)
         await cluster.load()
         cluster.beside(cluster.judge.keep_writing())
-        cluster.program = program()
+        cluster.program = str(binary)
         await upgrade(MEMBERS[0])
         for name in MEMBERS[:2]:  # a new leader, then an old one
             await lead(name)

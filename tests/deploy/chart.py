@@ -6,8 +6,8 @@ import pytest
 import yaml
 
 from cluster import NAMESPACE, Cluster
+from harness.paths import TOOLS
 from hosts import Site
-from lab.groups import TOOLS
 from programs import run
 from samples import SAMPLES, Tree, by_kind
 

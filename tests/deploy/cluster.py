@@ -13,8 +13,9 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from harness.checks import Failed
+from harness.waiting import wait_for
 from hosts import Host, Site, get
-from lab.processes import Failed, wait_for
 from samples import Tree, documented, instructions, resources
 
 NAMESPACE = "vectors"

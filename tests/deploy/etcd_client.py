@@ -3,8 +3,8 @@
 import subprocess
 from collections.abc import Callable, Sequence
 
+from harness.paths import ETCDCTL
 from hosts import Site
-from lab.groups import ETCDCTL
 
 FIRST_KEY = "by-dev/meta/session/id"  # the first that every Milvus writes
 ROOT_LOGIN = "--user=root:open-sesame-now"

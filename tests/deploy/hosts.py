@@ -1,18 +1,17 @@
 """Hosts for pods and machines. Each has an address of its own, and a read-only root that holds
 only the program, its libraries, the names of the others and what is mounted."""
 
-import http.client
 import itertools
-import os
 import re
 import shlex
 import ssl
 import subprocess
 from collections.abc import Mapping, Sequence
-from contextlib import closing
 from pathlib import Path
 
-from lab.processes import Process, Processes, wait_for
+from harness.http_client import probe
+from harness.network import Namespace
+from harness.processes import Process, Processes
 from programs import run
 
 PROGRAM = "/usr/local/bin/quorate"
@@ -34,11 +33,11 @@ def make_bridge() -> None:
 class Site:
     """What the hosts of one test share."""
 
-    def __init__(self, processes: Processes, folder: Path) -> None:
+    def __init__(self, binary: Path, processes: Processes, folder: Path) -> None:
         self.processes, self.folder = processes, folder
         self.names, self.certs = folder / "names", folder / "certs"
         self.names.touch()
-        self.binary = Path(os.environ["LAB_QUORATE"])
+        self.binary = binary
         libraries = re.findall(r"/\S+", run("/usr/bin/env", "-i", "ldd", self.binary))
         self.files = {path: Path(path) for path in [*libraries, "/proc"]}
         self.files |= {PROGRAM: self.binary, "/etc/hosts": self.names}
@@ -72,11 +71,8 @@ class Host:
     def __init__(self, site: Site, name: str) -> None:
         number = next(NUMBERS)
         self.site, self.name, self.address = site, name, f"{SUBNET}.{number}"
-        self.holder = site.processes.start("hosts", ["unshare", "--net", "sleep", "infinity"])
-        pid = self.holder.popen.pid
-        theirs, ours = Path(f"/proc/{pid}/ns/net"), Path("/proc/self/ns/net")
-        wait_for("a namespace", 10, lambda: theirs.readlink() != ours.readlink())
-        self.enter = ["nsenter", f"--net={theirs}"]
+        namespace = Namespace(site.processes)
+        self.holder, self.enter, pid = namespace.holder, namespace.enter, namespace.pid
         outside = f"link add name host{number} up master hosts type veth peer name eth0 netns {pid}"
         run("ip", *outside.split())
         inside = f"address add {self.address}/24 dev eth0\nlink set eth0 up\nlink set lo up\n"
@@ -123,15 +119,4 @@ def succeeded(process: Process) -> str:
 
 def get(scheme: str, address: str, port: int, path: str, timeout: float = 10) -> str | None:
     """The page, if it is answered with success."""
-    connection = (
-        http.client.HTTPSConnection(address, port, timeout=timeout, context=PROBE)
-        if scheme == "HTTPS"
-        else http.client.HTTPConnection(address, port, timeout=timeout)
-    )
-    try:
-        with closing(connection):
-            connection.request("GET", path)
-            answer = connection.getresponse()
-            return answer.read().decode() if 200 <= answer.status < 400 else None
-    except OSError:
-        return None
+    return probe(f"{scheme.lower()}://{address}:{port}{path}", timeout, PROBE)

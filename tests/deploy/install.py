@@ -4,8 +4,9 @@ import shutil
 import sys
 from pathlib import Path
 
-from lab.go import install_pkg
-from lab.tools import conda_forge, debian, install
+from harness.installers import conda_forge, debian, install
+from harness.milvus_pkg import install_pkg
+from harness.programs import etcd, kubernetes
 
 # From Debian 13 on, promtool is a package of its own.
 PROMETHEUS = "?or(?exact-name(prometheus),?exact-name(promtool))"
@@ -13,10 +14,6 @@ PROMETHEUS = "?or(?exact-name(prometheus),?exact-name(promtool))"
 
 def programs(folder: Path) -> None:
     debian(folder, PROMETHEUS, "systemd", "libsystemd-shared", "iproute2", "libbpf1", "libmnl0")
-
-
-def etcd(folder: Path) -> None:
-    debian(folder, "etcd-client", "etcd-server")
 
 
 def helm(folder: Path) -> None:
@@ -29,10 +26,6 @@ def grpcurl(folder: Path) -> None:
 
 def compose(folder: Path) -> None:
     conda_forge(folder, "docker-compose==5.5.1")
-
-
-def kubernetes(folder: Path) -> None:
-    conda_forge(folder, "kubernetes-server==1.34.3")
 
 
 if __name__ == "__main__":

@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from etcd_client import EtcdClient
+from harness.milvus_pkg import pkg_program
+from harness.paths import TOOLS
+from harness.waiting import wait_for
 from hosts import Host, Site, get
-from lab.go import pkg_program
-from lab.groups import TOOLS
-from lab.processes import wait_for
 from samples import Tree
 
 CONFIGS, PORT = "/milvus/configs", 9091

@@ -1,10 +1,10 @@
 """Runs the programs that install.py unpacked."""
 
 import os
-import subprocess
 from pathlib import Path
 
-from lab.groups import TOOLS
+from harness.paths import TOOLS
+from harness.processes import tool
 
 HOME = TOOLS / "programs"
 LIBRARIES = HOME / "usr/lib/x86_64-linux-gnu"
@@ -16,8 +16,4 @@ ENVIRONMENT = {
 
 def run(*command: str | Path, given: str = "") -> str:
     """All that it prints; it must succeed."""
-    done = subprocess.run(
-        command, input=given, env=ENVIRONMENT, capture_output=True, text=True, timeout=60
-    )
-    assert done.returncode == 0, f"{command}:\n{done.stdout}{done.stderr}"
-    return done.stdout + done.stderr
+    return tool(*command, env=ENVIRONMENT, given=given, seconds=60, with_stderr=True)

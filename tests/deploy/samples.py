@@ -7,7 +7,7 @@ from typing import Any
 import yaml
 from dockerfile_parse import DockerfileParser
 
-from lab.groups import ROOT
+from harness.paths import ROOT
 
 SAMPLES = ROOT / "deploy"
 FORMER_SAMPLES = ROOT / "docs/sample"

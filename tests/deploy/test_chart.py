@@ -10,10 +10,11 @@ import pytest
 from chart import CHART, CONVENTIONS, HELM, NEEDS_HELM, PLAIN, installed, milvus_settings, rendered
 from cluster import NAMESPACE
 from etcd_client import ROOT_LOGIN, EtcdClient
+from harness.backups import until_backed_up
+from harness.checks import Failed
+from harness.groups import Quorate
+from harness.kubernetes import ApiServer
 from hosts import Site
-from lab.apiserver import ApiServer
-from lab.backed_up import until_backed_up
-from lab.groups import Quorate
 from programs import run
 from samples import FORMER_SAMPLES, Tree, by_kind, resources
 
@@ -44,7 +45,7 @@ def test_the_chart_gives_the_plain_manifests_and_demands_consent() -> None:
     """So what test_kubernetes.py shows of those holds for the chart."""
     chart = rendered()
     (container,) = chart["StatefulSet"]["spec"]["template"]["spec"]["containers"]
-    container["args"].remove("--milvus-require-consent")
+    assert "--milvus-require-consent" in container["args"]
     kept = chart["PersistentVolumeClaim"]["metadata"].pop("annotations")
     assert kept == {"helm.sh/resource-policy": "keep"}
     plain = resources("quorate") | resources("bootstrap") | resources("backup")
@@ -78,9 +79,9 @@ def test_members_and_restore_get_the_bucket_and_its_secret() -> None:
         assert container["envFrom"] == [{"secretRef": {"name": "quorate-bucket"}}]
     assert "persistentVolumeClaim" not in json.dumps(job), "that claim may be lost too"
     assert rendered("--set=continuousBackup=null") == rendered()
-    with pytest.raises(AssertionError, match="set continuousBackup.to"):
+    with pytest.raises(Failed, match="set continuousBackup.to"):
         repair(restore)
-    with pytest.raises(AssertionError, match="does not match pattern"):
+    with pytest.raises(Failed, match="does not match pattern"):
         rendered("--set=continuousBackup.to=/var/lib/quorate/backups")
 
 
@@ -104,7 +105,7 @@ def test_no_name_is_shared_by_two_releases() -> None:
 def test_lint_passes_and_a_misspelt_value_does_not() -> None:
     for flags in ([], [PLAIN], [EVERY_OPTION, CONVENTIONS]):
         run(HELM, "lint", "--strict", CHART, *flags)
-    with pytest.raises(AssertionError, match="'enable' not allowed"):
+    with pytest.raises(Failed, match="'enable' not allowed"):
         rendered("--set=tls.enable=false")
 
 
@@ -128,7 +129,7 @@ def test_a_real_api_server_takes_install_upgrade_and_uninstall(site: Site) -> No
         run(*helm, "upgrade", "meta", CHART, "--reuse-values", "--set=image=quorate:next")
         assert server.ask("GET", jobs)["items"] == []
         for renamed in ("other", "" if name == "options" else "meta"):
-            with pytest.raises(AssertionError, match="StatefulSet meta cannot be renamed"):
+            with pytest.raises(Failed, match="StatefulSet meta cannot be renamed"):
                 run(*helm, "upgrade", "meta", CHART, f"--set=fullnameOverride={renamed}")
         members = server.ask("GET", f"/apis/apps/v1/namespaces/{name}/statefulsets/meta")["spec"]
         assert members["template"]["spec"]["containers"][0]["image"] == "quorate:next"

@@ -11,11 +11,12 @@ from signal import SIGTERM
 import pytest
 
 from etcd_client import ROOT_LOGIN, EtcdClient
+from harness.backups import until_backed_up
+from harness.milvus_pkg import PKG_TAGS
+from harness.paths import ETCDCTL, TOOLS
+from harness.processes import Process
+from harness.waiting import wait_for
 from hosts import Host, Site, get, succeeded
-from lab.backed_up import until_backed_up
-from lab.go import PKG_TAGS
-from lab.groups import ETCDCTL, TOOLS
-from lab.processes import Process, wait_for
 from milvus_pod import MilvusPod, put_setting, read_and_poll
 from programs import run
 from samples import FORMER_SAMPLES, SAMPLES, documented, instructions

@@ -9,9 +9,9 @@ import kubernetes_validate
 import pytest
 
 from cluster import HOSTS, NAMESPACE, Cluster
+from harness.paths import ROOT
+from harness.tls import shows
 from hosts import PROGRAM, Site
-from lab.groups import ROOT
-from lab.secured import shows
 from programs import run
 from samples import SAMPLES, documented, instructions, resources
 

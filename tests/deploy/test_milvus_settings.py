@@ -8,8 +8,8 @@ import yaml
 
 from chart import HELM, NEEDS_HELM, PLAIN, installed, milvus_settings, rendered
 from etcd_client import EtcdClient
+from harness.milvus_pkg import PKG_TAGS
 from hosts import Site
-from lab.go import PKG_TAGS
 from milvus_pod import CONFIGS, MilvusPod, put_setting, read_and_poll
 from programs import run
 from samples import SAMPLES, Tree, documented

@@ -11,9 +11,9 @@ from urllib.parse import urlencode
 import yaml
 
 from cluster import HOSTS, Cluster
+from harness.paths import ROOT
+from harness.waiting import wait_for
 from hosts import Site, get
-from lab.groups import ROOT
-from lab.processes import wait_for
 from programs import ENVIRONMENT, run
 from samples import SAMPLES
 

@@ -8,8 +8,9 @@ import socket
 from functools import partial
 from pathlib import Path
 
+from harness.processes import Process
+from harness.waiting import wait_for
 from hosts import PROGRAM, Host, Site, get, succeeded
-from lab.processes import Process, wait_for
 from programs import HOME, run
 from samples import SAMPLES, documented, unit
 

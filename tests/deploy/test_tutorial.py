@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 import pytest
 
+from harness.paths import ROOT, TOOLS
 from hosts import Site
-from lab.groups import ROOT, TOOLS
 
 GRPCURL = TOOLS / "grpcurl/usr/bin/grpcurl"
 # What differs between runs and builds: ids, the version, and numbers.

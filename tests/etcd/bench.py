@@ -10,8 +10,9 @@ import time
 from pathlib import Path
 from typing import Any
 
-from lab.moving.servers import tool
-from lab.processes import Processes, require
+from harness.checks import require
+from harness.paths import quorate_binary
+from harness.processes import Processes, tool
 from stores import ETCD
 
 # Whom each row asks, and over how many connections.
@@ -25,7 +26,7 @@ SMALL = (
 
 
 def run(options: argparse.Namespace, _: Processes, data: Path, found: dict[str, object]) -> None:
-    program, folder = os.environ["LAB_QUORATE"], data / "bench"
+    program, folder = str(quorate_binary()), data / "bench"
     flags = f"bench --spawn -o json {SMALL}".split()
     flags += [] if options.all else ["--rows", ",".join(ROWS)]
     said = tool(program, *flags, "--program", program, "--data-dir", folder, "--against-etcd", ETCD)

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from multiprocessing.connection import Connection as Pipe
 from typing import NamedTuple
 
-from lab.processes import Failed
+from harness.checks import Failed
 from wire import Connection, Stream
 
 PAUSE = 0.02  # between two calls

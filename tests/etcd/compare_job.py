@@ -7,8 +7,8 @@ import pickle
 import sys
 from pathlib import Path
 
-from lab.command import conclude
-from lab.processes import Processes
+from harness.processes import Processes
+from harness.runner import conclude
 
 
 def job(processes: Processes, data: Path, found: dict[str, object]) -> None:

@@ -10,9 +10,10 @@ from functools import partial
 from pathlib import Path
 
 from bystander import Bystander
-from lab.groups import MEMBERS, Group
-from lab.processes import Failed, Processes
-from lab.speed import IS_JUDGED
+from harness.checks import Failed
+from harness.groups import MEMBERS, Group
+from harness.processes import Processes
+from harness.speed import IS_JUDGED
 from loads import Loads
 from stores import calm_disk, leader, memory_mib, note, on_each, reset_peaks, term
 

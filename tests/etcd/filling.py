@@ -3,7 +3,7 @@
 import random
 from concurrent.futures import ThreadPoolExecutor
 
-from lab.processes import Failed
+from harness.checks import Failed
 from wire import Connection, Fields, Stream, put
 
 RECORD_BYTES = 350

@@ -8,19 +8,11 @@ import sys
 from functools import partial
 from pathlib import Path
 
-from lab.go import go_build, sources
-from lab.network import LeftOut
-from lab.tools import (
-    NotInstalled,
-    Part,
-    conda_forge,
-    debian,
-    debian_source,
-    install,
-    make_alone,
-    pip,
-    run,
-)
+from harness import programs
+from harness.checks import Failed
+from harness.go import go_build, sources
+from harness.installers import Part, conda_forge, debian_source, install, make_alone, pip, run
+from harness.omission import LeftOut
 from reference import BUILT, PACKAGED, VERSION
 
 MODULE = Path(__file__).absolute().parent / "versions" / VERSION
@@ -29,7 +21,6 @@ TENANT = Path(__file__).absolute().parent / "moving/tenant/main.go"
 TENANT_MODULE = MODULE.with_name("3.5.36")
 GO_PACKAGES = {"etcd": "server", "etcdctl": "etcdctl", "etcdutl": "etcdutl"}
 POSTGRESQL = "postgresql==18.6"
-KUBERNETES = "kubernetes-server==1.34.3"
 PATRONI = [
     "patroni==4.1.5",
     "PyYAML==6.0.5",
@@ -48,11 +39,10 @@ PATRONI = [
 
 
 def etcd(folder: Path, suite: str = "trixie", version: str = PACKAGED) -> None:
-    packages = [f"{name}={version}-*" for name in ("etcd-client", "etcd-server")]
     try:
-        debian(folder, *packages, source=debian_source(suite))
+        programs.etcd(folder, debian_source(suite), version)
         run(folder / "usr/bin/etcd", "--version")  # it may need a newer C library
-    except NotInstalled as error:
+    except Failed as error:
         raise LeftOut(f"no etcd {version} from Debian {suite}: {error}") from error
 
 
@@ -86,12 +76,8 @@ def patroni(folder: Path) -> None:
     pip(folder / "python/bin/python", "install", *PATRONI)
 
 
-def kubernetes(folder: Path) -> None:
-    conda_forge(folder, KUBERNETES)
-
-
 if __name__ == "__main__":
-    more = {"patroni": patroni, "kubernetes": kubernetes}
+    more = {"patroni": patroni, "kubernetes": programs.kubernetes}
     more |= dict.fromkeys(["import", "import-faults", "move-tenants", "replay"], old_etcd)
     more["volumes"] = more["damage"] = old_etcd
     named = [part for test, part in more.items() if test in sys.argv[2:]]

@@ -6,9 +6,10 @@ from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
-from lab.apiserver import ApiServer, expect
-from lab.groups import Group
-from lab.processes import Failed, Processes
+from harness.checks import Failed
+from harness.groups import Group
+from harness.kubernetes import ApiServer, expect
+from harness.processes import Processes
 from stores import on_each
 from wire import Connection, prefix
 

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 
 from filling import RECORD_BYTES, Watchers, fill, first, key
-from lab.processes import Failed
+from harness.checks import Failed
 from wire import Connection, Fields, Refused, Stream, decode, get, put, request
 
 FULL = 300_000

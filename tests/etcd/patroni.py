@@ -7,8 +7,11 @@ import subprocess
 from contextlib import closing
 from pathlib import Path
 
-from lab.groups import TOOLS, Command, Group
-from lab.processes import Failed, Process, Processes, wait_for
+from harness.checks import Failed
+from harness.groups import Group
+from harness.paths import TOOLS
+from harness.processes import Command, Process, Processes
+from harness.waiting import wait_for
 from stores import on_each
 from wire import Connection, Message
 

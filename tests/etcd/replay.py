@@ -15,8 +15,10 @@ from signal import SIGKILL
 from compare.draw import Draw
 from damage.contents import PASSWORD, log_in
 from damage.readers import dry_run
-from lab.moving.servers import PROGRAMS, Single, Source, save, tool
-from lab.processes import Failed, Processes, require
+from harness.checks import Failed, require
+from harness.etcd_server import PROGRAMS, Source, save
+from harness.processes import Processes, tool
+from harness.standalone import Single
 from moving.judge import EVERYTHING, leases
 from stores import etcd_version, note
 from wire import Connection, Fields, Refused, nested, put

@@ -7,8 +7,9 @@ import json
 import sys
 from pathlib import Path
 
-from lab.command import conclude
-from lab.processes import Failed, Processes
+from harness.checks import Failed
+from harness.processes import Processes
+from harness.runner import conclude
 
 
 def job(processes: Processes, data: Path, found: dict[str, object]) -> None:

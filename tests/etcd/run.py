@@ -5,8 +5,9 @@ import importlib
 import shutil
 from pathlib import Path
 
-from lab.command import conclude, positive, seeds
-from lab.processes import Processes
+from harness.options import positive, seeds
+from harness.processes import Processes
+from harness.runner import conclude
 from moving import CASES
 from outages import ROWS
 from reference import PACKAGED, VERSIONS

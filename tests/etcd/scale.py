@@ -10,9 +10,11 @@ from pathlib import Path
 from statistics import median
 
 from filling import Watchers, fill, key
-from lab.groups import MEMBERS, Group
-from lab.processes import Failed, Processes, wait_for
-from lab.speed import IS_JUDGED
+from harness.checks import Failed
+from harness.groups import MEMBERS, Group
+from harness.processes import Processes
+from harness.speed import IS_JUDGED
+from harness.waiting import wait_for
 from stores import STORES, answers, leader, memory_mib, note
 from wire import Connection, prefix
 

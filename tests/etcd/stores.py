@@ -9,9 +9,12 @@ from contextlib import closing
 from pathlib import Path
 from typing import TypeVar
 
-from lab.groups import TOOLS, Etcd, Group, Quorate
-from lab.moving.servers import PROGRAMS, tool
-from lab.processes import Failed, Processes, require, wait_for
+from harness.checks import Failed, require
+from harness.etcd_server import PROGRAMS
+from harness.groups import Etcd, Group, Quorate
+from harness.paths import TOOLS
+from harness.processes import Processes, tool
+from harness.waiting import wait_for
 from reference import FOLDER, VERSION
 from wire import Connection, Message, Refused
 
@@ -22,7 +25,7 @@ CALM_S, SLOW_SYNC_S = 7, 0.04
 
 
 def use_reference() -> str:
-    """Puts the chosen etcd wherever the lab would start Debian's 3.5, and returns its version."""
+    """Has the harness start the chosen etcd instead of Debian's 3.5, and returns its version."""
     is_there = ETCD.exists() and etcd_version(ETCD.parent) == VERSION
     require(is_there, f"{ETCD} is not etcd {VERSION}; run install.py with the same LAB_ETCD")
     Etcd.programs = PROGRAMS["3.5"] = ETCD.parent

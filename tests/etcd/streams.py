@@ -7,8 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
-from lab.groups import Group
-from lab.processes import Failed, Processes
+from harness.checks import Failed
+from harness.groups import Group
+from harness.processes import Processes
 from stores import leader, memory_mib, on_each, reset_peaks
 from wire import Connection, Refused, Stream, path, prefix, request
 

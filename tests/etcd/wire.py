@@ -6,8 +6,8 @@ from typing import Any, NamedTuple
 
 import grpc
 
-from lab.keys import OPTIONS, after, rpc
-from lab.processes import Failed
+from harness.checks import Failed
+from harness.etcd_client import OPTIONS, after, rpc
 
 Message = Any
 Fields = dict[str, Any]

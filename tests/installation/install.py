@@ -2,7 +2,8 @@
 
 from pathlib import Path
 
-from lab.tools import debian, debian_source, install
+from harness import programs
+from harness.installers import debian, debian_source, install
 
 
 def system(folder: Path) -> None:
@@ -11,7 +12,7 @@ def system(folder: Path) -> None:
 
 
 def etcd(folder: Path) -> None:
-    debian(folder, "etcd-client", "etcd-server", source=debian_source("bookworm"))
+    programs.etcd(folder, debian_source("bookworm"))
 
 
 if __name__ == "__main__":

@@ -14,10 +14,12 @@ import tempfile
 import time
 from pathlib import Path
 
-from lab import network
-from lab.groups import ETCDCTL, ROOT, TOOLS
-from lab.processes import Failed, Process, Processes, require, wait_for
-from lab.tools import run
+from harness import network
+from harness.checks import Failed, require
+from harness.installers import run
+from harness.paths import ETCDCTL, ROOT, TOOLS
+from harness.processes import Process, Processes
+from harness.waiting import wait_for
 
 USER = 1000
 KEYS = 10_000

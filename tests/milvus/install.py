@@ -10,7 +10,8 @@ import shutil
 import zipfile
 from pathlib import Path
 
-from lab.tools import debian, install, pip
+from harness.installers import install, pip
+from harness.programs import etcd, nftables
 
 MILVUS = "milvus==2.3.5"
 
@@ -29,15 +30,6 @@ def milvus(folder: Path) -> None:
                 shutil.copyfileobj(plain, out, 1 << 20)
             target.chmod(0o755)
     wheel.unlink()
-
-
-def etcd(folder: Path) -> None:
-    debian(folder, "etcd-client", "etcd-server")
-
-
-def nftables(folder: Path) -> None:
-    libraries = ["libnftables1", "libnftnl11", "libmnl0", "libxtables12", "libjansson4"]
-    debian(folder, "nftables", *libraries, "libedit2", "libbsd0")
 
 
 if __name__ == "__main__":

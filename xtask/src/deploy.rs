@@ -2,9 +2,8 @@
 //! What is tested, and how, is written there.
 //! Called by `cargo xtask deploy` and by the gate.
 
-use anyhow::Context;
-
-use crate::milvus::{PROGRAM, install, installer, interpreter, judge, own_program};
+use crate::milvus::{install, installer};
+use crate::python;
 use crate::workspace::Workspace;
 
 /// Runs them against the program that `LAB_QUORATE` names, or else that of this workspace.
@@ -13,8 +12,9 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> anyhow::Result
     if arguments.iter().any(|it| it == "--all") {
         install(installer(workspace, "deploy").arg("--all"), "deploy")?;
     }
-    let mut command = interpreter(workspace, "deploy")?;
-    command.arg("tests/deploy/run.py").args(arguments);
-    command.envs(own_program(workspace, false)?.map(|it| (PROGRAM, it)));
-    judge("deploy", &arguments.join(" "), command.status().context("cannot start the interpreter")?)
+    if arguments.is_empty() {
+        // The harness' own tests take seconds, and need the same of a machine as these.
+        python::run_suite(workspace, "e2e", &[])?;
+    }
+    python::run_suite(workspace, "deploy", arguments)
 }

@@ -12,7 +12,7 @@ use anyhow::{Context, ensure};
 use crate::omission::{LEFT_OUT, LeftOut};
 use crate::workspace::Workspace;
 
-const FOLDER: &str = "tests/milvus";
+const HARNESS: &str = "tests/e2e";
 pub(crate) const PROGRAM: &str = "LAB_QUORATE";
 /// Those of one line run at the same time: they mostly wait, and each has a network of its own.
 pub(crate) const GATE: [&[&str]; 3] = [
@@ -34,7 +34,7 @@ pub(crate) fn print(workspace: &Workspace) -> anyhow::Result<()> {
 pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
     let (python, program) = (prepare(workspace, "milvus")?, workspace.quorate()?);
     let run = |line: &str| {
-        let mut command = with_lab(workspace, &python);
+        let mut command = with_harness(workspace, &python, "milvus");
         command.args(["-m", "lab"]).args(line.split(' ')).env(PROGRAM, &program).output()
     };
     // What one of them lacks is no reason to leave out the others.
@@ -88,18 +88,25 @@ pub(crate) fn judge(tests: &str, line: &str, status: ExitStatus) -> anyhow::Resu
 
 /// The Python of this folder of tests/, once its `install.py` has run.
 pub(crate) fn interpreter(workspace: &Workspace, tests: &str) -> anyhow::Result<Command> {
-    Ok(with_lab(workspace, &prepare(workspace, tests)?))
+    Ok(with_harness(workspace, &prepare(workspace, tests)?, tests))
 }
 
-fn with_lab(workspace: &Workspace, python: &Path) -> Command {
+/// A suite can import the harness and its own folder, and no other suite.
+pub(crate) fn with_harness(workspace: &Workspace, python: &Path, tests: &str) -> Command {
+    let mut path = workspace.root.join(HARNESS).into_os_string();
+    // Only this one is run with `-m`. On the path, etcd's `patroni.py` would hide the real Patroni.
+    if tests == "milvus" {
+        path.push(":");
+        path.push(workspace.root.join("tests/milvus"));
+    }
     let mut command = workspace.command(python);
-    command.env("PYTHONPATH", workspace.root.join(FOLDER));
+    command.env("PYTHONPATH", path);
     command
 }
 
 /// Installs what this folder of tests/ needs; a second one waits for the first.
 pub(crate) fn installer(workspace: &Workspace, tests: &str) -> Command {
-    let mut install = with_lab(workspace, Path::new("python3"));
+    let mut install = with_harness(workspace, Path::new("python3"), tests);
     install.arg(format!("tests/{tests}/install.py")).arg(workspace.target.join(tests));
     install
 }

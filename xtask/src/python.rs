@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 
 use crate::database;
+use crate::milvus::{PROGRAM, interpreter, judge, own_program};
 use crate::workspace::{Workspace, emptied, run};
 
 const REQUIREMENTS: &str = "examples/python/requirements.txt";
@@ -16,7 +17,7 @@ const LINTS: &str = "xtask/python-lints.txt";
 const LINTED: [&str; 5] =
     ["examples/python", "tests/milvus", "tests/deploy", "tests/etcd", "tests/installation"];
 /// These are checked against the types of the packages that they import.
-const TYPED: [&str; 3] = ["python", "examples/vectordb", "tests/database"];
+const TYPED: [&str; 4] = ["python", "examples/vectordb", "tests/database", "tests/e2e"];
 const STAMP: &str = "made-from";
 
 /// Where the interpreter and the generated modules are.
@@ -62,6 +63,27 @@ pub(crate) fn lint(workspace: &Workspace) -> anyhow::Result<()> {
         run(command.env("RUFF_NO_CACHE", "true"))?;
     }
     Ok(())
+}
+
+/// Runs pytest in this folder of tests/, against the program that `LAB_QUORATE` names, or else that
+/// of this workspace.
+pub(crate) fn run_suite(
+    workspace: &Workspace,
+    tests: &str,
+    arguments: &[String],
+) -> anyhow::Result<()> {
+    let program = own_program(workspace, arguments.iter().any(|it| it == "--help"))?;
+    let mut command = pytest(workspace, tests)?;
+    let status = command.args(arguments).envs(program.map(|it| (PROGRAM, it))).status();
+    judge(tests, &arguments.join(" "), status.context("cannot start the interpreter")?)
+}
+
+/// pytest in this folder of tests/, once its `install.py` has run.
+pub(crate) fn pytest(workspace: &Workspace, tests: &str) -> anyhow::Result<std::process::Command> {
+    let mut command = interpreter(workspace, tests)?;
+    command.current_dir(workspace.root.join("tests").join(tests));
+    command.args(["-m", "pytest", "-c", "pyproject.toml"]);
+    Ok(command)
 }
 
 /// An environment under target/ with these packages.

@@ -10,8 +10,9 @@ from access.judge import ALLOWED, DENIALS, Judge, check_manual
 from access.trio import Hole, Trio, fresh
 from access.walk import Walk
 from compare.pair import Diverged
-from lab.groups import Group
-from lab.processes import Processes, require
+from harness.checks import require
+from harness.groups import Group
+from harness.processes import Processes
 from reference import BUILT
 from stores import note
 

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import grpc
 from google.protobuf import json_format, message_factory, text_format
 
-from lab.groups import ROOT
+from harness.paths import ROOT
 from wire import OWN_CONNECTION, Message, Refused, Status
 
 Method = Any

@@ -4,7 +4,8 @@ import re
 import subprocess
 
 from access.judge import Judge, Known
-from lab.groups import TOOLS, Group
+from harness.groups import Group
+from harness.paths import TOOLS
 
 # Whoever asks for a password reads `typed`.
 SCRIPT = """

@@ -4,8 +4,8 @@ from collections import Counter
 from enum import StrEnum
 
 from access.calls import ENDED, Call, shown
-from lab.groups import ROOT
-from lab.processes import require
+from harness.checks import require
+from harness.paths import ROOT
 from wire import Message, Status
 
 ALLOWED = "allowed what etcd denies"

@@ -9,9 +9,10 @@ from pathlib import Path
 from statistics import median
 
 from access.calls import Port, call, tenant
-from lab.groups import Quorate
-from lab.processes import Processes, require
-from lab.speed import IS_JUDGED
+from harness.checks import require
+from harness.groups import Quorate
+from harness.processes import Processes
+from harness.speed import IS_JUDGED
 from stores import note
 from wire import prefix
 

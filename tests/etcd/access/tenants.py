@@ -11,9 +11,10 @@ from functools import partial
 from pathlib import Path
 
 from access.calls import ETCD, GATEWAY, Call, Method, Port, call, methods, tenant
-from lab.groups import Quorate
-from lab.processes import Processes, require
-from lab.secured import Secured
+from harness.checks import require
+from harness.groups import Quorate
+from harness.processes import Processes
+from harness.tls import Secured
 from wire import Fields, Message, Status, delete, get, nested, prefix, put
 
 MARK, PASSWORD, LEASE = b"confidential", "open-sesame-now", 7

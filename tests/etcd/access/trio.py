@@ -10,9 +10,10 @@ from pathlib import Path
 from access.calls import ENDED, Call, Port, call
 from access.judge import ALLOWED, Judge, denial, is_refusal
 from compare.pair import Diverged, is_local
-from lab.groups import TOOLS, Group, Quorate
-from lab.moving.servers import Source
-from lab.processes import Processes
+from harness.etcd_server import Source
+from harness.groups import Group, Quorate
+from harness.paths import TOOLS
+from harness.processes import Processes
 from reference import BUILT
 from wire import Message
 

@@ -7,7 +7,8 @@ from pathlib import Path
 
 from compare import known
 from compare.report import Report
-from lab.processes import Failed, Processes
+from harness.checks import Failed
+from harness.processes import Processes
 
 # What etcd must have said to the random calls of a run, or they tested too little.
 PROVOKED = """

@@ -7,7 +7,8 @@ from compare.known import EXPECTED, HAS_NEGATIVE_STARTS, Known
 from compare.pair import Pair, ask, fresh
 from compare.report import Report
 from compare.watches import EMPTY_RANGE, Watches
-from lab.processes import Failed, Processes
+from harness.checks import Failed
+from harness.processes import Processes
 from wire import Message, Status, delete, get, nested, prefix, put
 
 WRITE_BYTES = 3 << 19

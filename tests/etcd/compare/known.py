@@ -4,9 +4,9 @@ import re
 from collections.abc import Iterator
 from enum import StrEnum
 
-from lab.groups import ROOT
-from lab.keys import rpc
-from lab.processes import Failed
+from harness.checks import Failed
+from harness.etcd_client import rpc
+from harness.paths import ROOT
 from reference import NEWEST, PACKAGED, VERSION
 from wire import Message, Status
 

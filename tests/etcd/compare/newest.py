@@ -5,7 +5,7 @@ and etcd's answer to that must be Quorate's answer to the original.
 """
 
 from compare.known import ORDERS, Known, ranges, steps
-from lab.keys import rpc
+from harness.etcd_client import rpc
 from wire import Connection, Message, Status
 
 INVALID_SORT = Status("INVALID_ARGUMENT", "etcdserver: invalid sort option")

@@ -15,8 +15,10 @@ from pathlib import Path
 from compare import known, newest
 from compare.known import Known
 from compare.report import Report
-from lab.groups import MEMBERS, Command, Quorate
-from lab.processes import Failed, Processes, wait_for
+from harness.checks import Failed
+from harness.groups import MEMBERS, Quorate
+from harness.processes import Command, Processes
+from harness.waiting import wait_for
 from reference import NEWEST, VERSION
 from stores import ETCD, answers
 from wire import Connection, Message, Refused, Status, decode, request

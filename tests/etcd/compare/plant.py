@@ -7,8 +7,8 @@ from pathlib import Path
 from compare.pair import Diverged, fresh
 from compare.report import Report
 from compare.walk import Walk
-from lab.keys import rpc
-from lab.processes import Processes
+from harness.etcd_client import rpc
+from harness.processes import Processes
 from wire import Message, Status
 
 

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Callable
 
 from compare.pair import Diverged, Pair, Tamper, anonymous
-from lab.processes import Failed
+from harness.checks import Failed
 from wire import Connection, Fields, Message, Stream
 
 EMPTY_RANGE = {"key": b"z", "range_end": b"a"}  # always refused, and in its turn

@@ -11,9 +11,10 @@ from pathlib import Path
 from damage import harm, readers, reported
 from damage.histories import KINDS, Base, Writer
 from damage.judge import judge, silent_tails
-from lab.groups import TOOLS
-from lab.moving.servers import PROGRAMS
-from lab.processes import Failed, Processes, require
+from harness.checks import Failed, require
+from harness.etcd_server import PROGRAMS
+from harness.paths import TOOLS
+from harness.processes import Processes
 from reference import BUILT
 from stores import note
 

@@ -4,7 +4,7 @@ import socket
 import time
 from typing import NamedTuple
 
-from lab.processes import Process
+from harness.processes import Process
 from moving.judge import EVERYTHING
 from wire import Connection, Refused
 

@@ -9,8 +9,10 @@ from signal import SIGKILL, SIGTERM
 
 from damage import contents
 from damage.contents import PASSWORD, Contents
-from lab.moving.servers import Source, tool
-from lab.processes import Failed, Processes, require, wait_for
+from harness.checks import Failed, require
+from harness.etcd_server import Source
+from harness.processes import Processes, tool
+from harness.waiting import wait_for
 from wire import Connection, Fields, Refused, delete, prefix, put
 
 # Unless it is `stopped`, etcd is killed. `rolled` has two log files, `purged` only the second.

@@ -6,7 +6,7 @@ from damage.contents import Contents, Pair
 from damage.harm import entries, last_log
 from damage.histories import Base, beginning
 from damage.readers import Report
-from lab.processes import require
+from harness.checks import require
 
 
 def silent_tails(base: Base, member: Path) -> list[Contents]:

@@ -10,8 +10,10 @@ from typing import Any
 from damage import contents
 from damage.contents import Contents, Pair
 from damage.histories import QUICK, Base
-from lab.moving.servers import Single, Source, tool
-from lab.processes import Processes, require
+from harness.checks import require
+from harness.etcd_server import Source
+from harness.processes import Processes, tool
+from harness.standalone import Single
 from wire import Connection, Refused
 
 Report = dict[str, Any]

@@ -7,7 +7,8 @@ from pathlib import Path
 
 from damage.harm import PAGE, entries, last_log, overwrite
 from damage.histories import EAGER, LAGGING, USED_BYTES, Base, Writer, beginning
-from lab.processes import require, wait_for
+from harness.checks import require
+from harness.waiting import wait_for
 from wire import Refused
 
 Case = tuple[Base, Callable[[Path], None]]

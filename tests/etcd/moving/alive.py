@@ -2,8 +2,9 @@
 
 import signal
 
-from lab.moving.address import Address
-from lab.moving.servers import Source, tool
+from harness.etcd_server import Source
+from harness.processes import tool
+from harness.relay import Relay
 from moving.scene import Scene, encrypt, populate
 from moving.switches import STOP
 
@@ -29,7 +30,7 @@ def unheard(scene: Scene) -> None:
 
 def loopback(scene: Scene) -> None:
     """A forward has the very address that etcd advertises, as with etcd in a container."""
-    address = Address(scene.etcd.endpoints)
+    address = Relay(scene.etcd.endpoints)
     scene.etcd.flags.append(f"--advertise-client-urls=http://{address.endpoint}")
     populate(scene.etcd)
     with scene.untouched():

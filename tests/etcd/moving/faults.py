@@ -5,7 +5,8 @@ import importlib
 import time
 from pathlib import Path
 
-from lab.processes import Failed, Processes, require
+from harness.checks import Failed, require
+from harness.processes import Processes
 from moving import CASES
 from moving.scene import staged
 from stores import note

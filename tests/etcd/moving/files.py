@@ -5,7 +5,7 @@ import lzma
 import random
 from pathlib import Path
 
-from lab.moving.servers import PROGRAMS, Source, save
+from harness.etcd_server import PROGRAMS, Source, save
 from moving.scene import Scene, populate
 
 

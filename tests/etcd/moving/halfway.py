@@ -4,9 +4,10 @@ import random
 import time
 
 from filling import RECORD_BYTES, first
-from lab.moving.address import Address
-from lab.moving.servers import Typed
-from lab.processes import require, wait_for
+from harness.checks import require
+from harness.command_line import Typed
+from harness.relay import Relay
+from harness.waiting import wait_for
 from moving.scene import Scene, call, populate
 from moving.switches import STOP
 
@@ -15,9 +16,9 @@ STEPS = ["copying", "catching up", "frozen", "waiting for the stop", "stopped"]
 AGAIN = "again|repeat"
 
 
-def stalled(scene: Scene, share: float = 0.9) -> tuple[Typed, Address]:
+def stalled(scene: Scene, share: float = 0.9) -> tuple[Typed, Relay]:
     """An import that is held once it has read this share of the keys."""
-    address = Address(scene.etcd.endpoints, share * KEYS * RECORD_BYTES)
+    address = Relay(scene.etcd.endpoints, share * KEYS * RECORD_BYTES)
     typed = scene.copy(source=address.endpoint)
     wait_for("the import", 60, lambda: address.stalled.is_set() or not typed.process.running())
     typed.expect(typed.process.running(), "it exited before the fault")

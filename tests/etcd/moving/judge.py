@@ -3,7 +3,7 @@
 from contextlib import closing
 from itertools import zip_longest
 
-from lab.processes import Failed, require
+from harness.checks import Failed, require
 from wire import Connection, Fields, Message
 
 EVERYTHING: Fields = {"key": b"\0", "range_end": b"\0"}

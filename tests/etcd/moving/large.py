@@ -10,9 +10,12 @@ from contextlib import closing
 from pathlib import Path
 
 from filling import key
-from lab.moving.servers import PROGRAMS, Source, Typed, save
-from lab.processes import Processes, require, wait_for
-from lab.speed import IS_JUDGED
+from harness.checks import require
+from harness.command_line import Typed
+from harness.etcd_server import PROGRAMS, Source, save
+from harness.processes import Processes
+from harness.speed import IS_JUDGED
+from harness.waiting import wait_for
 from moving.judge import same
 from moving.scene import Scene, populate, staged
 from stores import etcd_version, memory_mib, note

@@ -4,9 +4,9 @@ import subprocess
 from contextlib import closing
 from pathlib import Path
 
-from lab.groups import Group
-from lab.moving.servers import PROGRAMS, Source
-from lab.processes import require
+from harness.checks import require
+from harness.etcd_server import PROGRAMS, Source
+from harness.groups import Group
 from moving.scene import Scene, populate
 from wire import Connection
 

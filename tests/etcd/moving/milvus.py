@@ -3,7 +3,7 @@
 import json
 import time
 
-from lab.processes import require
+from harness.checks import require
 from moving.scene import Scene, call, populate
 
 QUEUE_TYPE = b"by-dev/config/mqtype"

@@ -6,9 +6,11 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 
 from filling import fill, key
-from lab.groups import Group, Identity, Quorate
-from lab.moving.servers import Source, Typed
-from lab.processes import Failed, Processes, require
+from harness.checks import Failed, require
+from harness.command_line import Typed
+from harness.etcd_server import Source
+from harness.groups import Group, Identity, Quorate
+from harness.processes import Processes
 from moving.judge import EVERYTHING, same
 from moving.writes import Writes
 from wire import Connection, Message, Refused

@@ -3,8 +3,8 @@
 from contextlib import closing, suppress
 
 from filling import key
-from lab.moving.servers import Source, save
-from lab.processes import require
+from harness.checks import require
+from harness.etcd_server import Source, save
 from moving.judge import EVERYTHING, same_keys
 from moving.logins import as_root
 from moving.scene import KEYS, Scene, call, encrypt, populate

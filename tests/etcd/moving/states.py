@@ -5,9 +5,10 @@ import shutil
 from contextlib import closing
 
 from filling import key
-from lab.groups import Group
-from lab.moving.servers import PROGRAMS, Single, Source, save
-from lab.processes import require
+from harness.checks import require
+from harness.etcd_server import PROGRAMS, Source, save
+from harness.groups import Group
+from harness.standalone import Single
 from moving.judge import EVERYTHING, leases
 from moving.scene import Scene, call, populate
 from moving.sources import refused_both_ways

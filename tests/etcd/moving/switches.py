@@ -5,10 +5,13 @@ import time
 from contextlib import closing, suppress
 
 from filling import first, key
-from lab.groups import Group
-from lab.moving.address import Address
-from lab.moving.servers import Single, Source, Typed
-from lab.processes import require, wait_for
+from harness.checks import require
+from harness.command_line import Typed
+from harness.etcd_server import Source
+from harness.groups import Group
+from harness.relay import Relay
+from harness.standalone import Single
+from harness.waiting import wait_for
 from moving.judge import EVERYTHING
 from moving.scene import COUNTER, Scene, call, populate
 from wire import Connection, Message, Refused, Stream, put
@@ -93,7 +96,7 @@ def not_stopped(scene: Scene) -> None:
 def forwarded(scene: Scene) -> None:
     """A port forward breaks while etcd runs on."""
     populate(scene.etcd)
-    address = Address(scene.etcd.endpoints)
+    address = Relay(scene.etcd.endpoints)
     for command in ("sleep 60", "sleep 2; false"):
         flags = ("--stop-command", command, "--stop-timeout", "3s", "--timeout", "1s")
         switch = scene.switch(*flags, source=address.endpoint, stops=False)

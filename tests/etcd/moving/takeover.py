@@ -8,8 +8,10 @@ from collections import Counter
 from pathlib import Path
 from signal import SIGKILL, SIGTERM, Signals
 
-from lab.moving.servers import Single, Source, tool
-from lab.processes import Failed, Processes, require
+from harness.checks import Failed, require
+from harness.etcd_server import Source
+from harness.processes import Processes, tool
+from harness.standalone import Single
 from moving.judge import same
 from moving.writes import KINDS, Writes
 from stores import note

@@ -6,9 +6,12 @@ import statistics
 import time
 from pathlib import Path
 
-from lab.moving.servers import Single, Source
-from lab.processes import Processes, require, wait_for
-from lab.speed import IS_JUDGED
+from harness.checks import require
+from harness.etcd_server import Source
+from harness.processes import Processes
+from harness.speed import IS_JUDGED
+from harness.standalone import Single
+from harness.waiting import wait_for
 from moving.judge import EVERYTHING
 from moving.scene import call, populate
 from stores import calm_disk, memory_mib, note

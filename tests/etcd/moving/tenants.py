@@ -4,10 +4,14 @@ import argparse
 from collections import Counter
 from pathlib import Path
 
-from lab.groups import TOOLS, Group
-from lab.moving.address import Address
-from lab.moving.servers import PROGRAMS, Typed
-from lab.processes import Processes, require, wait_for
+from harness.checks import require
+from harness.command_line import Typed
+from harness.etcd_server import PROGRAMS
+from harness.groups import Group
+from harness.paths import TOOLS
+from harness.processes import Processes
+from harness.relay import Relay
+from harness.waiting import wait_for
 from moving.logins import PASSWORDS, TENANTS, apart, as_root, password_file, rooted, secure
 from moving.scene import Scene, staged
 from stores import etcd_version, note
@@ -20,7 +24,7 @@ WORK = {"put": 20, "event": 20, "renewed": 1}
 class Client:
     """It exits once it gets at a foreign key, or loses its lease, watch or rights."""
 
-    def __init__(self, scene: Scene, name: str, address: Address, user: str = "") -> None:
+    def __init__(self, scene: Scene, name: str, address: Relay, user: str = "") -> None:
         self.user = user
         arguments = (address.endpoint, user, PASSWORDS.get(user, ""), TENANTS.get(user, "by-dev/"))
         self.process = scene.processes.start(name, [TOOLS / "tenant/usr/bin/tenant", *arguments])
@@ -63,7 +67,7 @@ def grants(store: Group) -> list[str]:
 
 def there_and_back(scene: Scene, version: str) -> dict[str, Counter[str]]:
     root = secure(scene, version)
-    etcd, group, address = scene.etcd, scene.group, Address(scene.etcd.endpoints)
+    etcd, group, address = scene.etcd, scene.group, Relay(scene.etcd.endpoints)
     before = grants(etcd)
     clients = [Client(scene, user or "anonymous", address, user) for user in (*TENANTS, "")]
     go_on(clients, etcd)

@@ -5,9 +5,10 @@ from contextlib import closing
 
 import grpc
 
-from lab.moving.address import Address
-from lab.moving.servers import PROGRAMS
-from lab.processes import require, wait_for
+from harness.checks import require
+from harness.etcd_server import PROGRAMS
+from harness.relay import Relay
+from harness.waiting import wait_for
 from moving.judge import same_keys
 from moving.logins import PASSWORDS, TENANTS, apart, as_root, ask, login_of, rooted, secure
 from moving.scene import Scene, call, encrypt
@@ -95,7 +96,7 @@ def changed_users(scene: Scene) -> None:
         switch.says(STOP)
         change_password(scene, "in between")
         switch.fails("users or roles were changed", "unfrozen")
-        address = Address(scene.etcd.endpoints, 250_000)
+        address = Relay(scene.etcd.endpoints, 250_000)
         switch = scene.switch(*root, "--timeout", "60s", source=address.endpoint)
         wait_for("the download", 60, address.stalled.is_set)
         switch.names("downloading")

@@ -10,9 +10,13 @@ from contextlib import closing
 from pathlib import Path
 from signal import SIGKILL
 
-from lab.groups import ETCDCTL
-from lab.moving.servers import PROGRAMS, Single, Source, Typed, save, tool
-from lab.processes import Process, Processes, require, wait_for
+from harness.checks import require
+from harness.command_line import Typed
+from harness.etcd_server import PROGRAMS, Source, save
+from harness.paths import ETCDCTL
+from harness.processes import Process, Processes, tool
+from harness.standalone import Single
+from harness.waiting import wait_for
 from moving.judge import EVERYTHING
 from moving.scene import COUNTER, GUARD, call
 from stores import etcd_version, note

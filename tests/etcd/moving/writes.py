@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Self
 
 from filling import key
-from lab.processes import wait_for
+from harness.waiting import wait_for
 from wire import Connection, Fields, Refused, delete, nested, put
 
 KINDS = {"Put": 40, "Txn": 30, "DeleteRange": 12, "LeaseGrant": 9, "LeaseRevoke": 6, "Compact": 3}

@@ -4,12 +4,13 @@ import random
 import time
 from contextlib import closing, suppress
 
-from hosts.groups import HostedEtcd, HostedQuorate
-from hosts.links import between
-from hosts.writer import Writer
-from lab.processes import require, wait_for
+from harness.checks import require
+from harness.hosted_groups import HostedEtcd, HostedQuorate
+from harness.links import between
+from harness.waiting import wait_for
 from stores import status, term
 from wire import Connection, Refused
+from writer import Writer
 
 Store = HostedEtcd | HostedQuorate
 REST_S = 2

@@ -9,10 +9,11 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from hosts.groups import HostedEtcd, HostedQuorate
-from hosts.links import Network
-from lab.processes import Failed, Processes, require
-from lab.speed import IS_JUDGED
+from harness.checks import Failed, require
+from harness.hosted_groups import HostedEtcd, HostedQuorate
+from harness.links import Network
+from harness.processes import Processes
+from harness.speed import IS_JUDGED
 from outages import rows
 from reference import NEWEST, VERSION
 from stores import STORES, leader, note

@@ -11,9 +11,10 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
-from lab.groups import Command
-from lab.network import LEFT_OUT, LeftOut
-from lab.processes import Process, Processes, require, wait_for
+from harness.checks import require
+from harness.omission import LEFT_OUT, MARK, LeftOut
+from harness.processes import Command, Process, Processes
+from harness.waiting import wait_for
 from robustness.plan import Plan, draw
 from stores import note
 
@@ -79,7 +80,7 @@ class Campaign:
         job, begin = self.running.pop(seed)
         folder, code = self.data / job.name, job.exited()
         if code == LEFT_OUT:
-            raise LeftOut(job.tail().rpartition("LEFT OUT: ")[2])
+            raise LeftOut(job.tail().rpartition(MARK)[2])
         require(code == 0, f"the round of seed {seed} broke off:\n{job.tail()}")
         report = json.loads((folder / "report").read_text())
         (result, reasons), named = outcome(report), traits(draw(seed, len(self.options.old)))

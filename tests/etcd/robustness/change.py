@@ -3,9 +3,10 @@
 import json
 import shutil
 
-from hosts.groups import HostedQuorate
-from lab.moving.servers import Typed
-from lab.processes import require, wait_for
+from harness.checks import require
+from harness.command_line import Typed
+from harness.hosted_groups import HostedQuorate
+from harness.waiting import wait_for
 from stores import note
 
 PRECONDITION, UNAVAILABLE = 4, 5

@@ -5,8 +5,8 @@ import random
 import signal
 from contextlib import ExitStack
 
-from hosts.groups import HostedQuorate
-from hosts.links import Link, between
+from harness.hosted_groups import HostedQuorate
+from harness.links import Link, between
 from stores import note
 
 

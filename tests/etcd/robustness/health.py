@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from subprocess import PIPE, STDOUT, Popen, TimeoutExpired
 from typing import NamedTuple
 
-from hosts.groups import HostedQuorate
-from lab.processes import require
+from harness.checks import require
+from harness.hosted_groups import HostedQuorate
 
 SILENCE_S, EVERY_S = 5, 0.7
 # A group can commit a moment before a client has sent a write and got its answer.

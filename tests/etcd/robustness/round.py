@@ -10,18 +10,20 @@ from typing import Any
 
 import grpc
 
-from hosts.groups import HostedQuorate, HostedSecured
-from hosts.links import Network
-from hosts.writer import Writer
-from lab.groups import TOOLS, Command
-from lab.keys import Client, rpc
-from lab.processes import Failed, Process, Processes, require, wait_for
-from lab.speed import IS_JUDGED
+from harness.checks import Failed, require
+from harness.etcd_client import Client, rpc
+from harness.hosted_groups import HostedQuorate, HostedSecured
+from harness.links import Network
+from harness.paths import TOOLS
+from harness.processes import Command, Process, Processes
+from harness.speed import IS_JUDGED
+from harness.waiting import wait_for
 from robustness import LEAST_WRITES, plan
 from robustness.change import Change
 from robustness.faults import Faults
 from robustness.health import SILENCE_S, Health
 from stores import note
+from writer import Writer
 
 CHECKER = TOOLS / "checker/usr/bin/checker"
 LEAST_FAULT_S = 3

@@ -10,8 +10,10 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-from lab.groups import Group
-from lab.processes import Failed, Processes, wait_for
+from harness.checks import Failed
+from harness.groups import Group
+from harness.processes import Processes
+from harness.waiting import wait_for
 from sessions import roles
 from sessions.client import Client, Lease, is_outage
 from stores import leader, on_each

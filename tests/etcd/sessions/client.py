@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Callable
 from contextlib import closing
 
-from lab.groups import MEMBERS, Group
-from lab.processes import Failed
+from harness.checks import Failed
+from harness.groups import MEMBERS, Group
 from wire import Connection, Message, Refused, Stream
 
 PATIENCE = 1.5  # with one member; a paused one never says that it is

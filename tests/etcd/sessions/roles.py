@@ -4,7 +4,7 @@ import random
 from collections.abc import Iterator
 from contextlib import closing
 
-from lab.processes import Failed
+from harness.checks import Failed
 from sessions.client import Client, Lease, is_outage
 from wire import Fields, Message, Refused, Stream, get, prefix, put
 

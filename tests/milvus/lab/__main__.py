@@ -5,12 +5,14 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
+from harness.checks import Failed
+from harness.options import positive, seeds
+from harness.processes import Processes
+from harness.runner import conclude
 from lab import alive, backup, modules
 from lab.backup import programs
-from lab.command import conclude, positive, seeds
 from lab.compare import PARTS
 from lab.living import CASES
-from lab.processes import Failed, Processes
 
 COORDINATORS = ["quorate", "milvus"]
 MOVING = ["migrate", "standalone", "rescue", "cleanup", "slips", "early", "mass-delete"]
@@ -206,14 +208,14 @@ def run(
     options: argparse.Namespace, processes: Processes, data: Path, found: dict[str, object]
 ) -> None:
     # Only now: outside the namespace these need packages that are not installed where help is read.
+    from harness.groups import Etcd, Quorate
+    from harness.tls import Secured
     from lab import adopt, etcdctl, namesakes
     from lab.faults import Faults
-    from lab.groups import Etcd, Quorate
     from lab.leases import Leases
     from lab.members import Members
     from lab.milvus import Separate, Standalone
     from lab.restore import Restore
-    from lab.secured import Secured
     from lab.stories import steps
     from lab.stories.meanwhile import Overlapping
     from lab.stories.teller import Teller

@@ -8,12 +8,13 @@ from pathlib import Path
 import grpc
 from pymilvus import MilvusException, Partition, connections, db, utility
 
-from lab.groups import MEMBERS, Quorate
-from lab.keys import rpc
+from harness.checks import Failed
+from harness.etcd_client import rpc
+from harness.groups import MEMBERS, Quorate
+from harness.waiting import wait_for
 from lab.living.scene import Scene, restart
 from lab.living.table import TIMEOUT, Table
 from lab.milvus import Separate, Standalone
-from lab.processes import Failed, wait_for
 
 LOADS = "by-dev/meta/querycoord-collection-loadinfo/"
 HANDOVER, WAITING = "milvus_handover", "milvus_load_waiting"

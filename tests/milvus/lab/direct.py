@@ -8,7 +8,7 @@ from typing import Any
 import grpc
 from google.protobuf import json_format, message_factory, text_format
 
-from lab.keys import Client, rpc
+from harness.etcd_client import Client, rpc
 
 QUIET = 0.3  # a stream that says nothing for so long has said all
 TIMEOUT = 10

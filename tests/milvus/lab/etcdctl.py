@@ -4,10 +4,11 @@ import difflib
 import subprocess
 from pathlib import Path
 
+from harness.checks import Failed
+from harness.groups import Etcd, Group
+from harness.omission import LeftOut
+from harness.paths import ETCDCTL
 from lab import transcript
-from lab.groups import ETCDCTL, Etcd, Group
-from lab.network import LeftOut
-from lab.processes import Failed
 
 TABLE = Path(__file__).parent.parent / "etcdctl.txt"
 

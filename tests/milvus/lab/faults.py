@@ -9,16 +9,17 @@ from pathlib import Path
 
 from pymilvus import Collection
 
+from harness.checks import Failed
+from harness.etcd_client import Client, rpc
+from harness.groups import Group
+from harness.speed import IS_JUDGED
+from harness.tls import Secured
+from harness.waiting import wait_for
 from lab import story
 from lab.alive.fleet import Session, query_node, sessions
 from lab.alive.judge import Judge
-from lab.groups import Group
-from lab.keys import Client, rpc
 from lab.meter import Meter, Wrong
 from lab.milvus import FIRST_QUERY_NODE, Separate
-from lab.processes import Failed, wait_for
-from lab.secured import Secured
-from lab.speed import IS_JUDGED
 
 # Seconds until all rows are there again, and the longest time without a right answer.
 NODE_KILLED, NODE_STOPPED, ALL_STOPPED, LEADER_KILLED = 3.0, 20.0, 60.0, 1.0

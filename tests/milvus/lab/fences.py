@@ -10,8 +10,11 @@ from pathlib import Path
 from threading import Event
 from typing import NamedTuple
 
-from lab.groups import ETCDCTL, Command, Quorate
-from lab.processes import Failed, Processes, wait_for
+from harness.checks import Failed
+from harness.groups import Quorate
+from harness.paths import ETCDCTL
+from harness.processes import Command, Processes
+from harness.waiting import wait_for
 
 FENCED_WITHIN, WATCHED_FOR = 2.0, 5.0
 CALLS = (["put", "key", "value"], ["get", "key"], ["get", "key", "--consistency=s"])

@@ -6,10 +6,11 @@ from typing import Any
 
 import grpc
 
-from lab.groups import Group
-from lab.keys import Client
+from harness.checks import Failed
+from harness.etcd_client import Client
+from harness.groups import Group
+from harness.waiting import wait_for
 from lab.milvus import query_node_port
-from lab.processes import Failed, wait_for
 
 SESSIONS = "by-dev/meta/session/"
 Message = Any

@@ -12,9 +12,10 @@ from typing import Any
 
 import grpc
 
-from lab.groups import MEMBERS, Group
-from lab.keys import Client, kv, rpc
-from lab.processes import Failed, wait_for
+from harness.checks import Failed
+from harness.etcd_client import Client, kv, rpc
+from harness.groups import MEMBERS, Group
+from harness.waiting import wait_for
 from lab.watcher import Watcher
 
 WATCHES, STREAMS = 100, 10

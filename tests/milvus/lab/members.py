@@ -5,10 +5,10 @@ import time
 from collections.abc import Callable
 from functools import partial
 
+from harness.checks import Failed
+from harness.groups import MEMBERS, Quorate
 from lab.faults import Faults, settle
-from lab.groups import MEMBERS, Quorate
 from lab.meter import Meter
-from lab.processes import Failed
 
 GAP = 1.0  # the longest time without a right answer, in seconds
 MORE = (4, 5)

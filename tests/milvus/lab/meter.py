@@ -13,7 +13,7 @@ from typing import Self
 
 import grpc
 
-from lab.processes import wait_for
+from harness.waiting import wait_for
 
 TIMEOUT = 2  # seconds for one call; others are made meanwhile
 SETTLED = 2.0

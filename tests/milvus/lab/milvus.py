@@ -4,13 +4,15 @@ import os
 import re
 import shutil
 import signal
-import urllib.request
 from pathlib import Path
 
 from confluent_kafka import Producer
 
-from lab.groups import TOOLS, Group
-from lab.processes import Process, Processes, wait_for
+from harness.groups import Group
+from harness.http_client import probe
+from harness.paths import TOOLS
+from harness.processes import Process, Processes
+from harness.waiting import wait_for
 
 HOME = TOOLS / "milvus"
 ROLES = ("ROOTCOORD", "DATACOORD", "QUERYCOORD", "PROXY", "QUERYNODE", "INDEXNODE", "DATANODE")
@@ -90,11 +92,7 @@ class Milvus:
     def healthy(self, name: str, metrics: int) -> None:
         def look() -> bool:
             self.running[name].check()
-            try:
-                with urllib.request.urlopen(f"http://127.0.0.1:{metrics}/healthz", timeout=1) as it:
-                    return bool(it.read() == b"OK")
-            except OSError:
-                return False
+            return probe(f"http://127.0.0.1:{metrics}/healthz", 1) == "OK"
 
         wait_for(f"{name} to be healthy", 60, look)
 

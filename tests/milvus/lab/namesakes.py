@@ -4,9 +4,9 @@ import json
 
 from pymilvus import Collection, CollectionSchema, DataType, FieldSchema, connections, db
 
-from lab.groups import Quorate
+from harness.checks import Failed
+from harness.groups import Quorate
 from lab.milvus import PORT
-from lab.processes import Failed
 from lab.story import DIMENSIONS, INDEX
 
 NAME, DATABASE = "photos", "shop"

@@ -5,14 +5,15 @@ import subprocess
 import sys
 from pathlib import Path
 
+from harness.checks import require
+from harness.groups import Quorate
+from harness.processes import Command, Processes
+from harness.runner import conclude
 from lab import story
 from lab.alive.fleet import ONE_OF_EACH, Fleet
 from lab.alive.revoking import Revoking
-from lab.command import conclude
-from lab.groups import Command, Quorate
 from lab.living.scene import nodes
 from lab.milvus import BRISK, Milvus, Separate
-from lab.processes import Processes, require
 
 CAMERA = Path(__file__).parents[2] / "page" / "pictures.js"
 SEGMENTS = {"products": 32, "support_articles": 20, "images": 14, "reviews": 8}

@@ -9,11 +9,12 @@ from pathlib import Path
 import grpc
 from pymilvus import MilvusException
 
+from harness.checks import Failed
+from harness.groups import MEMBERS, Quorate
+from harness.waiting import wait_for
 from lab import story
 from lab.alive.onlooker import check_copied_sessions
-from lab.groups import MEMBERS, Quorate
 from lab.milvus import Separate, Standalone
-from lab.processes import Failed, wait_for
 
 BATCH = 100
 

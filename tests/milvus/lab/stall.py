@@ -4,7 +4,6 @@ import argparse
 import json
 import re
 import time
-import urllib.request
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from pathlib import Path
@@ -12,16 +11,20 @@ from pathlib import Path
 import grpc
 from pymilvus import MilvusException, connections
 
+from harness.checks import Failed, require
+from harness.disks import Disk
+from harness.etcd_client import Client, rpc
+from harness.etcd_server import Source
+from harness.groups import Group, Quorate
+from harness.http_client import get
+from harness.processes import Process, Processes
+from harness.speed import IS_JUDGED
+from harness.standalone import Single
+from harness.waiting import wait_for
 from lab import story
 from lab.alive.judge import Judge
-from lab.disk import Disk
-from lab.groups import Group, Quorate
-from lab.keys import Client, rpc
 from lab.meter import Meter, Wrong
 from lab.milvus import Separate, Standalone
-from lab.moving.servers import Single, Source
-from lab.processes import Failed, Process, Processes, require, wait_for
-from lab.speed import IS_JUDGED
 
 TTL = 15  # Milvus' default since 2.6.8
 # Seconds until answers are right again, until `health` names the disk, and for one `health`.
@@ -122,9 +125,8 @@ class Stall:
             self.broken.append(f"health took over {HEALTH_WITHIN} s")
         for page in ("livez", "readyz"):
             try:
-                address = f"http://{env['QUORATE_HTTP_LISTEN']}/{page}"
-                urllib.request.urlopen(address, timeout=2).close()
-            except OSError as error:
+                get(f"http://{env['QUORATE_HTTP_LISTEN']}/{page}", 2)
+            except Failed as error:
                 self.broken.append(f"/{page} at member {member}: {error}")
 
     def hold(self, disks: list[Disk], seconds: int, apart: float) -> None:

@@ -15,8 +15,8 @@ from pymilvus import (
     utility,
 )
 
+from harness.checks import Failed
 from lab.milvus import PORT
-from lab.processes import Failed
 
 NAME, DIMENSIONS, ROWS = "story", 32, 2000
 SEARCH = {"metric_type": "L2", "params": {"nprobe": 16}}

@@ -29,10 +29,11 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any
 
+from harness.checks import Failed
+from harness.etcd_client import Client
+from harness.paths import ETCDCTL
+from harness.waiting import wait_for
 from lab import direct
-from lab.groups import ETCDCTL
-from lab.keys import Client
-from lab.processes import Failed, wait_for
 
 PATIENCE = 15  # seconds for one answer
 QUIET = 0.25  # what comes later than this after the awaited lines is not seen

@@ -3,9 +3,12 @@
 import subprocess
 from functools import partial
 
-from lab.groups import ETCDCTL, MEMBERS
-from lab.processes import Failed, Process, wait_for
-from lab.secured import Secured
+from harness.checks import Failed
+from harness.groups import MEMBERS
+from harness.paths import ETCDCTL
+from harness.processes import Process
+from harness.tls import Secured
+from harness.waiting import wait_for
 
 PASSWORD = "correct horse battery"
 # Clients of etcd tell errors apart by these texts.

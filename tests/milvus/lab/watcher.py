@@ -8,7 +8,7 @@ from typing import Any
 
 import grpc
 
-from lab.keys import Client, after, rpc
+from harness.etcd_client import Client, after, rpc
 
 
 class Watcher(threading.Thread):

@@ -57,7 +57,7 @@ impl<'a> Commands<'a> {
     fn example(&self, name: &str) -> anyhow::Result<Command> {
         build::product(self.workspace)?;
         let mut command = milvus::interpreter(self.workspace, "milvus")?;
-        command.args(["-m", "lab.isolated"]);
+        command.args(["-m", "harness.isolated"]);
         command.arg(self.workspace.target.join("debug/examples").join(name));
         Ok(command)
     }

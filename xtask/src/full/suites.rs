@@ -209,8 +209,9 @@ mod tests {
             ("etcd", &["tests/etcd/run.py", "--help"]),
             ("milvus living", &["-c", "from lab.living import CASES; print(set(CASES))"]),
         ] {
-            let mut python = workspace.command("python3");
-            let help = output(python.env("PYTHONPATH", "tests/milvus").args(arguments)).unwrap();
+            let tests = prefix.split(' ').next().unwrap();
+            let mut python = milvus::with_harness(&workspace, "python3".as_ref(), tests);
+            let help = output(python.args(arguments)).unwrap();
             let names = help.split(['{', '}']).nth(1).unwrap().split(',');
             exist.extend(names.map(|name| format!("{prefix} {}", name.trim_matches([' ', '\'']))));
         }

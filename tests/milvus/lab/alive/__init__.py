@@ -4,7 +4,7 @@ import argparse
 from collections.abc import Callable
 from pathlib import Path
 
-from lab.command import positive, seeds
+from harness.options import positive, seeds
 
 # Here, since the command line lists them where pymilvus is not installed.
 COMMANDS = [

@@ -9,14 +9,16 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
+from harness.checks import require
+from harness.firewall import Firewall
+from harness.groups import Quorate
+from harness.processes import Processes
+from harness.relay import Relay
+from harness.waiting import wait_for
 from lab import story
-from lab.alive.firewall import Firewall
 from lab.alive.fleet import ONE_OF_EACH, TTL, Fleet, ports, sessions
 from lab.alive.judge import Judge
 from lab.alive.revoking import RevokingAll
-from lab.groups import Quorate
-from lab.moving.address import Address
-from lab.processes import Processes, require, wait_for
 
 NAMES = [*ONE_OF_EACH, "coordinators-2", "proxy-2", "datanode-2"]
 # The client uses the first proxy. Of coordinators and data nodes, the one at work is taken.
@@ -41,7 +43,7 @@ class Alarms:
     def __init__(self, group: Quorate, data: Path, found: dict[str, object]) -> None:
         self.group, self.wall = group, Firewall([])
         group.start()
-        self.ways = {name: Address(group.endpoints) for name in NAMES}
+        self.ways = {name: Relay(group.endpoints) for name in NAMES}
         self.fleet = Fleet(group, data, NAMES)
         self.fleet.endpoints = {name: way.endpoint for name, way in self.ways.items()}
         self.fleet.start()

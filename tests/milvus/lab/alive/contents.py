@@ -9,11 +9,12 @@ from typing import NamedTuple, TypeVar
 from pymilvus import Collection, CollectionSchema, DataType, FieldSchema, connections, db, utility
 from pymilvus.grpc_gen.milvus_pb2 import DescribeCollectionRequest
 
+from harness.checks import require
+from harness.waiting import wait_for
 from lab import story
 from lab.alive.onlooker import META, Onlooker, Row, same
 from lab.internal import messages
 from lab.meter import Meter
-from lab.processes import require, wait_for
 
 T = TypeVar("T")
 DATABASES, NAMES = ["default", "shop"], ["books", "books_2", "films", "photos", "songs"]

@@ -11,16 +11,18 @@ from statistics import median
 
 from pymilvus import connections
 
+from harness.checks import Failed, require
+from harness.etcd_server import Source
+from harness.groups import Group
+from harness.processes import Processes
+from harness.speed import IS_JUDGED
+from harness.waiting import wait_for
 from lab import story
 from lab.alive import SIDES
 from lab.alive.fleet import ONE_OF_EACH, TTL, Fleet
 from lab.alive.judge import Judge
 from lab.alive.revoking import RevokingAll
-from lab.groups import Group
 from lab.meter import Meter
-from lab.moving.servers import Source
-from lab.processes import Failed, Processes, require, wait_for
-from lab.speed import IS_JUDGED
 
 Figures = dict[str, float]
 LEFT = 24  # whole seconds of the lease at a kill: on average it has 25

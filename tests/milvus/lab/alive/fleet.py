@@ -6,11 +6,11 @@ from typing import NamedTuple
 
 import grpc
 
-from lab.groups import Group
+from harness.etcd_client import Client, after, rpc
+from harness.groups import Group
+from harness.waiting import wait_for
 from lab.internal import SESSIONS
-from lab.keys import Client, after, rpc
 from lab.milvus import Separate, Standalone, query_node_port
-from lab.processes import wait_for
 
 TTL = 30  # seconds, the default of 2.3.5
 # The first process of a kind has these ports, and the second has each plus 100.

@@ -13,13 +13,14 @@ from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from typing import NamedTuple
 
+from harness.checks import require
+from harness.groups import Group, Quorate
+from harness.speed import IS_JUDGED
+from harness.waiting import wait_for
 from lab.alive.fleet import Session
 from lab.alive.ledger import Ledger
 from lab.alive.onlooker import RECOVERING, UNHEALTHY
-from lab.groups import Group, Quorate
 from lab.meter import Answer, Meter
-from lab.processes import require, wait_for
-from lab.speed import IS_JUDGED
 
 GRACE, LAG = 15, 2  # seconds
 AFTERWARDS = "only after every process was back"

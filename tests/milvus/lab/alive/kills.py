@@ -10,20 +10,22 @@ from statistics import median
 
 from pymilvus import connections
 
+from harness.checks import require
+from harness.etcd_server import Source
+from harness.groups import Group
+from harness.processes import Processes
+from harness.speed import IS_JUDGED
+from harness.waiting import wait_for
 from lab import story
 from lab.alive import CHECK_INTERVAL, SIDES, picture
 from lab.alive.fleet import query_node
 from lab.alive.judge import Judge
 from lab.alive.outage import BEFORE, Call, Outage
 from lab.alive.revoking import Revoking
-from lab.groups import Group
 from lab.internal import Inside
 from lab.living.scene import nodes
 from lab.meter import Meter
 from lab.milvus import Separate
-from lab.moving.servers import Source
-from lab.processes import Processes, require, wait_for
-from lab.speed import IS_JUDGED
 
 TIMEOUT = 120  # of a call; a proxy gives up on a node after 53 s
 TIMERS = 10  # seconds between Milvus' renewals, and between updates of its targets

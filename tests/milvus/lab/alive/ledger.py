@@ -9,11 +9,11 @@ from pathlib import Path
 import grpc
 from pymilvus import Collection, connections
 
+from harness.checks import require
+from harness.etcd_client import OPTIONS
 from lab import story
-from lab.keys import OPTIONS
 from lab.meter import Meter, Wrong
 from lab.milvus import PORT
-from lab.processes import require
 
 NAME, FIRST_ROWS = "ledger", 200
 # Seconds. On a healthy Milvus a Strong read takes up to one, and a flush about four.

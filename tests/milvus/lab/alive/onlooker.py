@@ -3,13 +3,13 @@
 import base64
 import json
 import re
-import urllib.error
-import urllib.request
 from typing import Any
 
-from lab.groups import ETCDCTL, Quorate
-from lab.moving.servers import tool
-from lab.processes import Failed, require
+from harness.checks import require
+from harness.groups import Quorate
+from harness.http_client import get
+from harness.paths import ETCDCTL
+from harness.processes import tool
 
 ROOT_PATH = "tenants/blue"
 META = f"{ROOT_PATH}/meta"
@@ -66,12 +66,7 @@ class Onlooker:
         require(not notes, " ".join("".join(notes).split()))
 
     def page(self, member: int, path: str) -> str:
-        address = f"http://{self.group.environment(member)['QUORATE_HTTP_LISTEN']}/{path}"
-        try:
-            with urllib.request.urlopen(address, timeout=10) as answer:
-                return str(answer.read().decode())
-        except urllib.error.URLError as error:
-            raise Failed(f"{address}: {error}") from error
+        return get(f"{self.group.url(member)}/{path}")
 
     def group_is_healthy(self) -> None:
         """Whatever happens to Milvus, nobody must restart its etcd for it."""

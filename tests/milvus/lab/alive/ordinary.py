@@ -10,11 +10,12 @@ from pathlib import Path
 
 from pymilvus import utility
 
+from harness.checks import require
+from harness.processes import Processes
 from lab import story
 from lab.alive.fleet import ONE_OF_EACH, Fleet
 from lab.alive.judge import Judge
 from lab.alive.revoking import RevokingAll
-from lab.processes import Processes, require
 
 SIDE_BY_SIDE, PATIENCE = 3, 120
 

@@ -2,9 +2,9 @@
 
 import re
 
-from lab.groups import Command, Quorate
-from lab.moving.servers import tool
-from lab.processes import wait_for
+from harness.groups import Quorate
+from harness.processes import Command, tool
+from harness.waiting import wait_for
 
 
 class Revoking(Quorate):

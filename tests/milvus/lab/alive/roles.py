@@ -5,16 +5,18 @@ import signal
 import time
 from pathlib import Path
 
+from harness.checks import require
+from harness.etcd_client import Client
+from harness.groups import Quorate
+from harness.processes import Processes
+from harness.speed import IS_JUDGED
+from harness.waiting import wait_for
 from lab import story
 from lab.alive.contents import Contents
 from lab.alive.fleet import sessions
 from lab.alive.judge import Judge
 from lab.alive.onlooker import META, ROOT_PATH, Onlooker, Row, same
-from lab.groups import Quorate
-from lab.keys import Client
 from lab.milvus import BRISK, Separate
-from lab.processes import Processes, require, wait_for
-from lab.speed import IS_JUDGED
 
 # Seconds. A lease has ten or more left at a kill, so its expiry cannot be what is noticed.
 TTL, NAMED_WITHIN = 15, 5

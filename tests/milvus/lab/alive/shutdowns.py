@@ -5,10 +5,11 @@ import signal
 import time
 from pathlib import Path
 
+from harness.checks import require
+from harness.groups import Quorate
+from harness.processes import Processes
 from lab.alive.fleet import ONE_OF_EACH, Fleet
 from lab.alive.revoking import RevokingAll
-from lab.groups import Quorate
-from lab.processes import Processes, require
 
 # Seconds. A server that waits for the held connection waits until that is replaced, or longer.
 REPLACED_EVERY, SLACK = 10, 2

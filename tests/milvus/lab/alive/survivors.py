@@ -6,15 +6,17 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from harness.checks import require
+from harness.etcd_client import Client, rpc
+from harness.firewall import Firewall
+from harness.processes import Processes
+from harness.waiting import wait_for
 from lab import story
-from lab.alive.firewall import Firewall
 from lab.alive.revoking import Revoking
 from lab.internal import SESSIONS, Inside
-from lab.keys import Client, rpc
 from lab.living.scene import nodes
 from lab.meter import Meter
 from lab.milvus import Separate, query_node_port
-from lab.processes import Processes, require, wait_for
 
 TTL, LEADERLESS, LOCKED_OUT, VERDICT = 30, 10, 3, 3  # seconds
 LEADER, FOLLOWERS = 1, (2, 3)

@@ -8,14 +8,16 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
+from harness.checks import Failed, require
+from harness.firewall import Firewall
+from harness.other_host import Host
+from harness.processes import Processes
+from harness.relay import Relay
+from harness.waiting import wait_for
 from lab import story
-from lab.alive.firewall import Firewall
 from lab.alive.fleet import ONE_OF_EACH, TTL, Fleet, Session, ports
-from lab.alive.host import Host
 from lab.alive.judge import Judge
 from lab.alive.revoking import RevokingAll
-from lab.moving.address import Address
-from lab.processes import Failed, Processes, require, wait_for
 
 VERDICT = 3  # seconds that a wrong verdict is given to fall; the control shows that they suffice
 # Most twins register only while the active coordinators answer, so those have their own turn.
@@ -56,7 +58,7 @@ OTHERS = [
 
 class Suspects:
     def __init__(self, group: RevokingAll, data: Path, direct: bool) -> None:
-        self.group, self.wall, self.front = group, Firewall([]), Address(group.endpoints)
+        self.group, self.wall, self.front = group, Firewall([]), Relay(group.endpoints)
         group.start()
         self.fleet = fleet = Fleet(group, data, WHO["all"])
         fleet.endpoints = {} if direct else dict.fromkeys(fleet.names, self.front.endpoint)

@@ -4,8 +4,9 @@ import argparse
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from lab.command import positive
-from lab.processes import Failed, Processes, require
+from harness.checks import Failed, require
+from harness.options import positive
+from harness.processes import Processes
 
 COMMANDS = ["wipes", "bucket", "woodpecker"]
 Case = Callable[[Processes, Path], object]

@@ -6,21 +6,23 @@ import io
 import json
 import random
 import time
-import urllib.request
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-from lab.backed_up import until_backed_up
+from harness.backups import Three, lose_and_restore, until_backed_up
+from harness.checks import require
+from harness.clock import Clock
+from harness.command_line import Typed
+from harness.etcd_client import rpc
+from harness.http_client import get
+from harness.object_store import BUCKET, RIGHTS, Store
+from harness.processes import Processes
+from harness.relay import HttpRelay
+from harness.waiting import wait_for
 from lab.backup import Case
 from lab.backup.ledger import Ledger
-from lab.backup.programs import Clock
-from lab.backup.relay import Relay
-from lab.backup.servers import BUCKET, PORT, RIGHTS, Store, Three, lose_and_restore
-from lab.keys import rpc
-from lab.moving.servers import Typed
-from lab.processes import Processes, require, wait_for
 
 INTEGRITY = 7  # the exit code
 # Upkeep comes every 64 intervals.
@@ -38,7 +40,7 @@ class Scene:
             self.group.order("cert", "init", f"--dir={certs}")
             self.group.order("cert", "member", f"--dir={certs}", "--host=127.0.0.1")
         self.store = Store(processes, data / "minio", certs if tls else None)
-        self.relay, self.location = Relay(PORT), self.store.location("group")
+        self.relay, self.location = HttpRelay(self.store.address), self.store.location("group")
         self.group.variables = dict(self.store.variables)
         self.group.settings["QUORATE_BACKUP__TO"] = self.store.location("group", self.relay.port)
         self.found = dict[str, object]()
@@ -60,9 +62,9 @@ class Scene:
         return until_backed_up(lambda: self.group.ask("status", "-o", "json").stdout)
 
     def metric(self, name: str) -> float:
-        member = self.group.environment(wait_for("a leader", 10, self.group.leader))
-        with urllib.request.urlopen(f"http://{member['QUORATE_HTTP_LISTEN']}/metrics") as page:
-            return float(page.read().decode().split(f"\nquorate_{name} ")[1].split()[0])
+        """Fails if the leader does not report it."""
+        page = get(self.group.url(wait_for("a leader", 10, self.group.leader)) + "/metrics", 60)
+        return float(page.split(f"\nquorate_{name} ")[1].split()[0])
 
     def restorable(self, location: str, *flags: str) -> int:
         """How many writes a dry run promises."""

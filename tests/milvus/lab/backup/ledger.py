@@ -8,8 +8,9 @@ from contextlib import contextmanager
 
 import grpc
 
-from lab.keys import Client, rpc
-from lab.processes import require, wait_for
+from harness.checks import require
+from harness.etcd_client import Client, rpc
+from harness.waiting import wait_for
 
 PREFIX, COUNT = b"ledger/", b"ledger/count"
 PASSING = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)

@@ -10,11 +10,14 @@ from pathlib import Path
 import grpc
 from pymilvus import MilvusException
 
+from harness.backups import One, Three, lose_and_restore
+from harness.checks import Failed, require
+from harness.etcd_client import Client, rpc
+from harness.object_store import Store
+from harness.processes import Processes
+from harness.waiting import wait_for
 from lab import story
-from lab.backup.servers import One, Store, Three, lose_and_restore
-from lab.keys import Client, rpc
 from lab.milvus import BRISK, Standalone
-from lab.processes import Failed, Processes, require, wait_for
 
 BATCH, MAY_LOSE_SECONDS, CALL_SECONDS = 50, 2.0, 60
 SETTINGS = {"DATACOORD_GC_INTERVAL": "8", "DATACOORD_COMPACTION_CHECK_INTERVAL": "1"}

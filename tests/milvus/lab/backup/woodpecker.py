@@ -15,12 +15,17 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+from harness.backups import One, Three, lose_and_restore
+from harness.checks import Failed, require
+from harness.clock import Clock
+from harness.command_line import Typed
+from harness.etcd_server import save
+from harness.object_store import ADMIN, BUCKET, PORT, Store, listens
+from harness.paths import ETCDCTL
+from harness.processes import Processes, tool
+from harness.waiting import wait_for
 from lab.backup import Case
-from lab.backup.programs import WOODPECKER, Clock
-from lab.backup.servers import ADMIN, BUCKET, PORT, One, Store, Three, listens, lose_and_restore
-from lab.groups import ETCDCTL
-from lab.moving.servers import Typed, save, tool
-from lab.processes import Failed, Processes, require, wait_for
+from lab.backup.programs import WOODPECKER
 
 LOG, OWN_PORT = "dml_0", 9100
 

@@ -6,7 +6,8 @@ from pathlib import Path
 import numpy as np
 from pymilvus import CollectionSchema, DataType, FieldSchema
 
-from lab.processes import Failed, wait_for
+from harness.checks import Failed
+from harness.waiting import wait_for
 from lab.stories.calls import imported
 from lab.stories.client import Handler
 

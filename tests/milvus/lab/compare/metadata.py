@@ -9,15 +9,16 @@ from statistics import median
 
 from pymilvus import connections
 
+from harness.checks import require
+from harness.etcd_client import Client, rpc
+from harness.etcd_server import PROGRAMS, Source
+from harness.groups import Group, Quorate
+from harness.processes import Processes, tool
+from harness.speed import IS_JUDGED
 from lab import story
 from lab.compare.large import TIMEOUT, schema
-from lab.groups import Group, Quorate
 from lab.internal import SESSIONS
-from lab.keys import Client, rpc
 from lab.milvus import Standalone
-from lab.moving.servers import PROGRAMS, Source, tool
-from lab.processes import Processes, require
-from lab.speed import IS_JUDGED
 from lab.stories import client
 
 Seconds = dict[str, float]

@@ -6,8 +6,8 @@ from typing import Any
 
 import grpc
 
+from harness.etcd_client import OPTIONS, rpc
 from lab.internal import SESSIONS, Inside
-from lab.keys import OPTIONS, rpc
 
 
 class Relay:

@@ -7,12 +7,13 @@ from functools import partial
 from pathlib import Path
 from statistics import median
 
+from harness.checks import Failed
+from harness.groups import Quorate
+from harness.processes import Processes
+from harness.speed import IS_JUDGED
 from lab.compare import PARTS, large
 from lab.compare.small import GONE_WITHIN, Small
 from lab.compare.stage import Stage
-from lab.groups import Quorate
-from lab.processes import Failed, Processes
-from lab.speed import IS_JUDGED
 
 MOST_IDLE_CALLS = 10.0  # a second
 

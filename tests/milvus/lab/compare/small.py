@@ -6,12 +6,13 @@ from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
+from harness.checks import Failed
+from harness.groups import Quorate
+from harness.waiting import wait_for
 from lab import story
 from lab.compare.large import INDEX, TIMEOUT, counted, schema
 from lab.compare.relay import Relay
-from lab.groups import Quorate
 from lab.internal import Inside
-from lab.processes import Failed, wait_for
 from lab.stories.client import Handler
 
 ROWS, CLIENTS = 100, 8

@@ -7,11 +7,11 @@ from pathlib import Path
 
 from pymilvus import connections
 
-from lab.groups import Etcd, Group, Quorate
+from harness.etcd_client import Client, rpc
+from harness.groups import Etcd, Group, Quorate
+from harness.processes import Processes
 from lab.internal import SESSIONS
-from lab.keys import Client, rpc
 from lab.milvus import Separate, Standalone
-from lab.processes import Processes
 from lab.stories import client
 
 

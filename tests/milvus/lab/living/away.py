@@ -6,11 +6,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 
+from harness.checks import Failed
+from harness.waiting import wait_for
 from lab.internal import messages
 from lab.living.scene import Scene, nodes
 from lab.living.table import Table
 from lab.milvus import Apart
-from lab.processes import Failed, wait_for
 
 TOLD_AFTER, MARGIN = 60.0, 20.0
 RETRIED = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)

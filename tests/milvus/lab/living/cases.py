@@ -7,7 +7,9 @@ from pathlib import Path
 import grpc
 from pymilvus import MilvusException, connections
 
-from lab.groups import Etcd, Quorate
+from harness.checks import Failed
+from harness.groups import Etcd, Quorate
+from harness.processes import Processes
 from lab.living import (
     CASES,
     away,
@@ -22,7 +24,6 @@ from lab.living import (
 )
 from lab.living.scene import Scene
 from lab.meter import Wrong
-from lab.processes import Failed, Processes
 
 
 def case(name: str) -> Callable[[Scene], None]:

@@ -9,12 +9,13 @@ from contextlib import AbstractContextManager
 
 from pymilvus import utility
 
+from harness.checks import Failed
+from harness.waiting import wait_for
 from lab.living.leaders import in_two_groups, reverse
 from lab.living.scene import Scene, nodes
 from lab.living.table import TIMEOUT, Table, beside
 from lab.meter import Meter
 from lab.milvus import Separate, query_node_port
-from lab.processes import Failed, wait_for
 
 
 def thinned_table(name: str, shards: int) -> Table:

@@ -3,11 +3,12 @@
 from contextlib import suppress
 from itertools import cycle, islice
 
+from harness.checks import Failed
+from harness.waiting import wait_for
 from lab.living.deletes import thinned
 from lab.living.scene import Scene, nodes
 from lab.living.table import Table
 from lab.milvus import query_node_port
-from lab.processes import Failed, wait_for
 
 PARTITIONS, DRAINS, KILLS_EACH = 30, 5, 3
 

@@ -8,12 +8,13 @@ from contextlib import contextmanager
 
 from pymilvus import utility
 
+from harness.checks import Failed
+from harness.waiting import wait_for
 from lab.living.losses import whole
 from lab.living.scene import Scene
 from lab.living.table import TIMEOUT, Table
 from lab.meter import Meter, Wrong
 from lab.milvus import Standalone
-from lab.processes import Failed, wait_for
 from lab.stories.model import DEFAULT_GROUP
 
 ROUNDS, REVERSALS, RELOADS = 6, 20, 20

@@ -6,11 +6,12 @@ import time
 
 from pymilvus import utility
 
+from harness.checks import Failed
+from harness.speed import IS_JUDGED
+from harness.waiting import wait_for
 from lab.living.scene import Scene, nodes, restart
 from lab.living.table import Table
 from lab.milvus import Separate
-from lab.processes import Failed, wait_for
-from lab.speed import IS_JUDGED
 from lab.stories.model import DEFAULT_GROUP
 
 # Ten seconds are still well within the lease of the killed node.

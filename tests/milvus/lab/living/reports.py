@@ -4,12 +4,12 @@ import json
 import re
 from pathlib import Path
 
+from harness.checks import Failed
+from harness.etcd_client import rpc
 from lab.internal import messages
-from lab.keys import rpc
 from lab.living.scene import Scene
 from lab.living.table import Table
 from lab.milvus import Milvus
-from lab.processes import Failed
 
 # The data coordinator lists a growing segment once its buffer has been written.
 SMALL_BUFFER = {"DATANODE_SEGMENT_INSERTBUFSIZE": "200000"}

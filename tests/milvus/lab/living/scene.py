@@ -6,15 +6,16 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
 
+from harness.checks import Failed
+from harness.groups import Group, Quorate
+from harness.waiting import wait_for
 from lab import story
 from lab.alive.judge import GRACE, failures
 from lab.alive.onlooker import UNHEALTHY
-from lab.groups import Group, Quorate
 from lab.internal import Inside
 from lab.living.table import TIMEOUT, Table
 from lab.meter import Meter
 from lab.milvus import BRISK, Milvus, Separate
-from lab.processes import Failed, wait_for
 
 M = TypeVar("M", bound=Milvus)
 

@@ -10,12 +10,12 @@ from pathlib import Path
 
 from pymilvus import utility
 
+from harness.checks import Failed
 from lab.living import reports
 from lab.living.scene import Scene, nodes, restart
 from lab.living.table import TIMEOUT, Table
 from lab.meter import Wrong
 from lab.milvus import Separate, Standalone
-from lab.processes import Failed
 from lab.story import INDEX, vector
 
 ROUNDS, SHED_WITHIN = 20, 20.0

@@ -7,11 +7,11 @@ from collections.abc import Callable
 
 from pymilvus import MilvusException, utility
 
+from harness.checks import Failed
 from lab.compare import large
 from lab.living.scene import Scene
 from lab.living.table import TIMEOUT, Table
 from lab.milvus import Standalone
-from lab.processes import Failed
 from lab.stories.client import Client
 
 DEFAULT = "__default_resource_group"

@@ -6,12 +6,14 @@ from pathlib import Path
 
 from pymilvus import MilvusException, utility
 
-from lab.groups import MEMBERS, Command, Quorate
+from harness.checks import Failed
+from harness.groups import MEMBERS, Quorate
+from harness.processes import Command, Processes
+from harness.waiting import wait_for
 from lab.living.scene import Scene, nodes, restart
 from lab.living.table import TIMEOUT, Table
 from lab.meter import Wrong
 from lab.milvus import Separate
-from lab.processes import Failed, Processes, wait_for
 from lab.stories.calls import imported
 from lab.stories.client import Client
 from lab.story import vector

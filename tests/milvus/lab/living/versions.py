@@ -9,12 +9,13 @@ from typing import Any
 
 import grpc
 
+from harness.checks import Failed
+from harness.etcd_client import rpc
+from harness.waiting import wait_for
 from lab.internal import SESSIONS, call, messages
-from lab.keys import rpc
 from lab.living.scene import Scene, nodes
 from lab.living.table import Table
 from lab.milvus import Separate
-from lab.processes import Failed, wait_for
 
 ADVICE = "start Milvus' own query coordinator"
 WATCHED = 3.0  # seconds in which something must not happen; nodes are polled far more often

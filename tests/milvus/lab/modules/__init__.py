@@ -5,10 +5,11 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from lab import go
+from harness.milvus_pkg import PKG_TAGS, install_pkg
+from harness.options import seeds
+from harness.paths import TOOLS
+from harness.programs import install_minio
 from lab.backup import Case, programs, run_each
-from lab.command import seeds
-from lab.groups import TOOLS
 
 COMMANDS = ["migrate-woodpecker", "protos"]
 
@@ -23,9 +24,9 @@ def add_commands(plain: Callable[[str, str], argparse.ArgumentParser]) -> None:
 def install(options: argparse.Namespace) -> None:
     """To be called while there is still a network."""
     if options.command == "protos":
-        go.install_pkg(TOOLS)
+        install_pkg(TOOLS)
     else:
-        programs.install_minio()
+        install_minio()
         programs.install_woodpecker()
 
 
@@ -36,7 +37,7 @@ def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> No
     cases = dict[str, Case]()
     for seed in options.seeds:
         if options.command == "protos":
-            cases |= {f"{it}-seed-{seed}": partial(protos.play, it, seed) for it in go.PKG_TAGS}
+            cases |= {f"{it}-seed-{seed}": partial(protos.play, it, seed) for it in PKG_TAGS}
         else:
             cases[f"seed-{seed}"] = partial(writers.play, seed)
     run_each(cases, list(cases), data, found)

@@ -5,7 +5,7 @@ import json
 import time
 from collections import Counter, defaultdict
 
-from lab.keys import rpc
+from harness.etcd_client import rpc
 from lab.modules.values import Encoder, Tree, Value, hybrid
 
 NODES = [15, 16]

@@ -4,9 +4,9 @@ import json
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from lab.groups import Quorate
+from harness.checks import require
+from harness.groups import Quorate
 from lab.modules.values import Encoder, Tree, Value, hybrid
-from lab.processes import require
 
 ROOT, DRAWS = "kinds/meta", 4
 

@@ -6,13 +6,15 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from harness.checks import require
+from harness.etcd_client import Client, rpc
+from harness.groups import Quorate
+from harness.processes import Processes
+from harness.waiting import wait_for
 from lab.alive.onlooker import Onlooker, same
-from lab.groups import Quorate
-from lab.keys import Client, rpc
 from lab.modules import kinds
 from lab.modules.cluster import Cluster, checkpoint, now_ms, physical, vchannel
 from lab.modules.values import Encoder, Tree, Value, hybrid
-from lab.processes import Processes, require, wait_for
 
 HOUR_MS = 3_600_000
 CLOCK_MS = 5_000  # by which the group's time may lag behind ours

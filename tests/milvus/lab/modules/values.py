@@ -6,10 +6,10 @@ import subprocess
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from lab.go import pkg_program
-from lab.groups import TOOLS
-from lab.keys import Client, rpc
-from lab.processes import require
+from harness.checks import require
+from harness.etcd_client import Client, rpc
+from harness.milvus_pkg import pkg_program
+from harness.paths import TOOLS
 
 Tree = dict[str, Any]
 

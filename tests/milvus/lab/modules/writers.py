@@ -10,12 +10,15 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from lab.backup.servers import Three
+from harness.backups import Three
+from harness.checks import Failed, require
+from harness.command_line import Typed
+from harness.etcd_client import Client, after, rpc
+from harness.etcd_server import Source
+from harness.processes import Processes
+from harness.relay import Relay
+from harness.waiting import wait_for
 from lab.backup.woodpecker import Scene
-from lab.keys import Client, after, rpc
-from lab.moving.address import Address
-from lab.moving.servers import Source, Typed
-from lab.processes import Failed, Processes, require, wait_for
 
 LOGS = 4
 
@@ -57,7 +60,7 @@ class Run:
         self.etcd.start()
         self.group.start()
         # A name for each member, as Milvus has.
-        self.names = {it: Address(self.etcd.endpoint(it)) for it in self.etcd.numbers}
+        self.names = {it: Relay(self.etcd.endpoint(it)) for it in self.etcd.numbers}
         self.scene.start(",".join(it.endpoint for it in self.names.values()))
         self.writers = [Writer(self.scene, f"dml_{it}") for it in range(LOGS)]
 

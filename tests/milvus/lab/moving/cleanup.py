@@ -6,11 +6,16 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from harness.checks import require
+from harness.command_line import Typed
+from harness.etcd_server import save
+from harness.groups import Quorate
+from harness.paths import ETCDCTL
+from harness.processes import Processes, tool
+from harness.standalone import Single
+from harness.waiting import wait_for
 from lab import story
-from lab.groups import ETCDCTL, Quorate
 from lab.milvus import BRISK, Standalone
-from lab.moving.servers import Single, Typed, save, tool
-from lab.processes import Processes, require, wait_for
 
 HASTY = {f"DATACOORD_GC_{it}": "3" for it in ("INTERVAL", "MISSINGTOLERANCE", "DROPTOLERANCE")}
 HASTY |= {

@@ -2,9 +2,9 @@
 
 import time
 
+from harness.checks import Failed, require
+from harness.command_line import Typed
 from lab.moving.cleanup import Cleanup
-from lab.moving.servers import Typed
-from lab.processes import Failed, require
 
 
 class Early(Cleanup):

@@ -7,12 +7,14 @@ from pathlib import Path
 
 import grpc
 
-from lab import keys
-from lab.groups import Quorate
-from lab.keys import rpc
-from lab.moving.servers import Typed
+from harness import etcd_client
+from harness.checks import require
+from harness.command_line import Typed
+from harness.etcd_client import rpc
+from harness.groups import Quorate
+from harness.processes import Processes
+from harness.waiting import wait_for
 from lab.moving.slips import META, SEGMENTS, remedy
-from lab.processes import Processes, require, wait_for
 
 COUNT, BATCH, FIRST_ID = 100_000, 100, 449_000_000_000_000_000
 PREFIX = SEGMENTS.encode()
@@ -30,22 +32,22 @@ def segment(number: int) -> tuple[bytes, bytes]:
     return key, FLUSHED + random.Random(number).randbytes(512)
 
 
-def count(client: keys.Client) -> int:
-    asked = rpc.RangeRequest(key=PREFIX, range_end=keys.after(PREFIX), count_only=True)
+def count(client: etcd_client.Client) -> int:
+    asked = rpc.RangeRequest(key=PREFIX, range_end=etcd_client.after(PREFIX), count_only=True)
     return int(client.keys.Range(asked, timeout=60).count)
 
 
-def delete(client: keys.Client) -> None:
+def delete(client: etcd_client.Client) -> None:
     """Three members on one busy machine may need more than the 5 s that a write waits."""
     try:
-        asked = rpc.DeleteRangeRequest(key=PREFIX, range_end=keys.after(PREFIX))
+        asked = rpc.DeleteRangeRequest(key=PREFIX, range_end=etcd_client.after(PREFIX))
         client.keys.DeleteRange(asked, timeout=60)
     except grpc.RpcError as error:
         require("request timed out" in str(error), str(error))
     require(count(client) == 0, "not all keys were deleted")
 
 
-def check(client: keys.Client) -> None:
+def check(client: etcd_client.Client) -> None:
     revisions, page = set[int](), 5_000
     for first in range(0, COUNT, page):
         asked = rpc.RangeRequest(key=segment(first)[0], range_end=segment(first + page)[0])
@@ -56,7 +58,7 @@ def check(client: keys.Client) -> None:
     require(len(revisions) == 1, f"the undo took {len(revisions)} revisions")
 
 
-def undo(group: Quorate, client: keys.Client, command: list[str]) -> str:
+def undo(group: Quorate, client: etcd_client.Client, command: list[str]) -> str:
     """Meanwhile a reader must see all keys or none."""
     begin, longest, typed = time.monotonic(), 0.0, Typed(group, *command)
     while typed.process.running():
@@ -75,7 +77,7 @@ def undo(group: Quorate, client: keys.Client, command: list[str]) -> str:
 def run(processes: Processes, data: Path, found: dict[str, object]) -> None:
     group = Backed(processes, data / "group", False)
     group.start()
-    client = keys.Client(group.endpoints)
+    client = etcd_client.Client(group.endpoints)
     collection = f"{META}root-coord/collection/{FIRST_ID}".encode()
     client.keys.Put(rpc.PutRequest(key=collection, value=b"\x12\x03\x0a\x01a"), timeout=60)
     for first in range(0, COUNT, BATCH):

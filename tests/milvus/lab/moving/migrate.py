@@ -8,16 +8,19 @@ from pathlib import Path
 
 from pymilvus import connections
 
+from harness.checks import require
+from harness.command_line import Typed
+from harness.etcd_client import Client, after, rpc
+from harness.etcd_server import Source, save
+from harness.groups import Group, Quorate
+from harness.processes import Processes
+from harness.relay import Relay
+from harness.speed import IS_JUDGED
+from harness.waiting import wait_for
 from lab import story
-from lab.groups import Group, Quorate
 from lab.internal import SESSIONS
-from lab.keys import Client, after, rpc
 from lab.milvus import BRISK, Separate, Standalone
-from lab.moving.address import Address
-from lab.moving.servers import Source, Typed, save
 from lab.moving.traffic import Traffic
-from lab.processes import Processes, require, wait_for
-from lab.speed import IS_JUDGED
 
 PAUSE = 5.0  # seconds without a write, on the way in
 ROWS = 200
@@ -38,7 +41,7 @@ class Migration:
         self.etcd = Source(processes, data / "etcd", 3)
         self.group = Quorate(processes, data / "group", False)
         self.etcd.start()
-        self.address = Address(self.etcd.endpoints)
+        self.address = Relay(self.etcd.endpoints)
         self.milvus = (Separate if separate else Standalone)(processes, data / "milvus", self.etcd)
         self.milvus.settings |= BRISK | {"ETCD_ENDPOINTS": self.address.endpoint}
         self.milvus.start()

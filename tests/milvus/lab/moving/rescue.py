@@ -8,10 +8,11 @@ from pathlib import Path
 
 from pymilvus import Collection
 
+from harness.checks import require
+from harness.command_line import Typed
+from harness.waiting import wait_for
 from lab import story
-from lab.moving.servers import Typed
 from lab.moving.standalone import IS_STOPPED, ROWS, OneMachine, survey
-from lab.processes import require, wait_for
 
 PAGE = 4096
 # In a header of the database: the root page, and behind three other numbers the transaction.

@@ -7,11 +7,15 @@ from pathlib import Path
 
 from pymilvus import Collection
 
-from lab import keys, story
-from lab.groups import ETCDCTL, Quorate
+from harness import etcd_client
+from harness.checks import require
+from harness.command_line import Typed
+from harness.groups import Quorate
+from harness.paths import ETCDCTL
+from harness.processes import Processes, tool
+from harness.waiting import wait_for
+from lab import story
 from lab.moving.cleanup import ROWS, Cleanup
-from lab.moving.servers import Typed, tool
-from lab.processes import Processes, require, wait_for
 
 LOST, META = "milvus_segments_lost", "by-dev/meta/"
 SEGMENTS = META + "datacoord-meta/s/"
@@ -32,7 +36,7 @@ def remedy(group: Quorate) -> list[str]:
 class Slips(Cleanup):
     def __init__(self, processes: Processes, data: Path, found: dict[str, object]) -> None:
         super().__init__(processes, data, found)
-        self.client = keys.Client(self.single.endpoints)
+        self.client = etcd_client.Client(self.single.endpoints)
 
     def segments(self) -> set[bytes]:
         return set(self.client.prefix(SEGMENTS.encode()))

@@ -8,13 +8,17 @@ from pathlib import Path
 import grpc
 from pymilvus import Collection, MilvusException, utility
 
+from harness.checks import require
+from harness.command_line import Typed
+from harness.etcd_server import Source
+from harness.groups import MEMBERS
+from harness.processes import Processes
+from harness.standalone import Single
+from harness.waiting import wait_for
 from lab import story
 from lab.alive.onlooker import check_copied_sessions
-from lab.groups import MEMBERS
 from lab.milvus import BRISK, Standalone
-from lab.moving.servers import Single, Source, Typed
 from lab.moving.traffic import Traffic
-from lab.processes import Processes, require, wait_for
 
 ROWS, IS_STOPPED = 200, "--milvus-is-stopped"
 Survey = dict[str, list[int] | None]

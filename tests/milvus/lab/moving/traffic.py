@@ -6,9 +6,10 @@ from contextlib import ExitStack, contextmanager
 
 from pymilvus import Collection, utility
 
+from harness.checks import require
+from harness.waiting import wait_for
 from lab import story
 from lab.meter import Meter, Wrong
-from lab.processes import require, wait_for
 
 PATIENCE = 30  # seconds; a call that waits out a pause shows how long that was
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from pymilvus import BulkInsertState, MilvusException
 
-from lab.processes import wait_for
+from harness.waiting import wait_for
 from lab.stories import rows
 from lab.stories.client import TIMEOUT, Client, Handler
 from lab.stories.describe import describe

@@ -15,8 +15,8 @@ from dataclasses import replace
 from itertools import count
 from pathlib import Path
 
+from harness.checks import Failed
 from lab.milvus import QUERY_NODES
-from lab.processes import Failed
 from lab.stories import draw
 from lab.stories.calls import text
 from lab.stories.coverage import lacking, tally

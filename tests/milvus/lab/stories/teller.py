@@ -6,10 +6,12 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from lab.groups import Group
+from harness.checks import Failed
+from harness.groups import Group
+from harness.processes import Processes
+from harness.waiting import wait_for
 from lab.meter import Wrong
 from lab.milvus import BRISK, Separate, Standalone
-from lab.processes import Failed, Processes, wait_for
 from lab.stories.calls import Calls, brief, text
 from lab.stories.client import Client, outcome
 from lab.stories.model import DEFAULT_DATABASE, Model

@@ -1,4 +1,4 @@
-"""What every command of a lab has: a network, a folder, a summary in JSON and an exit code."""
+"""For suites without pytest: a network, a folder, a summary in JSON and an exit code."""
 
 import json
 import os
@@ -12,26 +12,13 @@ from pathlib import Path
 from types import FrameType
 from typing import NoReturn
 
-from lab import network
-from lab.network import LEFT_OUT, LeftOut
-from lab.processes import Failed, Processes
+from harness import network
+from harness.checks import Failed
+from harness.omission import LeftOut, announce
+from harness.paths import TOOLS
+from harness.processes import Processes
 
 Test = Callable[[Processes, Path, dict[str, object]], None]
-
-
-def positive(text: str) -> int:
-    if int(text) < 1:
-        raise ValueError(text)
-    return int(text)
-
-
-def seeds(text: str) -> list[int]:
-    """Such as `1-20` or `3,5,8-10`."""
-    ranges = [part.partition("-") for part in text.split(",")]
-    found = [n for first, _, last in ranges for n in range(int(first), int(last or first) + 1)]
-    if not found:
-        raise ValueError(text)
-    return list(dict.fromkeys(found))
 
 
 class Interrupted(BaseException):
@@ -46,7 +33,7 @@ def interrupted(number: int, frame: FrameType | None) -> None:
 
 def save_logs(data: Path) -> Path:
     """Beside the installed tools: a rare failure may not come again when `--keep` is given."""
-    saved = Path(sys.prefix).parent / "failed" / data.name
+    saved = TOOLS / "failed" / data.name
     for logs in data.glob("**/logs/"):
         shutil.copytree(logs, saved / logs.relative_to(data), dirs_exist_ok=True)
     return saved
@@ -78,7 +65,6 @@ def conclude(test: Test, keep: Path | None, within: Path | None = None) -> NoRet
             signal.signal(number, (lambda *_: None) if is_ignored else interrupted)
         code = judged(test, keep, within)
     except LeftOut as reason:
-        print(f"LEFT OUT: {reason}")
-        code = LEFT_OUT
+        code = announce(reason)
     sys.stdout.flush()
     os._exit(code)  # without waiting for calls that nobody answers any more

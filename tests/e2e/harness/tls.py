@@ -5,8 +5,11 @@ import subprocess
 from functools import partial
 from pathlib import Path
 
-from lab.groups import ETCDCTL, Identity, Quorate
-from lab.processes import Failed, Processes, wait_for
+from harness.checks import Failed
+from harness.groups import Identity, Quorate
+from harness.paths import ETCDCTL
+from harness.processes import Processes
+from harness.waiting import wait_for
 
 USER = "milvus"
 
@@ -18,7 +21,7 @@ class Secured(Quorate):
     identity: Identity
     hosts = "127.0.0.1,localhost"
 
-    def __init__(self, processes: Processes, data: Path, coordinator: bool) -> None:
+    def __init__(self, processes: Processes, data: Path, coordinator: bool = False) -> None:
         super().__init__(processes, data, coordinator)
         self.certs = data.with_name("certs")  # outlives the loss of all data
         self.order("cert", "init", "--dir", str(self.certs))

@@ -1,32 +1,26 @@
 """Installs tools from PyPI, Debian and conda-forge into a folder. Nothing outside it changes."""
 
 import fcntl
+import inspect
 import os
 import shutil
-import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from lab.network import LEFT_OUT, LeftOut, way_in
+from harness.checks import Failed
+from harness.network import way_in
+from harness.omission import LeftOut, announce
+from harness.processes import tool
 
 Part = Callable[[Path], None]
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
 
-class NotInstalled(Exception):
-    """A step of an installation failed; the text says which."""
-
-
 def run(*command: str | Path, cwd: Path | None = None) -> str:
-    if shutil.which(command[0]) is None:
-        raise NotInstalled(f"there is no `{command[0]}`")
-    done = subprocess.run(command, cwd=cwd, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        line = " ".join(map(str, command))
-        raise NotInstalled(f"`{line}` failed:\n{done.stdout}{done.stderr}".rstrip())
-    return done.stdout
+    """Without a deadline: a download or a build takes as long as it takes."""
+    return tool(*command, cwd=cwd, seconds=None)
 
 
 def pip(interpreter: Path, *arguments: str | Path) -> None:
@@ -40,7 +34,7 @@ def debian_source(suite: str) -> str:
     for address in listed.split():
         if address.rstrip("/").endswith("/debian"):
             return f"deb [signed-by={KEYRING}] {address} {suite} main"
-    raise NotInstalled("none of apt's sources is a mirror of Debian")
+    raise Failed("none of apt's sources is a mirror of Debian")
 
 
 def debian(folder: Path, *packages: str, source: str = "", complete: bool = False) -> None:
@@ -96,16 +90,15 @@ def exit_on_failure() -> Iterator[None]:
     try:
         yield
     except LeftOut as reason:
-        print(f"LEFT OUT: {reason}", file=sys.stderr)
-        sys.exit(LEFT_OUT)
-    except NotInstalled as error:
+        sys.exit(announce(reason, sys.stderr))
+    except Failed as error:
         sys.exit(f"error: {error}")
 
 
 def install(script: Path, *parts: Part) -> None:
     """Fills the folder that the command line names, and prints its interpreter. It gets a Python
     environment with the requirements beside `script`, and a folder for each part. All are made
-    again when the script or the requirements changed."""
+    again when the script or the requirements changed, and a part also when its own code did."""
     requirements = script.parent / "requirements.txt"
 
     def python(folder: Path) -> None:
@@ -120,6 +113,7 @@ def install(script: Path, *parts: Part) -> None:
         target.mkdir(parents=True, exist_ok=True)
         with (target / "lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
+            wanted = script.read_text() + requirements.read_text()
             for part in (python, *parts):
-                make(target / part.__name__, part, script.read_text() + requirements.read_text())
+                make(target / part.__name__, part, wanted + inspect.getsource(part))
     print(target / "python/bin/python")

@@ -1,4 +1,4 @@
-"""Runs a program as root of its own network and mounts: `python -m lab.isolated PROGRAM ...`.
+"""Runs a program as root of its own network and mounts: `python -m harness.isolated PROGRAM ...`.
 
 The programs of tests/examples mount disks and set up firewalls. In here they need no privileges,
 and leave nothing behind when they are killed.
@@ -8,8 +8,9 @@ import os
 import shutil
 import sys
 
-from lab import network
-from lab.alive.firewall import HOME
+from harness import network
+from harness.firewall import HOME
+from harness.omission import announce
 
 # `ip netns` keeps its names in /run.
 PRIVATE_RUN = 'mount -t tmpfs tmpfs /run && exec "$@"'
@@ -19,6 +20,5 @@ if __name__ == "__main__":
     os.environ["PATH"] += f":{HOME}/sbin:/usr/sbin"
     os.environ["LD_LIBRARY_PATH"] = f"{HOME}/lib/x86_64-linux-gnu"
     if shutil.which("ip") is None:
-        print("LEFT OUT: no `ip` (package iproute2)")
-        sys.exit(network.LEFT_OUT)
+        sys.exit(announce("no `ip` (package iproute2)"))
     os.execvp("unshare", ["unshare", "--mount", "sh", "-c", PRIVATE_RUN, "sh", *sys.argv[1:]])

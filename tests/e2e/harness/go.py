@@ -4,12 +4,11 @@ import re
 import shutil
 from pathlib import Path
 
-from lab.network import LeftOut
-from lab.tools import NotInstalled, conda_forge, make, make_alone, run
+from harness.checks import Failed
+from harness.installers import conda_forge, make, run
+from harness.omission import LeftOut
 
 GO = "go-nocgo=1.26"
-PKG = Path(__file__).parents[1] / "pkg"
-PKG_TAGS = {"2.6.20": "", "3.0.0": "v3"}  # the build tags, by version of Milvus
 
 
 def go_release(text: str) -> list[int]:
@@ -25,7 +24,7 @@ def go(target: Path, module: Path) -> str | Path:
         return "go"
     try:
         make(target / "go", lambda folder: conda_forge(folder, GO), GO)
-    except (LeftOut, NotInstalled) as error:
+    except (LeftOut, Failed) as error:
         release = ".".join(map(str, needed))
         raise LeftOut(f"no Go {release} or later to build {module}: {error}") from error
     return target / "go/usr/bin/go"
@@ -41,17 +40,3 @@ def sources(module: Path) -> str:
     """What a build of it is made from."""
     files = [module / "go.mod", module / "go.sum", *sorted(module.glob("*.go"))]
     return "".join(file.read_text() for file in files)
-
-
-def pkg_program(target: Path, version: str) -> Path:
-    return target / "pkg/usr/bin" / version
-
-
-def install_pkg(target: Path) -> None:
-    """A program for each version: both register the same protos."""
-
-    def build(folder: Path) -> None:
-        for version, tags in PKG_TAGS.items():
-            go_build(folder, PKG, version, ".", tags)
-
-    make_alone(target / "pkg", build, sources(PKG))

@@ -1,28 +1,19 @@
-"""The lab's groups, with each member in its own namespace and on its own disk."""
+"""Groups whose members each have a network namespace and a disk, both of which can fail."""
 
 import random
-import re
-import urllib.request
 from pathlib import Path
-from ssl import SSLContext
 
-from hosts.links import Network, address
-from lab.disk import Disk
-from lab.groups import Command, Etcd, Group, Quorate
-from lab.keys import Client, rpc
-from lab.processes import require, wait_for
-from lab.secured import Secured
-from wire import put
+from harness.checks import require
+from harness.disks import Disk
+from harness.etcd_client import Client, rpc
+from harness.groups import Etcd, Group, Quorate
+from harness.http_client import metric
+from harness.links import Network, address
+from harness.processes import Command
+from harness.tls import Secured
+from harness.waiting import wait_for
 
 KEPT_LOG_MIB = 64
-
-
-def metric(url: str, name: str, context: SSLContext | None = None) -> float:
-    """Summed over its labels."""
-    direct = urllib.request.ProxyHandler({})
-    opener = urllib.request.build_opener(direct, urllib.request.HTTPSHandler(context=context))
-    with opener.open(f"{url}/metrics", timeout=30) as page:
-        return sum(map(float, re.findall(rf"^{name}\b.* (\S+)$", page.read().decode(), re.M)))
 
 
 class Hosted(Group):
@@ -67,11 +58,6 @@ class HostedQuorate(Hosted, Quorate):
         """The flag that sends a command to this member."""
         return f"--coordinators={self.environment(member)['QUORATE_CLIENT_LISTEN']}"
 
-    def metric(self, member: int, name: str) -> float:
-        scheme = "https" if self.context else "http"
-        listener = self.environment(member)["QUORATE_HTTP_LISTEN"]
-        return metric(f"{scheme}://{listener}", name, self.context)
-
     def snapshots_installed(self, member: int) -> float:
         return self.metric(member, "quorate_raft_snapshots_installed_total")
 
@@ -81,7 +67,7 @@ class HostedQuorate(Hosted, Quorate):
         last = self.metric(leader, "quorate_raft_last_log_index")
         require(last, "the leader reports no log")
         never = {"key": b"filler", "target": "VERSION", "version": 1}
-        step = put(b"filler", random.randbytes(1 << 20))
+        step = {"request_put": {"key": b"filler", "value": random.randbytes(1 << 20)}}
         client = Client(self.endpoint(leader), self.identity)
         with client.channel:
             for _ in range(KEPT_LOG_MIB + 8):

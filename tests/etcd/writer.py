@@ -8,8 +8,8 @@ from functools import partial
 
 import grpc
 
-from lab.groups import Group
-from lab.keys import Client
+from harness.etcd_client import Client
+from harness.groups import Group
 from wire import path, request
 
 EVERY_S, TIMEOUT_S = 0.1, 10

@@ -5,19 +5,17 @@ import os
 import re
 import ssl
 import subprocess
-import sys
-import urllib.request
 from abc import ABC, abstractmethod
 from pathlib import Path
 from typing import NamedTuple
 
-from lab.processes import Failed, Process, Processes, wait_for
+from harness.checks import Failed
+from harness.http_client import metric, probe
+from harness.paths import ETCDCTL, quorate_binary
+from harness.processes import Command, Process, Processes
+from harness.waiting import wait_for
 
-Command = list[str | Path]
 MEMBERS = (1, 2, 3)
-TOOLS = Path(sys.prefix).parent  # `cargo xtask milvus-env` puts everything side by side
-ETCDCTL = TOOLS / "etcd/usr/bin/etcdctl"
-ROOT = Path(__file__).parents[3]
 
 
 class Identity(NamedTuple):
@@ -38,7 +36,7 @@ class Group(ABC):
     numbers: tuple[int, ...] = MEMBERS
     port = 2379  # of the first member
 
-    def __init__(self, processes: Processes, data: Path, coordinator: bool) -> None:
+    def __init__(self, processes: Processes, data: Path, coordinator: bool = False) -> None:
         self.processes, self.data = processes, data
         self.coordinator = coordinator  # whether it is Milvus' query coordinator too
         self.members = dict[int, Process]()
@@ -168,17 +166,14 @@ class Etcd(Group):
 class Quorate(Group):
     """Ours: the binary that LAB_QUORATE names."""
 
-    def __init__(self, processes: Processes, data: Path, coordinator: bool) -> None:
+    def __init__(self, processes: Processes, data: Path, coordinator: bool = False) -> None:
         super().__init__(processes, data, coordinator)
         self.variables = dict[str, str]()  # of commands
         self.context: ssl.SSLContext | None = None  # of probes
 
     @property
     def binary(self) -> Path:
-        path = os.environ.get("LAB_QUORATE")
-        if path is None:
-            raise Failed("LAB_QUORATE must name the program; `cargo xtask milvus` sets it")
-        return Path(path)
+        return quorate_binary()
 
     def command(self, member: int) -> Command:
         flags: Command = ["--member", str(member), "--data-dir", self.data / str(member)]
@@ -227,19 +222,21 @@ class Quorate(Group):
         env = self.environment(member)
         return f"{member}={env['QUORATE_PEER_LISTEN']},{env['QUORATE_CLIENT_LISTEN']}"
 
+    def url(self, member: int) -> str:
+        """Where a member serves its probes and metrics."""
+        scheme = "https" if self.context else "http"
+        return f"{scheme}://{self.environment(member)['QUORATE_HTTP_LISTEN']}"
+
+    def metric(self, member: int, name: str) -> float:
+        return metric(self.url(member), name, self.context)
+
     def start_empty(self, member: int) -> None:
         """Starts a member that has no group to catch up with, and waits until it is alive."""
         self.start_member(member)
-        scheme = "https" if self.context else "http"
-        page = f"{scheme}://{self.environment(member)['QUORATE_HTTP_LISTEN']}/livez"
 
         def alive() -> bool:
             self.check()
-            try:
-                with urllib.request.urlopen(page, timeout=1, context=self.context):
-                    return True
-            except OSError:
-                return False
+            return probe(f"{self.url(member)}/livez", 1, self.context) is not None
 
         wait_for(f"member {member} to start", 30, alive)
 

@@ -1,4 +1,4 @@
-"""MinIO, and groups that lose all their disks."""
+"""MinIO as the bucket for backups. It needs the Python package `minio`."""
 
 import secrets
 import shutil
@@ -9,10 +9,9 @@ import urllib3
 from minio import Minio, MinioAdmin
 from minio.credentials import StaticProvider
 
-from lab.backup.programs import MINIO
-from lab.groups import Quorate
-from lab.moving.servers import Single, Typed
-from lab.processes import Process, Processes, wait_for
+from harness.processes import Process, Processes
+from harness.programs import MINIO
+from harness.waiting import wait_for
 
 PORT, BUCKET, ADMIN, USER = 9000, "backups", "admin", "quorate"
 RIGHTS = ("ListBucket", "GetObject", "PutObject", "DeleteObject", "AbortMultipartUpload")
@@ -65,42 +64,3 @@ class Store:
 
     def location(self, prefix: str, port: int = PORT) -> str:
         return f"s3://{BUCKET}/{prefix}?endpoint={self.scheme}://127.0.0.1:{port}&region=us-east-1"
-
-
-class Three(Quorate):
-    """Its members get the `variables` of commands too, and `settings`."""
-
-    def __init__(self, processes: Processes, data: Path) -> None:
-        super().__init__(processes, data, False)
-        self.settings = dict[str, str]()
-
-    def environment(self, member: int) -> dict[str, str]:
-        return super().environment(member) | self.variables | self.settings
-
-    def wipe(self) -> None:
-        """Leaves members that wait for a restore."""
-        self.stop()
-        shutil.rmtree(self.data)
-        for member in self.numbers:
-            self.start_empty(member)
-
-    def restoring(self, source: str | Path, *flags: str) -> Typed:
-        members = map(self.addresses, self.numbers)
-        return Typed(self, "snapshot", "restore", source, *members, *flags)
-
-
-class One(Single):
-    def wipe(self) -> None:
-        self.stop()
-        shutil.rmtree(self.volume)
-
-    def restoring(self, source: str | Path, *flags: str) -> Typed:
-        return Typed(self, *self.arguments, "--restore", source, *flags)
-
-
-def lose_and_restore(group: One | Three, source: str | Path, *flags: str) -> Typed:
-    group.wipe()
-    typed = group.restoring(source, *flags)
-    typed.succeeds()
-    group.start()
-    return typed

@@ -1,8 +1,9 @@
-"""A network namespace of our own: Milvus listens on all interfaces, at ports that it chooses.
+"""Network namespaces. Tests get one because Milvus and the samples listen on all interfaces.
 
-A process enters it by starting itself anew through `unshare`, under the same process id.
+A process enters one by starting itself anew through `unshare`, under the same process id.
 """
 
+import ctypes
 import fcntl
 import os
 import platform
@@ -11,14 +12,16 @@ import socket
 import struct
 import subprocess
 import sys
+from pathlib import Path
+
+from harness.checks import require
+from harness.omission import LeftOut
+from harness.processes import Processes
+from harness.waiting import wait_for
 
 MARK = "LAB_NETWORK"
-LEFT_OUT = 77  # the exit code that says so
+CLONE_NEWNET = 0x40000000
 GET_FLAGS, SET_FLAGS, UP = 0x8913, 0x8914, 1
-
-
-class LeftOut(Exception):
-    """This machine cannot run the tests; the text says why."""
 
 
 def way_in() -> list[str]:
@@ -37,9 +40,14 @@ def way_in() -> list[str]:
     return command
 
 
+def is_private() -> bool:
+    """Whether this process has entered a namespace of its own."""
+    return os.environ.get(MARK) == str(os.getpid())
+
+
 def enter() -> None:
     """Returns inside a namespace that has nothing but a loopback interface."""
-    if os.environ.get(MARK) == str(os.getpid()):
+    if is_private():
         raise_loopback()
         return
     command = way_in()
@@ -48,9 +56,26 @@ def enter() -> None:
     os.execvp(command[0], [*command, sys.executable, *sys.orig_argv[1:]])
 
 
+def move_thread() -> None:
+    """Gives the calling thread a new namespace. It has the right to do so after `enter`."""
+    require(ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0, "no second network namespace")
+    raise_loopback()
+
+
 def raise_loopback() -> None:
     """A new namespace has its loopback interface down."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as any_socket:
         request = struct.pack("16sH14x", b"lo", 0)
         (flags,) = struct.unpack_from("H", fcntl.ioctl(any_socket, GET_FLAGS, request), 16)
         fcntl.ioctl(any_socket, SET_FLAGS, struct.pack("16sH14x", b"lo", flags | UP))
+
+
+class Namespace:
+    """A further one, for a member or a pod. It lasts as long as its `holder` runs."""
+
+    def __init__(self, processes: Processes) -> None:
+        self.holder = processes.start("namespaces", ["unshare", "--net", "sleep", "infinity"])
+        self.pid = self.holder.popen.pid
+        theirs = Path(f"/proc/{self.pid}/ns/net")
+        wait_for("a namespace", 30, lambda: not theirs.samefile("/proc/self/ns/net"))
+        self.enter = ["nsenter", f"--net={theirs}"]  # runs the command that follows it there

@@ -9,7 +9,6 @@ import os
 import select
 import shutil
 import struct
-import subprocess
 import threading
 import time
 from collections import deque
@@ -17,9 +16,10 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from lab.groups import Command
-from lab.network import LeftOut
-from lab.processes import Processes, require, wait_for
+from harness.checks import Failed
+from harness.network import Namespace
+from harness.omission import LeftOut
+from harness.processes import Command, Processes, tool
 
 Link = tuple[int, int]  # from a member to another
 SET_INTERFACE, TUN_WITHOUT_HEADER = 0x400454CA, 0x1001
@@ -44,12 +44,13 @@ def program(name: str) -> str:
 
 
 def batch(name: str, *lines: str, prefix: Iterable[str | Path] = ()) -> None:
-    command, text = [*prefix, program(name), "-batch", "-"], "\n".join(lines)
-    done = subprocess.run(command, input=text, capture_output=True, text=True, check=False)
-    require(done.returncode == 0, f"`{name}` refused {lines}: {done.stderr}")
+    try:
+        tool(*prefix, program(name), "-batch", "-", given="\n".join(lines))
+    except Failed as error:
+        raise Failed(f"`{name}` refused {lines}: {error}") from error
 
 
-def relay(device: int, delay_s: float, mtu: int, over: threading.Event) -> None:
+def delay_packets(device: int, delay_s: float, mtu: int, over: threading.Event) -> None:
     """Hands each packet back to the kernel later. Many kernels lack netem, and a relay of TCP
     would acknowledge at once, and so hide the delay from the sender."""
     held = deque[tuple[float, bytes]]()
@@ -84,13 +85,12 @@ class Network:
         return self.entrances[member]
 
     def attach(self, member: int) -> Command:
-        holder = self.processes.start("namespaces", ["unshare", "--net", "sleep", "infinity"])
-        theirs = Path(f"/proc/{holder.popen.pid}/ns/net")
-        wait_for("a namespace", 30, lambda: not theirs.samefile("/proc/self/ns/net"))
-        entrance: Command = [program("nsenter"), f"--net={theirs}"]
+        program("nsenter")
+        namespace = Namespace(self.processes)
+        entrance: Command = [*namespace.enter]
         batch(
             "ip",
-            f"link add name member{member} type veth peer name eth0 netns {holder.popen.pid}",
+            f"link add name member{member} type veth peer name eth0 netns {namespace.pid}",
             f"address add 10.0.{member}.1/24 dev member{member}",
             f"link set member{member} up",
         )
@@ -134,7 +134,9 @@ class Network:
             batch("ip", f"link set {name} up", f"route add default dev {name} table {table}")
             if kbit:
                 batch("tc", f"qdisc add dev {name} root tbf rate {kbit}kbit burst 16k latency 0.1s")
-            thread = threading.Thread(target=relay, args=(device.fileno(), delay_s, mtu, over))
+            thread = threading.Thread(
+                target=delay_packets, args=(device.fileno(), delay_s, mtu, over)
+            )
             thread.start()
             try:
                 with self.routed(links, f"priority {table + 10_000} table {table}"):

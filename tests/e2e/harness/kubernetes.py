@@ -7,8 +7,11 @@ import subprocess
 from http.client import HTTPResponse, HTTPSConnection
 from typing import Any
 
-from lab.groups import TOOLS, Command, Group
-from lab.processes import Failed, wait_for
+from harness.checks import Failed
+from harness.groups import Group
+from harness.paths import TOOLS
+from harness.processes import Command
+from harness.waiting import wait_for
 
 Fields = dict[str, Any]
 

@@ -1,35 +1,37 @@
 """Processes that end with us, however we end."""
 
+import shlex
 import signal
 import subprocess
-import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
-from typing import Self, TypeVar
+from typing import Self
 
-T = TypeVar("T")
+from harness.checks import Failed
 
-
-class Failed(Exception):
-    """What was to be shown does not hold."""
+Command = list[str | Path]
 
 
-def require(holds: object, otherwise: str) -> None:
-    if not holds:
-        raise Failed(otherwise)
-
-
-def wait_for(what: str, seconds: float, look: Callable[[], T | None]) -> T:
-    """The first answer that is true; fails when there was none in time."""
-    until = time.monotonic() + seconds
-    while True:
-        found = look()
-        if found:
-            return found
-        if time.monotonic() > until:
-            raise Failed(f"waited {seconds:.0f} s for {what}")
-        time.sleep(0.05)
+def tool(
+    *command: str | Path,
+    cwd: Path | None = None,
+    env: Mapping[str, str] | None = None,
+    given: str | None = None,
+    seconds: float | None = 600,
+    with_stderr: bool = False,
+) -> str:
+    """Runs a program that must succeed, and returns what it printed. `given` is its input."""
+    line = shlex.join(map(str, command))
+    try:
+        done = subprocess.run(
+            command, cwd=cwd, env=env, input=given, timeout=seconds, capture_output=True, text=True
+        )
+    except FileNotFoundError as error:
+        raise Failed(f"there is no `{error.filename}`") from error
+    if done.returncode != 0:
+        raise Failed(f"`{line}` failed:\n{done.stdout[-4000:]}{done.stderr}".rstrip())
+    return done.stdout + done.stderr if with_stderr else done.stdout
 
 
 class Process:

@@ -6,7 +6,8 @@ from typing import Any, Self
 
 import grpc
 
-from lab.groups import ROOT, Identity
+from harness.groups import Identity
+from harness.paths import ROOT
 
 OPTIONS = [
     ("grpc.default_authority", "localhost"),  # else a list of addresses, which is no authority

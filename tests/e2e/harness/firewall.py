@@ -1,4 +1,4 @@
-"""A firewall in the lab's network namespace."""
+"""A firewall in the test's network namespace."""
 
 import re
 import shutil
@@ -6,10 +6,10 @@ import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from lab.groups import TOOLS
-from lab.moving.servers import tool
-from lab.network import LeftOut
-from lab.processes import Failed, require
+from harness.checks import Failed, require
+from harness.omission import LeftOut
+from harness.paths import TOOLS
+from harness.processes import tool
 
 HOME = TOOLS / "nftables/usr"
 UNUSED = "tcp flags & (fin | rst) != 0 ct original packets < 6"  # closed after the handshake

@@ -1,0 +1,1 @@
+"""What the suites with real programs share. tests/e2e/README.md describes it."""

@@ -1,0 +1,41 @@
+"""Real programs that any suite may install. Each function is a part for `installers.install`."""
+
+import hashlib
+import os
+from pathlib import Path
+
+from harness.checks import Failed
+from harness.installers import conda_forge, debian, make_alone
+from harness.paths import TOOLS
+
+MINIO_PACKAGE = "minio-server=2025.01.20.14.49.07=hbcca054_1"
+MINIO_SHA256 = "4796c8444a65301727494bf2be4dadf18edaf5078e6018089bcf42cbbbfce6cf"  # of the program
+MINIO = Path(os.environ.get("LAB_MINIO", TOOLS / "minio/usr/bin/minio"))
+
+
+def etcd(folder: Path, source: str = "", version: str = "") -> None:
+    """etcd and etcdctl. Every group needs the second to see whether it takes writes."""
+    pin = f"={version}-*" if version else ""
+    debian(folder, f"etcd-client{pin}", f"etcd-server{pin}", source=source)
+
+
+def kubernetes(folder: Path) -> None:
+    conda_forge(folder, "kubernetes-server==1.34.3")
+
+
+def nftables(folder: Path) -> None:
+    libraries = ["libnftables1", "libnftnl11", "libmnl0", "libxtables12", "libjansson4"]
+    debian(folder, "nftables", *libraries, "libedit2", "libbsd0")
+
+
+def minio(folder: Path) -> None:
+    conda_forge(folder, MINIO_PACKAGE)
+    found = hashlib.sha256((folder / "usr/bin/minio").read_bytes()).hexdigest()
+    if found != MINIO_SHA256:
+        raise Failed(f"{MINIO_PACKAGE} has the checksum {found}, not {MINIO_SHA256}")
+
+
+def install_minio() -> None:
+    """At its first use, which must come before the test enters its own network."""
+    if "LAB_MINIO" not in os.environ:
+        make_alone(TOOLS / "minio", minio, MINIO_SHA256)
