@@ -16,14 +16,14 @@ from compare import known, newest
 from compare.known import Known
 from compare.report import Report
 from harness.checks import Failed
-from harness.groups import MEMBERS, Quorate
-from harness.processes import Command, Processes
+from harness.groups import MEMBERS, Etcd, Quorate
+from harness.processes import Processes
 from harness.waiting import wait_for
 from reference import NEWEST, VERSION
 from stores import ETCD, answers
 from wire import Connection, Message, Refused, Status, decode, request
 
-CLIENTS, PEERS = "127.0.0.1:2479", "127.0.0.1:2480"
+ETCD_PORT = 2479
 EVERYTHING = {"key": b"\0", "range_end": b"\0"}
 # A member answers these, or fills in their header, from as far as it has come.
 LOCAL = ("HashKV", "LeaseLeases", "LeaseTimeToLive", "LeaseKeepAlive", "Alarm")
@@ -76,7 +76,7 @@ def is_local(method: str, asked: Message) -> bool:
 class Pair:
     def __init__(self, report: Report, group: Quorate) -> None:
         self.report, self.dice = report, random.Random(report.place)
-        self.etcd = Connection(CLIENTS)
+        self.etcd = Connection(f"127.0.0.1:{ETCD_PORT}")
         self.members = [Connection(group.endpoint(member)) for member in MEMBERS]
         self.revision, self.compactions = 1, [-1]
         self.slowest = 0.0  # of all calls: how far apart the two may have begun a lease's time
@@ -158,9 +158,10 @@ class Pair:
 def fresh(processes: Processes, data: Path, report: Report) -> Iterator[Pair]:
     """Empty stores. What ends the block early is recorded in the report."""
     folder = data / "stores"
-    command: Command = [ETCD, "--data-dir", folder / "etcd", "--log-level=error"]
-    command += [f"--{it}-client-urls=http://{CLIENTS}" for it in ("listen", "advertise")]
-    etcd = processes.start("etcd", [*command, f"--listen-peer-urls=http://{PEERS}"])
+    # With etcd's default timers, on which the shortest lease depends.
+    etcd = Etcd(processes, folder / "etcd")
+    etcd.numbers, etcd.port, etcd.programs = (1,), ETCD_PORT, ETCD.parent
+    etcd.start_member(1)
     group = Quorate(processes, folder / "quorate", False)
     for member in MEMBERS:
         group.start_member(member)
@@ -175,7 +176,7 @@ def fresh(processes: Processes, data: Path, report: Report) -> Iterator[Pair]:
         pass
     except Failed as error:
         report.differs(str(error), "could not go on")
-    for process in (etcd, *group.members.values()):
+    for process in (etcd.members[1], *group.members.values()):
         if not process.running():
             report.differs(f"{process.name} ended", process.tail())
         process.kill()
