@@ -20,17 +20,13 @@ def helm(folder: Path) -> None:
     conda_forge(folder, "kubernetes-helm==4.2.0")
 
 
-def grpcurl(folder: Path) -> None:
-    conda_forge(folder, "grpcurl==1.9.3")
-
-
 def compose(folder: Path) -> None:
     conda_forge(folder, "docker-compose==5.5.1")
 
 
 if __name__ == "__main__":
-    usual = [helm, grpcurl] if shutil.which("micromamba") else []
-    more = [helm, grpcurl, etcd, compose, kubernetes] if "--all" in sys.argv[2:] else usual
+    usual = [helm] if shutil.which("micromamba") else []
+    more = [helm, etcd, compose, kubernetes] if "--all" in sys.argv[2:] else usual
     install(Path(__file__), programs, *more)
     if "--all" in sys.argv[2:]:
         install_pkg(Path(sys.argv[1]).absolute())

@@ -1,4 +1,4 @@
-//! Runs the tests of deploy/ and of the tutorial: tests/deploy, with the tools it needs.
+//! Runs the tests of deploy/: tests/deploy, with the tools it needs.
 //! What is tested, and how, is written there.
 //! Called by `cargo xtask deploy` and by the gate.
 

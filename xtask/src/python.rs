@@ -14,8 +14,14 @@ use crate::workspace::{Workspace, emptied, run};
 
 const REQUIREMENTS: &str = "examples/python/requirements.txt";
 const LINTS: &str = "xtask/python-lints.txt";
-const LINTED: [&str; 5] =
-    ["examples/python", "tests/milvus", "tests/deploy", "tests/etcd", "tests/installation"];
+const LINTED: [&str; 6] = [
+    "examples/python",
+    "tests/milvus",
+    "tests/deploy",
+    "tests/etcd",
+    "tests/installation",
+    "tests/manual",
+];
 /// These are checked against the types of the packages that they import.
 const TYPED: [&str; 4] = ["python", "examples/vectordb", "tests/database", "tests/e2e"];
 const STAMP: &str = "made-from";
