@@ -16,6 +16,7 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
 pub mod query;
+pub mod reasons;
 
 const DOMAIN: &str = "quorate";
 
@@ -209,7 +210,7 @@ pub fn rejection_in(state: &State, rejection: &Rejection) -> Status {
         && state.shard_named(channel).is_some()
     {
         let more = "; it is in the catalogue, but gets a writer only once it is announced as a \
-                    data channel (`quorate channel watch`, WatchChannels)";
+                    data channel (`quorate channel add`, WatchChannels)";
         return with_more(&refused(rejection, metadata), more);
     }
     if let Rejection::NotOwner { owner: Some(owner), .. } = rejection

@@ -14,6 +14,7 @@ pub mod leader;
 pub mod leases;
 pub mod limits;
 pub mod machine;
+pub mod manual;
 pub mod memory;
 pub mod port;
 pub mod proposer;

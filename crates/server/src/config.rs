@@ -5,6 +5,7 @@
 mod access;
 mod backup;
 mod error;
+pub(crate) mod explanations;
 mod keys;
 mod layers;
 mod log_filter;

@@ -17,6 +17,7 @@ pub mod fuzz;
 mod http;
 #[cfg(target_os = "linux")]
 pub mod huge_pages;
+pub mod manual;
 mod node;
 pub mod offline;
 pub mod restore;

@@ -131,14 +131,8 @@ fn many_findings_of_one_reason_are_counted_and_hide_no_other() {
 }
 
 #[test]
-fn reasons_are_told_gravest_first_and_are_all_in_the_manual() {
+fn reasons_are_told_gravest_first() {
     assert!(Reason::ALL.is_sorted_by(|a, b| a.severity() >= b.severity()));
-    let manual = include_str!("../../../../docs/monitoring.md");
-    for reason in Reason::ALL {
-        let (row, name) = (format!("| {} |", reason.severity().name()), reason.name());
-        let listed = |line: &str| line.starts_with(&row) && line.contains(&format!("`{name}`"));
-        assert!(manual.lines().any(listed), "{name}");
-    }
 }
 
 fn end(ended: &EndedSessions, name: &str, cause: DownCause) {

@@ -3,6 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use super::explanations::{keys, members, milvus, query_coordinator, workers};
+use crate::manual::Explanation;
+
 /// Findings of one reason that are put into words; further ones are only counted.
 const LISTED_MAX: usize = 100;
 
@@ -30,9 +33,9 @@ impl Severity {
     }
 }
 
-/// One table, so that no reason can be missing from the metrics.
+/// One table, so that no reason can be missing from the metrics or from the manual.
 macro_rules! reasons {
-    ($($reason:ident $name:literal $severity:ident,)+) => {
+    ($($reason:ident $name:literal $severity:ident $explanation:path,)+) => {
         /// A kind of finding, in the order in which they are told.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Reason {
@@ -53,78 +56,84 @@ macro_rules! reasons {
                     $(Self::$reason => Severity::$severity,)+
                 }
             }
+
+            pub const fn explanation(self) -> Explanation {
+                match self {
+                    $(Self::$reason => $explanation,)+
+                }
+            }
         }
     };
 }
 
 reasons! {
-    MembersDiffer "members_differ" Damaged,
-    InvariantBroken "invariant_broken" Damaged,
-    MemberShutOut "member_shut_out" Unwell,
-    OldMemberRunning "old_member_running" Unwell,
-    NoGroup "no_group" Unwell,
-    DiskStalled "disk_stalled" Unwell,
-    NoQuorum "no_quorum" Unwell,
-    CommitStalled "commit_stalled" Unwell,
-    NotCaughtUp "not_caught_up" Unwell,
-    CertificateEnded "certificate_ended" Unwell,
-    DiskLow "disk_low" Unwell,
-    QuotaFull "quota_full" Unwell,
-    AlarmRaised "alarm_raised" Unwell,
-    Switching "switching" Unwell,
-    MilvusUnsupported "milvus_unsupported" Unwell,
-    CollectionUnreadable "collection_unreadable" Unwell,
-    MilvusLoadWaiting "milvus_load_waiting" Unwell,
-    ReplicaWithoutNode "replica_without_node" Unwell,
-    ChannelsWithoutNode "channels_without_node" Unwell,
-    WorkerContested "worker_contested" Unwell,
-    WorkerSilent "worker_silent" Unwell,
-    MemberDiskStalled "member_disk_stalled" Warning,
-    MemberAway "member_away" Warning,
-    LinkDown "link_down" Warning,
-    LinkSlow "link_slow" Warning,
-    MemberLags "member_lags" Warning,
-    EtcdDataNearby "etcd_data_nearby" Warning,
-    BackupFailing "backup_failing" Warning,
-    BackupForked "backup_forked" Warning,
-    BackupLate "backup_late" Warning,
-    QuotaLow "quota_low" Warning,
-    MemoryLow "memory_low" Warning,
-    Importing "importing" Warning,
-    MilvusSegmentsLost "milvus_segments_lost" Warning,
-    MilvusCleanupOff "milvus_cleanup_off" Warning,
-    ClockSkew "clock_skew" Warning,
-    Learner "learner" Warning,
-    TwoVoters "two_voters" Warning,
-    WorkerRestarting "worker_restarting" Warning,
-    ReplicaIncomplete "replica_incomplete" Warning,
-    ReplicasShareZone "replicas_share_zone" Warning,
-    LoadFailing "load_failing" Warning,
-    MilvusHandover "milvus_handover" Warning,
-    CatalogueStale "catalogue_stale" Warning,
-    MilvusUpgrading "milvus_upgrading" Warning,
-    WorkerDead "worker_dead" Warning,
-    CertificateEnds "certificate_ends" Warning,
-    CertificateUnusable "certificate_unusable" Warning,
-    Insecure "insecure" Warning,
-    MilvusProcessDown "milvus_process_down" Note,
-    MilvusSessionStale "milvus_session_stale" Note,
-    MilvusSessionUnheard "milvus_session_unheard" Note,
-    MilvusOnlyStandby "milvus_only_standby" Note,
-    MilvusRoleMissing "milvus_role_missing" Note,
-    MilvusChannelOrphaned "milvus_channel_orphaned" Note,
-    MilvusChannelStuck "milvus_channel_stuck" Note,
-    MilvusBroadcastStuck "milvus_broadcast_stuck" Note,
-    MilvusCheckpointHeld "milvus_checkpoint_held" Note,
-    MilvusCheckpointStalled "milvus_checkpoint_stalled" Note,
-    MilvusRecovering "milvus_recovering" Note,
-    DiskWasStalled "disk_was_stalled" Note,
-    CallerTurnedAway "caller_turned_away" Note,
-    MilvusNeedsConsent "milvus_needs_consent" Note,
-    MilvusBeganEmpty "milvus_began_empty" Note,
-    MilvusSettingIgnored "milvus_setting_ignored" Note,
-    MilvusAbsent "milvus_absent" Note,
-    MilvusUnencrypted "milvus_unencrypted" Note,
+    MembersDiffer "members_differ" Damaged members::MEMBERS_DIFFER,
+    InvariantBroken "invariant_broken" Damaged members::INVARIANT_BROKEN,
+    MemberShutOut "member_shut_out" Unwell members::MEMBER_SHUT_OUT,
+    OldMemberRunning "old_member_running" Unwell members::OLD_MEMBER_RUNNING,
+    NoGroup "no_group" Unwell members::NO_GROUP,
+    DiskStalled "disk_stalled" Unwell members::DISK_STALLED,
+    NoQuorum "no_quorum" Unwell members::NO_QUORUM,
+    CommitStalled "commit_stalled" Unwell members::COMMIT_STALLED,
+    NotCaughtUp "not_caught_up" Unwell members::NOT_CAUGHT_UP,
+    CertificateEnded "certificate_ended" Unwell members::CERTIFICATE_ENDED,
+    DiskLow "disk_low" Unwell members::DISK_LOW,
+    QuotaFull "quota_full" Unwell keys::QUOTA_FULL,
+    AlarmRaised "alarm_raised" Unwell keys::ALARM_RAISED,
+    Switching "switching" Unwell keys::SWITCHING,
+    MilvusUnsupported "milvus_unsupported" Unwell query_coordinator::MILVUS_UNSUPPORTED,
+    CollectionUnreadable "collection_unreadable" Unwell workers::COLLECTION_UNREADABLE,
+    MilvusLoadWaiting "milvus_load_waiting" Unwell query_coordinator::MILVUS_LOAD_WAITING,
+    ReplicaWithoutNode "replica_without_node" Unwell workers::REPLICA_WITHOUT_NODE,
+    ChannelsWithoutNode "channels_without_node" Unwell workers::CHANNELS_WITHOUT_NODE,
+    WorkerContested "worker_contested" Unwell workers::WORKER_CONTESTED,
+    WorkerSilent "worker_silent" Unwell workers::WORKER_SILENT,
+    MemberDiskStalled "member_disk_stalled" Warning members::MEMBER_DISK_STALLED,
+    MemberAway "member_away" Warning members::MEMBER_AWAY,
+    LinkDown "link_down" Warning members::LINK_DOWN,
+    LinkSlow "link_slow" Warning members::LINK_SLOW,
+    MemberLags "member_lags" Warning members::MEMBER_LAGS,
+    EtcdDataNearby "etcd_data_nearby" Warning keys::ETCD_DATA_NEARBY,
+    BackupFailing "backup_failing" Warning keys::BACKUP_FAILING,
+    BackupForked "backup_forked" Warning keys::BACKUP_FORKED,
+    BackupLate "backup_late" Warning keys::BACKUP_LATE,
+    QuotaLow "quota_low" Warning keys::QUOTA_LOW,
+    MemoryLow "memory_low" Warning keys::MEMORY_LOW,
+    Importing "importing" Warning keys::IMPORTING,
+    MilvusSegmentsLost "milvus_segments_lost" Warning milvus::MILVUS_SEGMENTS_LOST,
+    MilvusCleanupOff "milvus_cleanup_off" Warning milvus::MILVUS_CLEANUP_OFF,
+    ClockSkew "clock_skew" Warning members::CLOCK_SKEW,
+    Learner "learner" Warning members::LEARNER,
+    TwoVoters "two_voters" Warning members::TWO_VOTERS,
+    WorkerRestarting "worker_restarting" Warning workers::WORKER_RESTARTING,
+    ReplicaIncomplete "replica_incomplete" Warning workers::REPLICA_INCOMPLETE,
+    ReplicasShareZone "replicas_share_zone" Warning workers::REPLICAS_SHARE_ZONE,
+    LoadFailing "load_failing" Warning workers::LOAD_FAILING,
+    MilvusHandover "milvus_handover" Warning query_coordinator::MILVUS_HANDOVER,
+    CatalogueStale "catalogue_stale" Warning query_coordinator::CATALOGUE_STALE,
+    MilvusUpgrading "milvus_upgrading" Warning query_coordinator::MILVUS_UPGRADING,
+    WorkerDead "worker_dead" Warning workers::WORKER_DEAD,
+    CertificateEnds "certificate_ends" Warning members::CERTIFICATE_ENDS,
+    CertificateUnusable "certificate_unusable" Warning members::CERTIFICATE_UNUSABLE,
+    Insecure "insecure" Warning members::INSECURE,
+    MilvusProcessDown "milvus_process_down" Note milvus::MILVUS_PROCESS_DOWN,
+    MilvusSessionStale "milvus_session_stale" Note milvus::MILVUS_SESSION_STALE,
+    MilvusSessionUnheard "milvus_session_unheard" Note milvus::MILVUS_SESSION_UNHEARD,
+    MilvusOnlyStandby "milvus_only_standby" Note milvus::MILVUS_ONLY_STANDBY,
+    MilvusRoleMissing "milvus_role_missing" Note milvus::MILVUS_ROLE_MISSING,
+    MilvusChannelOrphaned "milvus_channel_orphaned" Note milvus::MILVUS_CHANNEL_ORPHANED,
+    MilvusChannelStuck "milvus_channel_stuck" Note milvus::MILVUS_CHANNEL_STUCK,
+    MilvusBroadcastStuck "milvus_broadcast_stuck" Note milvus::MILVUS_BROADCAST_STUCK,
+    MilvusCheckpointHeld "milvus_checkpoint_held" Note milvus::MILVUS_CHECKPOINT_HELD,
+    MilvusCheckpointStalled "milvus_checkpoint_stalled" Note milvus::MILVUS_CHECKPOINT_STALLED,
+    MilvusRecovering "milvus_recovering" Note milvus::MILVUS_RECOVERING,
+    DiskWasStalled "disk_was_stalled" Note members::DISK_WAS_STALLED,
+    CallerTurnedAway "caller_turned_away" Note members::CALLER_TURNED_AWAY,
+    MilvusNeedsConsent "milvus_needs_consent" Note milvus::MILVUS_NEEDS_CONSENT,
+    MilvusBeganEmpty "milvus_began_empty" Note milvus::MILVUS_BEGAN_EMPTY,
+    MilvusSettingIgnored "milvus_setting_ignored" Note query_coordinator::MILVUS_SETTING_IGNORED,
+    MilvusAbsent "milvus_absent" Note query_coordinator::MILVUS_ABSENT,
+    MilvusUnencrypted "milvus_unencrypted" Note query_coordinator::MILVUS_UNENCRYPTED,
 }
 
 /// Something that is wrong, and what mends it.

@@ -2,6 +2,7 @@
 //! `/readyz?verbose`. Made when somebody asks, never by a timer. What cannot be asked is not well.
 
 mod commits;
+mod explanations;
 pub mod findings;
 pub mod invariants;
 pub mod members;

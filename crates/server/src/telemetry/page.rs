@@ -1,4 +1,5 @@
 //! One page of metrics: values are put in as they are at that moment, and the library writes them.
+//! Names, types and labels come from `table`.
 
 use std::fmt;
 
@@ -6,48 +7,57 @@ use prometheus_client::encoding::{EncodeMetric, MetricEncoder, prometheus_text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
-use prometheus_client::registry::{Metric, Registry};
+use prometheus_client::registry::{self, Registry};
 
-pub(super) type Labels = Vec<(&'static str, String)>;
+use super::table::Metric;
 
-/// Names are given as they appear on the page, so that they can be searched for.
 #[derive(Default)]
 pub(super) struct Page(Registry);
 
 impl Page {
-    pub(super) fn gauge(&mut self, name: &str, help: &str, value: u64) {
-        self.0.register(name, help, ConstGauge::new(value));
+    /// A gauge or counter without labels.
+    pub(super) fn value(&mut self, metric: Metric, value: u64) {
+        if matches!(metric.kind, MetricType::Counter) {
+            self.add(metric, ConstCounter::new(value));
+        } else {
+            self.add(metric, ConstGauge::new(value));
+        }
     }
 
-    pub(super) fn counter(&mut self, name: &str, help: &str, value: u64) {
-        self.add(name, help, ConstCounter::new(value));
-    }
-
-    /// One gauge for each value of a label.
-    pub(super) fn gauges<V: ToString>(
+    /// A gauge or counter for each value of its one label.
+    pub(super) fn values<V: ToString>(
         &mut self,
-        (name, label): (&str, &'static str),
-        help: &str,
+        metric: Metric,
         rows: impl IntoIterator<Item = (V, u64)>,
     ) {
-        let row = |(of, value): (V, u64)| (vec![(label, of.to_string())], ConstGauge::new(value));
-        self.add(name, help, Series(MetricType::Gauge, rows.into_iter().map(row).collect()));
+        let rows = rows.into_iter().map(|(of, value)| ([of.to_string()], value));
+        if matches!(metric.kind, MetricType::Counter) {
+            self.series(metric, rows.map(|(of, value)| (of, ConstCounter::new(value))));
+        } else {
+            self.series(metric, rows.map(|(of, value)| (of, ConstGauge::new(value))));
+        }
     }
 
-    /// One counter for each value of a label.
-    pub(super) fn counters<V: ToString>(
+    /// Each row has the values of the labels, in the order of the table.
+    pub(super) fn series<const N: usize>(
         &mut self,
-        (name, label): (&str, &'static str),
-        help: &str,
-        rows: impl IntoIterator<Item = (V, u64)>,
+        metric: Metric,
+        rows: impl IntoIterator<Item = ([String; N], impl registry::Metric)>,
     ) {
-        let row = |(of, value): (V, u64)| (vec![(label, of.to_string())], ConstCounter::new(value));
-        self.add(name, help, Series(MetricType::Counter, rows.into_iter().map(row).collect()));
+        let labelled = |values| metric.labels.iter().copied().zip(values).collect();
+        let rows = rows.into_iter().map(|(values, value)| (labelled(values), value));
+        self.add(metric, Series(metric.kind, rows.collect()));
     }
 
-    pub(super) fn add(&mut self, name: &str, help: &str, metric: impl Metric) {
-        // The library appends it to the name of a counter.
-        self.0.register(name.strip_suffix("_total").unwrap_or(name), help, metric);
+    pub(super) fn add(&mut self, metric: Metric, value: impl registry::Metric) {
+        // The library appends `_total` to the name of a counter, and a full stop to the help.
+        let name = match metric.kind {
+            MetricType::Counter => metric.name.trim_end_matches("_total"),
+            MetricType::Gauge | MetricType::Histogram | MetricType::Info | MetricType::Unknown => {
+                metric.name
+            }
+        };
+        self.0.register(name, metric.explanation.meaning.trim_end_matches('.'), value);
     }
 
     pub(super) fn text(&self) -> Result<String, fmt::Error> {
@@ -58,7 +68,7 @@ impl Page {
 
 /// The series of one metric. Unlike the library's `Family`, they keep their order.
 #[derive(Debug)]
-pub(super) struct Series<M>(pub(super) MetricType, pub(super) Vec<(Labels, M)>);
+struct Series<M>(MetricType, Vec<(Vec<(&'static str, String)>, M)>);
 
 impl<M: EncodeMetric> EncodeMetric for Series<M> {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {

@@ -8,25 +8,18 @@ use state::State;
 use state::node::{Node, NodeStatus, Role};
 
 use super::Page;
+use super::table::workers;
 
 pub(super) fn render(page: &mut Page, api: &ApiContext) {
     let state = api.core.views.now().state;
     catalogue(page, &state);
     items(page, &state);
     nodes(page, &state);
-    workers(page, &state);
+    each_worker(page, &state);
     let proxies = api.proxies.load(Ordering::Relaxed);
-    page.gauge("quorate_proxies", "Proxies that watch shard leaders here", proxies);
-    page.counter(
-        "quorate_session_stray_items_total",
-        "Items that query nodes said they serve without being told to",
-        api.stray_items.load(Ordering::Relaxed),
-    );
-    page.counter(
-        "quorate_capacity_ignored_total",
-        "Reports of query nodes with an impossible capacity",
-        api.impossible_capacity_reports.load(Ordering::Relaxed),
-    );
+    page.value(workers::PROXIES, proxies);
+    page.value(workers::SESSION_STRAY_ITEMS, api.stray_items.load(Ordering::Relaxed));
+    page.value(workers::CAPACITY_IGNORED, api.impossible_capacity_reports.load(Ordering::Relaxed));
 }
 
 fn number(count: usize) -> u64 {
@@ -42,10 +35,9 @@ fn catalogue(page: &mut Page, state: &State) {
         ("loading", loading),
         ("loaded", loads.saturating_sub(loading)),
     ];
-    let help = "Collections of the catalogue by status";
-    page.gauges(("quorate_collections", "status"), help, statuses);
+    page.values(workers::COLLECTIONS, statuses);
     let segments = number(state.segment_count());
-    page.gauge("quorate_segments", "Sealed segments of the catalogue and of targets", segments);
+    page.value(workers::SEGMENTS, segments);
 }
 
 fn items(page: &mut Page, state: &State) {
@@ -66,9 +58,9 @@ fn items(page: &mut Page, state: &State) {
         ("lacking", wanted.saturating_sub(placed)),
         ("leaving", number(state.leaving_count())),
     ];
-    page.gauges(("quorate_items", "state"), "Channels and segments of replicas by state", states);
+    page.values(workers::ITEMS, states);
     let lacking = number(state.lacking().count());
-    page.gauge("quorate_replicas_lacking", "Replicas of which something has no place", lacking);
+    page.value(workers::REPLICAS_LACKING, lacking);
 }
 
 fn nodes(page: &mut Page, state: &State) {
@@ -82,30 +74,27 @@ fn nodes(page: &mut Page, state: &State) {
         overhead += state.overhead_bytes(node.node);
         capacity += state.capacity(node.node).map_or(0, |capacity| capacity.bytes);
     }
-    let help = "Query nodes by resource group; empty: in none";
-    page.gauges(("quorate_query_nodes", "group"), help, groups);
+    page.values(workers::QUERY_NODES, groups);
     let kinds = [("used", used), ("overhead", overhead), ("capacity", capacity)];
-    page.gauges(("quorate_query_memory_bytes", "kind"), "Memory of query nodes", kinds);
+    page.values(workers::QUERY_MEMORY_BYTES, kinds);
 }
 
 /// By name, which unlike the node id stays the same over restarts.
-fn workers(page: &mut Page, state: &State) {
-    let mut series = |name, help, value: &dyn Fn(&Node) -> Option<u64>| {
+fn each_worker(page: &mut Page, state: &State) {
+    let mut series = |metric, value: &dyn Fn(&Node) -> Option<u64>| {
         let live = state.nodes().filter(|node| node.status != NodeStatus::Down);
         let rows = live.filter_map(|node| Some((&node.registration.name, value(node)?)));
-        page.gauges((name, "worker"), help, rows);
+        page.values(metric, rows);
     };
-    let help = "Silence of a worker, as far as it is in the log";
-    series("quorate_worker_silent_milliseconds", help, &|node| Some(node.silent_ms));
-    series("quorate_worker_items", "Data channels, or items, that a worker has", &|node| {
+    series(workers::WORKER_SILENT_MILLISECONDS, &|node| Some(node.silent_ms));
+    series(workers::WORKER_ITEMS, &|node| {
         let items = state.node_items(node.node).map_or(0, |it| it.items.len());
         Some(number(items + state.channels_of(node.node).count()))
     });
-    series("quorate_worker_memory_bytes", "Memory that a query worker has", &|node| {
+    series(workers::WORKER_MEMORY_BYTES, &|node| {
         state.capacity(node.node).map(|capacity| capacity.bytes)
     });
-    let help = "Memory that a query worker uses, for its items and beside them";
-    series("quorate_worker_memory_used_bytes", help, &|node| {
+    series(workers::WORKER_MEMORY_USED_BYTES, &|node| {
         let used = state.held_bytes(node.node).saturating_add(state.overhead_bytes(node.node));
         (node.registration.role == Role::Query).then_some(used)
     });

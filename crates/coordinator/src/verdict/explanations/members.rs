@@ -1,0 +1,197 @@
+//! What the reasons about the members, their disks and the links between them mean, and what to do
+//! about each.
+
+use crate::manual::Explanation;
+
+pub(crate) const MEMBERS_DIFFER: Explanation = Explanation {
+    meaning: "Two members have different data at the same position of the log. That should never \
+        happen: the cause is a bug or faulty hardware.",
+    advice: "Restart nothing yet. Run `quorate member witness` to see which member differs from \
+        the majority. Stop that one, move its data directory aside, start it on an empty \
+        directory and run `quorate member replace N` with its number. Keep the old directory, and \
+        report the case. See [members differ](repair.md#members-differ).",
+};
+
+pub(crate) const INVARIANT_BROKEN: Explanation = Explanation {
+    meaning: "The state contradicts one of Quorate's own consistency rules, which points to a \
+        bug. The check runs only while the state has at most 50,000 records.",
+    advice: "Keep copies of the data directories, and report the text of the finding. To get a \
+        sound group again, [restore a backup](backup.md#restore) from before the finding first \
+        appeared.",
+};
+
+pub(crate) const MEMBER_SHUT_OUT: Explanation = Explanation {
+    meaning: "A member runs but cannot take part in its group. It has lost its data, was removed, \
+        or now has other addresses than the group knows. Or it is fenced, because a restore or \
+        recovery has replaced its group.",
+    advice: "The finding says which case it is. For lost data, run `quorate member replace N`. \
+        For new addresses, run `quorate member update N=PEER,CLIENT`. Stop a member that was \
+        removed. If it is [fenced](fence.md), stop all members of the old group.",
+};
+
+pub(crate) const OLD_MEMBER_RUNNING: Explanation = Explanation {
+    meaning: "This group came from a restore or recovery, and a member of the group that it \
+        replaced is still running. Clients that reach the old group could read and write there \
+        without noticing.",
+    advice: "Stop the member that the finding names. To use its machine in this group, start it \
+        on an empty directory and run `quorate member add N=PEER,CLIENT`. See [old \
+        members](fence.md).",
+};
+
+pub(crate) const NO_GROUP: Explanation = Explanation {
+    meaning: "The coordinator that you asked has no data and belongs to no group yet. That is \
+        normal right after its first start.",
+    advice: "To take it into a group that exists, run `quorate member add N=PEER,CLIENT` against \
+        that group. To form a new group, run `quorate member bootstrap` with all its members. If \
+        it should have data, check its `data_dir` and the mount instead.",
+};
+
+pub(crate) const DISK_STALLED: Explanation = Explanation {
+    meaning: "A member has waited at least 2 s for its disk to finish a sync, and either writes \
+        are blocked or the member that you asked cannot serve. The finding names the member and \
+        its directory.",
+    advice: "Check that device with `iostat -x 1` and `dmesg`, and look at its I/O limits and at \
+        what else writes to it. Do not restart members: a start needs the disk too, and they \
+        resume by themselves. See [a disk hangs](repair.md#a-disk-hangs).",
+};
+
+pub(crate) const NO_QUORUM: Explanation = Explanation {
+    meaning: "The member that you asked reaches no leader that has a majority, so it can serve \
+        neither writes nor up-to-date reads. Either most members are down, or this one is cut off \
+        from the others.",
+    advice: "Ask another member, and run `quorate health --links` to see who reaches whom. Start \
+        the members that are down, or repair the network. Only if half of the members or more are \
+        lost for good, [recover from a survivor](repair.md#the-quorum-is-lost).",
+};
+
+pub(crate) const COMMIT_STALLED: Explanation = Explanation {
+    meaning: "The group has a leader, but writes have waited at least 3 s for a majority of the \
+        members to store them. Clients see their writes time out; such a write may still take \
+        effect later.",
+    advice: "Read the text of the finding. If the writes have not reached the other members, \
+        check the network from the leader to them for low bandwidth, packet loss and a wrong MTU; \
+        `quorate health --links` shows the round trips. If the members received the writes but \
+        have not confirmed them, check the speed and the free space of their disks. The group \
+        goes on by itself once the cause is gone. See [a link is down or \
+        slow](repair.md#a-link-is-down-or-slow).",
+};
+
+pub(crate) const NOT_CAUGHT_UP: Explanation = Explanation {
+    meaning: "The member that you asked is behind its leader, or has not heard from one since it \
+        started. That is normal for a short time after a restart.",
+    advice: "Wait, or ask another member. If it lasts, check this member's disk and its link to \
+        the leader; `quorate status` shows how far it has come.",
+};
+
+pub(crate) const CERTIFICATE_ENDED: Explanation = Explanation {
+    meaning: "The certificate of a member, or that of its CA, has expired. Open connections go \
+        on, but new ones fail.",
+    advice: "Replace the files that `tls.cert` and `tls.key` name, or `tls.ca` if the CA has \
+        expired. The member uses the new files within a second, without a restart. See [renew \
+        certificates](security.md#renew-certificates).",
+};
+
+pub(crate) const DISK_LOW: Explanation = Explanation {
+    meaning: "Less than 256 MiB are free on the disk of a member. Writes go on at first, but a \
+        leader that has no room for another snapshot refuses new data.",
+    advice: "Free space on that disk, or enlarge it. Do not delete files in the data directory. \
+        The member goes on by itself. See [the disk is full](repair.md#the-disk-is-full).",
+};
+
+pub(crate) const MEMBER_DISK_STALLED: Explanation = Explanation {
+    meaning: "A member has waited at least 2 s for its disk to finish a sync. A majority of the \
+        disks still works, so writes go on.",
+    advice: "Check that device with `iostat -x 1` and `dmesg`, and look at its I/O limits and at \
+        what else writes to it. Do not restart members; this one resumes by itself. See [a disk \
+        hangs](repair.md#a-disk-hangs).",
+};
+
+pub(crate) const MEMBER_AWAY: Explanation = Explanation {
+    meaning: "A member does not answer, or something else answers at its address. The group works \
+        while a majority is left, but has less in reserve. `quorate status` exits with 6 for this \
+        warning.",
+    advice: "Start the member, or repair its network or its certificate. If its data is lost, \
+        start it on an empty directory and run `quorate member replace N`. If it runs at new \
+        addresses, run `quorate member update N=PEER,CLIENT`. See [change the \
+        members](members.md).",
+};
+
+pub(crate) const LINK_DOWN: Explanation = Explanation {
+    meaning: "The group cannot write, and one member does not reach another that is running. \
+        While the group can write, a broken link is not reported.",
+    advice: "Check the routes, firewalls and DNS names between the peer addresses of those two \
+        members, in both directions. `quorate health --links` shows every link.",
+};
+
+pub(crate) const LINK_SLOW: Explanation = Explanation {
+    meaning: "The group cannot write, and a round trip between two members takes more than 250 \
+        ms.",
+    advice: "Look for congestion on that link, or move the members closer together. Longer \
+        election timeouts are not enough, because several deadlines between members are fixed.",
+};
+
+pub(crate) const MEMBER_LAGS: Explanation = Explanation {
+    meaning: "A member has applied over 1,000 log entries fewer than the most advanced one. That \
+        is normal while it catches up after a restart.",
+    advice: "Run `quorate health` again. If the number falls, wait. Otherwise check the disk, the \
+        CPU load and the network of that member.",
+};
+
+pub(crate) const CLOCK_SKEW: Explanation = Explanation {
+    meaning: "The clock of a member differs by more than 10 s from that of the member that you \
+        asked. Once a member whose clock is ahead has been the leader, the times in events and \
+        backups stay ahead.",
+    advice: "Synchronise the clocks of all members, for example with NTP.",
+};
+
+pub(crate) const LEARNER: Explanation = Explanation {
+    meaning: "A member receives the log but has no vote yet, so it does not count towards the \
+        majority. That is normal while it is being added.",
+    advice: "If nobody is adding it right now, finish the job with `quorate member add \
+        N=PEER,CLIENT`, or take it out with `quorate member remove N`.",
+};
+
+pub(crate) const TWO_VOTERS: Explanation = Explanation {
+    meaning: "Exactly two members have a vote. Every write needs both, so the loss of either \
+        stops the group.",
+    advice: "Start a third member on an empty directory, and run `quorate member add \
+        N=PEER,CLIENT`.",
+};
+
+pub(crate) const CERTIFICATE_ENDS: Explanation = Explanation {
+    meaning: "The certificate of a member, of its CA, or of a connected client expires within \
+        `tls.warn_days`, by default 21 days.",
+    advice: "For a member, replace the files that `tls.cert` and `tls.key` name, or `tls.ca`; it \
+        needs no restart. Give a client a new certificate, and restart it. See [renew \
+        certificates](security.md#renew-certificates).",
+};
+
+pub(crate) const CERTIFICATE_UNUSABLE: Explanation = Explanation {
+    meaning: "The certificate files of a member have changed, and the new ones cannot be used. \
+        The member keeps its previous certificate for now, but would fail at its next start.",
+    advice: "Fix the file that the finding names before you restart that member. `quorate config \
+        show --config FILE` checks the files.",
+};
+
+pub(crate) const INSECURE: Explanation = Explanation {
+    meaning: "The group has certificates or users, but a member does not enforce them fully. It \
+        runs with `insecure` or `auth.ignore_auth_enable`, or it has no certificate of its own.",
+    advice: "If the member has no certificate, set `tls.ca`, `tls.cert` and `tls.key`. Remove \
+        `insecure` once all clients use TLS and have credentials, and `auth.ignore_auth_enable` \
+        once root can log in again. See [enable TLS on a running \
+        group](security.md#enable-tls-on-a-running-group).",
+};
+
+pub(crate) const DISK_WAS_STALLED: Explanation = Explanation {
+    meaning: "Within the last ten minutes, the disk of a member came back from a stall of 5 s or \
+        more. This may explain timeouts that clients saw.",
+    advice: "Nothing is urgent. To keep it from happening again, check `dmesg`, the I/O limits of \
+        that device, and what else wrote to it at the time.",
+};
+
+pub(crate) const CALLER_TURNED_AWAY: Explanation = Explanation {
+    meaning: "In the last minute, the member that you asked refused a caller that was over one of \
+        the `limits` keys, or whose address is not in `milvus.allow`.",
+    advice: "If the caller misbehaves, fix it. Otherwise change the key that the finding names in \
+        the member's [configuration](configuration.md#security), and send the member SIGHUP.",
+};

@@ -1,0 +1,124 @@
+//! What the reasons about Milvus, as its keys show it mean, and what to do about each.
+
+use crate::manual::Explanation;
+
+pub(crate) const MILVUS_SEGMENTS_LOST: Explanation = Explanation {
+    meaning: "A client has deleted keys of a collection that was not dropped. Milvus lacks those \
+        rows from its next start on. Quorate has switched Milvus' garbage collection off, so that \
+        the files stay.",
+    advice: "Follow the remedy in the finding, which has the revision filled in. If Milvus has a \
+        streaming node, as from 2.6 on, stop Milvus and [restore a backup](backup.md#restore) \
+        with `--at` a time before the delete. Do not undo the delete there: that loses rows. With \
+        an older Milvus, leave it running and [undo](undo.md) the delete. Only if you meant to \
+        lose those rows, run `quorate milvus accept-loss`.",
+};
+
+pub(crate) const MILVUS_CLEANUP_OFF: Explanation = Explanation {
+    meaning: "After a restore, an undo or a suspicious delete, Quorate tells Milvus to start with \
+        garbage collection off. Milvus would otherwise delete every file that its metadata does \
+        not name. Meanwhile no space is freed in the object store.",
+    advice: "First check that all collections load and have their rows. When you are sure that \
+        you need no other file, run `quorate milvus allow-cleanup` and restart Milvus. See [after \
+        a restore](milvus-files.md#after-a-restore).",
+};
+
+pub(crate) const MILVUS_PROCESS_DOWN: Explanation = Explanation {
+    meaning: "A Milvus process has disconnected or stopped renewing its session, and no new \
+        process has replaced it. The note ends with a replacement, or at most 15 minutes after \
+        the session has ended.",
+    advice: "Unless you stopped it yourself, read its log and restart it. `quorate milvus \
+        processes --ended` shows when and how it ended.",
+};
+
+pub(crate) const MILVUS_SESSION_STALE: Explanation = Explanation {
+    meaning: "A dead Milvus process has been replaced, but its session still exists. Milvus waits \
+        for that session to expire, and calls can hang until then.",
+    advice: "Wait for its lease to run out, which takes up to a minute with Milvus' defaults. To \
+        avoid the wait in future, see whether you can turn on \
+        [`milvus.revoke_dead_processes`](milvus-dead-nodes.md).",
+};
+
+pub(crate) const MILVUS_SESSION_UNHEARD: Explanation = Explanation {
+    meaning: "Some of Milvus' sessions have not been renewed since the group was started, \
+        restored or imported. Quorate cannot tell yet whether their processes are alive.",
+    advice: "Wait for a third of the lease time, within which a running process renews. If the \
+        note stays, check that Milvus runs and that its `etcd.endpoints` lead to this group.",
+};
+
+pub(crate) const MILVUS_ONLY_STANDBY: Explanation = Explanation {
+    meaning: "A Milvus coordinator runs as a standby, but none of its role is active.",
+    advice: "Read the standby's log. From Milvus 2.6 on, it waits while any older coordinator \
+        still has a session; `quorate milvus processes` lists those.",
+};
+
+pub(crate) const MILVUS_ROLE_MISSING: Explanation = Explanation {
+    meaning: "Milvus has no running process of a role that it needs, such as a coordinator, \
+        proxy, query node, data node or streaming node. A Milvus that is stopped altogether has \
+        this note too.",
+    advice: "Start the process that the finding names, unless you stopped it on purpose. `quorate \
+        milvus processes --ended` shows what ran before, and how it ended.",
+};
+
+pub(crate) const MILVUS_CHANNEL_ORPHANED: Explanation = Explanation {
+    meaning: "A data channel of Milvus has no living owner, so its new rows are not flushed.",
+    advice: "Check that Milvus' coordinator and at least one data or streaming node are running. \
+        Milvus reassigns the channel once the dead node's session has ended; `quorate milvus \
+        channels` shows the owners.",
+};
+
+pub(crate) const MILVUS_CHANNEL_STUCK: Explanation = Explanation {
+    meaning: "A channel of Milvus does not open on its node. It has taken over 12 s (a minute for \
+        a new channel, and from Milvus 2.6 on), keeps failing, or was removed although its \
+        collection exists. Flushes wait meanwhile.",
+    advice: "Read the log of that node, and check the message queue and the object store. \
+        `quorate milvus channels NAME` shows what has happened to the channel.",
+};
+
+pub(crate) const MILVUS_BROADCAST_STUCK: Explanation = Explanation {
+    meaning: "A DDL operation of Milvus 2.6 or later, such as creating or dropping a collection, \
+        has been pending for over a minute. Further DDL on that collection or database waits for \
+        it.",
+    advice: "Run `quorate milvus channels`, and look for a channel whose state is not Assigned. \
+        Also search the log of Milvus' coordinator for the broadcast id in the finding.",
+};
+
+pub(crate) const MILVUS_CHECKPOINT_HELD: Explanation = Explanation {
+    meaning: "A channel of a dropped collection still holds a checkpoint that is over 30 minutes \
+        old. At its next restart, Milvus replays its message log from that point.",
+    advice: "Search the logs of Milvus' coordinator and of the channel's node for its name, to \
+        see why the drop did not finish. `quorate milvus space` lists what dropped collections \
+        have left behind.",
+};
+
+pub(crate) const MILVUS_CHECKPOINT_STALLED: Explanation = Explanation {
+    meaning: "The checkpoint of a channel has not advanced for over 30 minutes, although its node \
+        is alive. Most likely its rows are not being flushed.",
+    advice: "Look for failing flushes in the log of that node, and check the object store and the \
+        message queue. If you have raised `dataNode.segment.syncPeriod` in Milvus, an old \
+        checkpoint can be normal.",
+};
+
+pub(crate) const MILVUS_RECOVERING: Explanation = Explanation {
+    meaning: "A Milvus process was replaced or came back less than a minute ago. Its keys look \
+        right, but searches may still fail or miss rows while it loads.",
+    advice: "Try a search of your own to see whether Milvus is back. The note ends by itself \
+        within a minute.",
+};
+
+pub(crate) const MILVUS_NEEDS_CONSENT: Explanation = Explanation {
+    meaning: "The group has no Milvus metadata, and refuses to let a Milvus start. A Milvus that \
+        has data but finds no metadata would delete its files.",
+    advice: "If your Milvus has its metadata in an etcd, [import that](migrate.md). If the \
+        metadata was here and is lost or deleted, [restore a backup](backup.md#restore), with \
+        `--at` a time before any delete; an undo loses rows from Milvus 2.6 on. Only if this \
+        Milvus is new and has no data, run `quorate milvus new`.",
+};
+
+pub(crate) const MILVUS_BEGAN_EMPTY: Explanation = Explanation {
+    meaning: "In the last eight days, a Milvus started here without metadata and without your \
+        consent. If it had data, it is going to delete those files: Milvus 2.3 within an hour, \
+        later versions within a week, and 3.0 some after 30 minutes.",
+    advice: "If that Milvus had data, stop it now. Then [import its etcd](migrate.md) into a new \
+        group, or [restore a backup](backup.md#restore). If it is really new, nothing is wrong, \
+        and `quorate milvus new` removes the note.",
+};
