@@ -56,6 +56,10 @@ const READS: [&str; 39] = [
     "user whoami",
 ];
 
+/// Spellings that help no longer lists, each after the command that it belongs to.
+const UNLISTED: [(&str, &str); 5] =
+    [("", "segment"), ("", "apply"), ("", "report"), ("", "bench-query"), ("channel", "watch")];
+
 /// What can be named, a line each.
 pub type Lines = BTreeSet<String>;
 
@@ -108,6 +112,9 @@ pub fn of_binary(binary: &Path) -> Lines {
 /// Commands, arguments, flags, their values and variables, and exit codes, as help names them.
 fn of_help(binary: &Path, words: &[&str], lines: &mut Lines) {
     let output = Command::new(binary).args(words).arg("--help").output().unwrap();
+    if !output.status.success() {
+        return;
+    }
     let help = String::from_utf8(output.stdout).unwrap();
     let path = words.join(" ");
     lines.insert(format!("command {path}").trim_end().to_owned());
@@ -115,9 +122,11 @@ fn of_help(binary: &Path, words: &[&str], lines: &mut Lines) {
     for line in help.lines() {
         let text = line.trim_start();
         let indent = line.len() - text.len();
+        // The top level has its commands under several headings.
+        let is_group = words.is_empty() && text.starts_with(char::is_lowercase);
         if indent == 0 && line.ends_with(':') {
             section = line.to_owned();
-        } else if section == "Commands:" && indent == 2 {
+        } else if (section == "Commands:" || is_group) && indent == 2 {
             commands.extend(text.split(' ').next());
         } else if section == "Exit codes:" && indent <= 2 {
             lines.extend(text.split(' ').next().map(|code| format!("exit code {code}")));
@@ -133,6 +142,7 @@ fn of_help(binary: &Path, words: &[&str], lines: &mut Lines) {
             lines.insert(format!("variable {name}"));
         }
     }
+    commands.extend(UNLISTED.iter().filter(|(noun, _)| *noun == path).map(|(_, word)| *word));
     for command in commands.into_iter().filter(|command| *command != "help") {
         of_help(binary, &[words, &[command]].concat(), lines);
     }

@@ -1,16 +1,18 @@
 //! The grammar of the command line: global flags and the list of commands. The arguments of a
 //! command are in its own file. Parsed by main.
 
+use std::io::Write;
+
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use console::{EXIT_CODES, Failure, Global, Moment, plain};
 use lab::{bench, dev, query_bench};
 
 use crate::{
-    channel, cleaner, collection, completions, config, events, explain, health, log, member, moves,
-    node, past, placement, plan, replica, resource_group, serve, settings, snapshot, standalone,
-    version, worker,
+    channel, cleaner, collection, completions, config, events, explain, health, help, log, member,
+    moves, node, past, placement, plan, replica, resource_group, serve, settings, snapshot,
+    standalone, version, worker,
 };
 
 /// A replacement for Milvus' etcd, and a Raft-replicated coordinator for vector databases.
@@ -27,7 +29,8 @@ pub(crate) struct Arguments {
     pub(crate) at: Option<Moment>,
 }
 
-/// The commands, noun first. Help lists them in this order: Milvus, the group, its own workers.
+/// The commands, noun first. `help` has their headings. The hidden ones are former spellings, which
+/// scripts still use.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Replace etcd on one machine: take over its data, serve, and save backups.
@@ -54,10 +57,10 @@ pub(crate) enum Command {
     /// List and verify the continuous backup.
     #[command(subcommand)]
     Backup(crate::backup::Continuous),
-    /// Take, save and verify snapshots.
+    /// Save and verify backup files, and restore a group from a backup.
     #[command(subcommand)]
     Snapshot(snapshot::Snapshot),
-    /// Run one coordinator.
+    /// Run one coordinator, as a member of a group.
     Serve(Box<serve::Serve>),
     /// Run a whole group on this machine, and break it in drills.
     Dev(dev::Dev),
@@ -74,7 +77,7 @@ pub(crate) enum Command {
     /// List, describe, drain and freeze worker nodes.
     #[command(subcommand)]
     Node(node::Node),
-    /// Announce, inspect and remove the channels of data nodes.
+    /// Add, inspect and remove the channels of data nodes.
     #[command(subcommand)]
     Channel(channel::Channel),
     /// Manage the catalogue, and load and release collections.
@@ -86,16 +89,17 @@ pub(crate) enum Command {
     /// List the replicas of loaded collections.
     #[command(subcommand)]
     Replica(replica::Replica),
-    /// List the segments of loaded collections.
-    #[command(subcommand)]
+    /// The former spelling of `collection segments`.
+    #[command(subcommand, hide = true)]
     Segment(replica::Segment),
-    /// Plan, pause and resume the balancing of load.
+    /// Plan, pause and resume the balancing of load, and report where everything is.
     #[command(subcommand)]
     Balance(placement::Balance),
     /// List the stages of the planner, and turn them on and off.
     #[command(subcommand)]
     Checker(placement::Checker),
-    /// Carry out a plan that `balance plan` showed.
+    /// The former spelling of `balance apply`.
+    #[command(hide = true)]
     Apply(plan::Apply),
     /// Move segments or channels by hand.
     #[command(subcommand)]
@@ -103,15 +107,9 @@ pub(crate) enum Command {
     /// List and remove pins, which keep items on a worker.
     #[command(subcommand)]
     Pin(moves::Pin),
-    /// Print a report as JSON: system_info, tasks, distribution, targets, replicas,
-    /// resource_groups, segments or channels.
-    Report {
-        /// Name of the report.
-        name: String,
-        /// Only of this collection, by id or name.
-        #[arg(long, default_value = "0", hide_default_value = true)]
-        collection: String,
-    },
+    /// The former spelling of `balance report`.
+    #[command(hide = true)]
+    Report(placement::Report),
     /// Manage cleaners, which remove what former owners left behind.
     #[command(subcommand)]
     Cleaner(cleaner::Cleaner),
@@ -125,8 +123,9 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Settings(settings::Settings),
     /// Measure a group: under load, in a failover and when idle.
-    Bench(bench::Bench),
-    /// Measure a large group of query nodes: placement, memory, failover and restart.
+    Bench(Benches),
+    /// The former spelling of `bench query`.
+    #[command(hide = true)]
     BenchQuery(query_bench::QueryBench),
     /// Check and show the configuration of a coordinator.
     #[command(subcommand)]
@@ -137,9 +136,26 @@ pub(crate) enum Command {
     Version(version::Version),
 }
 
+/// Arguments of `bench`, or one of its subcommands.
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(crate) struct Benches {
+    #[command(flatten)]
+    pub(crate) plain: bench::Bench,
+    #[command(subcommand)]
+    other: Option<OtherBench>,
+}
+
+/// Measurements that share no flags with `bench` itself.
+#[derive(Debug, Subcommand)]
+enum OtherBench {
+    /// Measure a large group of query nodes: placement, memory, failover and restart.
+    Query(query_bench::QueryBench),
+}
+
 /// All commands with all their flags.
 pub(crate) fn grammar() -> clap::Command {
-    past::with_flag(Arguments::command(), "")
+    help::arranged(past::with_flag(Arguments::command(), ""))
 }
 
 /// Reads the command line of this process.
@@ -147,6 +163,11 @@ pub(crate) fn parse() -> Result<Arguments, clap::Error> {
     let matches = crate::variables::matches(in_any_case(grammar()))?;
     let mut arguments = Arguments::from_arg_matches(&matches)?;
     arguments.at = past::given(&matches);
+    // Threads and checks are chosen by the command, and must be the same for both spellings.
+    if let Command::Bench(Benches { other: Some(OtherBench::Query(query)), .. }) = arguments.command
+    {
+        arguments.command = Command::BenchQuery(query);
+    }
     // Whoever has QUORATE_ACTOR in a profile must still see what the others did.
     if let Command::Events(events) = &mut arguments.command
         && matches.value_source("actor") == Some(ValueSource::CommandLine)
@@ -162,7 +183,13 @@ pub(crate) fn refuse(error: &clap::Error) -> Result<(), Failure> {
     if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
         return plain(&text);
     }
-    if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
+    let shows_help = error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
+    if (shows_help || error.kind() == ErrorKind::MissingSubcommand) && names_no_command() {
+        // Not on standard output, where a script with an empty variable would take it for data.
+        let _unheard = writeln!(std::io::stderr(), "{}", help::overview(grammar()));
+        return Err(Failure::usage("a command is missing"));
+    }
+    if shows_help {
         return Err(Failure::usage("a command is missing; `--help` lists them"));
     }
     let lines = text
@@ -172,6 +199,11 @@ pub(crate) fn refuse(error: &clap::Error) -> Result<(), Failure> {
         .filter(|line| !line.is_empty());
     let line = lines.collect::<Vec<_>>().join("; ").replace(":; ", ": ");
     Err(Failure::usage(line.strip_prefix("error: ").unwrap_or(&line)))
+}
+
+fn names_no_command() -> bool {
+    let lenient = Arguments::command().ignore_errors(true).try_get_matches();
+    lenient.is_ok_and(|matches| matches.subcommand().is_none())
 }
 
 /// Lets every flag with a list of choices take them in any letter case, as in `-o JSON`.

@@ -17,8 +17,9 @@ use crate::{milvus, shape};
 /// Commands about channels.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Channel {
-    /// Announce channels: all of them or none.
-    Watch(Watch),
+    /// Add data channels, so that each gets an owner: all of them or none.
+    #[command(visible_alias = "watch")]
+    Add(Add),
     /// List channels.
     List(List),
     /// Show one channel.
@@ -53,9 +54,9 @@ pub(crate) enum Channel {
     },
 }
 
-/// Arguments of `channel watch`.
+/// Arguments of `channel add`.
 #[derive(Debug, Args)]
-pub(crate) struct Watch {
+pub(crate) struct Add {
     /// Names of the channels.
     #[arg(required = true)]
     names: Vec<String>,
@@ -100,7 +101,7 @@ enum Phase {
 pub(crate) async fn run(command: Channel, global: &Global, output: &Output) -> Result<(), Failure> {
     let operator = connect(global)?;
     let receipt = match command {
-        Channel::Watch(arguments) => watch(&operator, arguments, global).await?,
+        Channel::Add(arguments) => add(&operator, arguments, global).await?,
         Channel::List(arguments) => return list(&operator, &arguments, global, output).await,
         Channel::Describe { name } => return describe(&operator, name, global, output).await,
         Channel::Check { name, claim } => {
@@ -128,9 +129,9 @@ pub(crate) async fn run(command: Channel, global: &Global, output: &Output) -> R
     show_receipt(output, receipt)
 }
 
-async fn watch(
+async fn add(
     operator: &Operator,
-    arguments: Watch,
+    arguments: Add,
     global: &Global,
 ) -> Result<Option<client::proto::WriteReceipt>, Failure> {
     let collection = Names::new(operator, global).collection_id(&arguments.collection).await?;

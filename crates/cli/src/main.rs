@@ -18,6 +18,7 @@ mod explain;
 mod explain_item;
 mod generation;
 mod health;
+mod help;
 mod key_flags;
 mod keys;
 mod labels;
@@ -106,7 +107,7 @@ async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         Command::Cert(cert) => cert::run(cert, &output),
         Command::Log(log) => log::run(&log, &output),
         Command::Settings(settings) => settings::run(settings, &global, &output).await,
-        Command::Bench(bench) => bench::run(bench, &global, &output).await,
+        Command::Bench(benches) => bench::run(benches.plain, &global, &output).await,
         Command::Collection(command) => collection::run(command, &global, &output).await,
         Command::Rg(command) => resource_group::run(command, &global, &output).await,
         Command::Replica(command) => replica::run(command, &global, &output).await,
@@ -117,9 +118,7 @@ async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         Command::Move(command) => moves::run(command, &global, &output).await,
         Command::Pin(command) => moves::pin(command, &global, &output).await,
         Command::Health(health) => health::run(health, &global, &output).await,
-        Command::Report { name, collection } => {
-            placement::report(name, collection, &global, &output).await
-        }
+        Command::Report(report) => placement::report(report, &global, &output).await,
         Command::BenchQuery(bench) => query_bench::run(bench, &global, &output).await,
         Command::Config(config) => config::run(config, &output),
         Command::Completions(shell) => completions::run(&shell, &output),

@@ -1,4 +1,4 @@
-//! `balance ...`, `checker ...`, `report`: what the planner may do, and how things are.
+//! `balance ...` and `checker ...`: what the planner may do, and how things are.
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
@@ -21,6 +21,8 @@ pub(crate) enum Balance {
     Status,
     /// Forecast drains, losses, new nodes or other settings, without moving anything.
     Plan(Box<crate::plan::Ask>),
+    /// Carry out a plan that `balance plan` showed.
+    Apply(crate::plan::Apply),
     /// Pause balancing, also of data channels; draining and repair go on.
     Pause {
         /// Reason, for the history.
@@ -31,6 +33,19 @@ pub(crate) enum Balance {
     },
     /// Resume balancing.
     Resume,
+    /// Print a report as JSON: system_info, tasks, distribution, targets, replicas,
+    /// resource_groups, segments or channels.
+    Report(Report),
+}
+
+/// Arguments of `balance report`.
+#[derive(Debug, Args)]
+pub(crate) struct Report {
+    /// Name of the report.
+    name: String,
+    /// Only of this collection, by id or name.
+    #[arg(long, default_value = "0", hide_default_value = true)]
+    collection: String,
 }
 
 /// Commands about the stages of the planner.
@@ -78,6 +93,8 @@ pub(crate) async fn balance(
     let operator = connect(global)?;
     let request = match command {
         Balance::Plan(ask) => return crate::plan::run(*ask, global, output).await,
+        Balance::Apply(apply) => return crate::plan::follow(apply, global, output).await,
+        Balance::Report(asked) => return report(asked, global, output).await,
         Balance::Status => {
             let request = GetBalanceStatusRequest { read: global.read() };
             let status = operator.get_balance_status(request).await?;
@@ -219,10 +236,9 @@ fn checker_json(one: &client::proto::Checker) -> Value {
     })
 }
 
-/// `report NAME`: one of the reports, as JSON.
+/// `balance report NAME`: one of the reports, as JSON.
 pub(crate) async fn report(
-    name: String,
-    collection: String,
+    Report { name, collection }: Report,
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {

@@ -1,5 +1,5 @@
-//! `balance plan` and `apply`: what would come of drains, losses, more nodes or other settings, and
-//! doing exactly that later.
+//! `balance plan` and `balance apply`: what would come of drains, losses, more nodes or other
+//! settings, and doing exactly that later.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +43,7 @@ pub(crate) struct Ask {
     detailed_exitcode: bool,
 }
 
-/// Arguments of `apply`.
+/// Arguments of `balance apply`.
 #[derive(Debug, Args)]
 pub(crate) struct Apply {
     /// Hash of the plan, as shown by `balance plan`.
@@ -163,7 +163,7 @@ fn text(plan: &PlanBalanceResponse, collections: &Labels) -> String {
     let kept = if plan.plan.is_empty() {
         format!("not kept: {}", plan.not_kept_because)
     } else {
-        format!("{0}; to carry it out: quorate apply --plan {0}", plan.plan)
+        format!("{0}; to carry it out: quorate balance apply --plan {0}", plan.plan)
     };
     let mut parts = vec![pairs([
         ("plan", kept),

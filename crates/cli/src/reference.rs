@@ -1,106 +1,89 @@
-//! Makes docs/commands.md from the grammar, and fails while the committed page differs.
+//! The pages of the manual that are made from the code. Each test fails while its page is stale,
+//! and rewrites it if UPDATE_EXPECT is set.
 
-use std::path::Path;
+mod commands;
+mod configuration;
+mod errors;
+mod health_reasons;
+mod metrics;
+
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::{env, fs};
 
-use clap::builder::StyledStr;
-use clap::{Arg, Command};
+use server::manual::{Explanation, Section};
 
-const UPDATE: &str = "UPDATE_EXPECT=1 cargo xtask test reference::";
+const UPDATE: &str = "UPDATE_EXPECT=1 cargo test --bin quorate reference::";
+
+fn repository() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+/// Holds the page of that name in docs/ to this text, which is made from the code in `source`.
+fn assert_fresh(name: &str, source: &str, text: &str) {
+    let page = format!("{text}\nThis page is generated from `{source}` by\n`{UPDATE}`.\n");
+    let path = repository().join("docs").join(name);
+    if env::var_os("UPDATE_EXPECT").is_some() {
+        fs::write(&path, &page).unwrap();
+    }
+    assert!(fs::read_to_string(path).is_ok_and(|it| it == page), "docs/{name} is stale: {UPDATE}");
+}
+
+/// The heading of a section, and what `text` makes of each of its entries.
+fn section<T>(section: &Section<T>, text: impl Fn(&T) -> String) -> String {
+    let entries = String::from_iter(section.entries.iter().map(text));
+    format!("\n## {}\n\n{}\n{entries}", section.title, section.introduction)
+}
+
+/// One entry of a page, under a heading that can be linked to. `lead` introduces the advice.
+fn entry(name: &str, facts: &str, explanation: Explanation, lead: &str) -> String {
+    let Explanation { meaning, advice } = explanation;
+    for (what, text) in [("meaning", meaning), ("advice", advice)] {
+        assert!(text.ends_with('.') && text.contains(' '), "the {what} of {name} is no sentence");
+        assert_names_exist(text);
+    }
+    format!("\n### `{name}`\n\n{facts}\n\n{meaning}\n\n**{lead}:** {advice}\n")
+}
+
+/// Advice is followed literally, so its commands, their flags and its metrics must exist.
+fn assert_names_exist(text: &str) {
+    for span in text.split('`').skip(1).step_by(2) {
+        if let Some(words) = span.strip_prefix("quorate ") {
+            assert_eq!(unknown_word(words), None, "in `{span}`");
+        } else if span.starts_with("quorate_") {
+            let mut all = server::manual::METRICS.iter().flat_map(|section| section.entries);
+            assert!(all.any(|metric| metric.name == span), "there is no metric {span}");
+        }
+    }
+}
+
+/// The parser itself would stumble over placeholders such as N=PEER,CLIENT.
+fn unknown_word(line: &str) -> Option<&str> {
+    static ROOT: LazyLock<clap::Command> = LazyLock::new(|| {
+        let mut root = crate::args::grammar();
+        root.build();
+        root
+    });
+    let (mut command, mut words) = (&*ROOT, line.split(' ').peekable());
+    while let Some(word) = words.next_if(|_| command.is_subcommand_required_set()) {
+        match command.find_subcommand(word).filter(|inner| !inner.is_hide_set()) {
+            Some(inner) => command = inner,
+            None => return Some(word),
+        }
+    }
+    let has = |flag| command.get_arguments().any(|it| it.get_long() == Some(flag));
+    words.find(|word| word.strip_prefix("--").is_some_and(|flag| !has(flag)))
+}
 
 #[test]
-fn the_command_reference_is_fresh() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/commands.md");
-    if env::var_os("UPDATE_EXPECT").is_some() {
-        fs::write(&path, page()).unwrap();
-    }
-    assert!(fs::read_to_string(path).unwrap() == page(), "docs/commands.md is stale: {UPDATE}");
+fn advice_may_name_only_commands_and_flags_that_exist() {
+    assert_eq!(unknown_word("member add N=PEER,CLIENT --learner --timeout 1m"), None);
+    assert_eq!(unknown_word("member repair N"), Some("repair"));
+    assert_eq!(unknown_word("health --disks"), Some("--disks"));
 }
 
-fn page() -> String {
-    let mut root = crate::args::grammar();
-    root.build();
-    let mut page = String::from(
-        "# Commands\n\nEvery command and flag of `quorate`, as `--help` describes them. All \
-         commands share the\n[global flags](#global-flags) and the [exit codes](#exit-codes). \
-         The defaults of `serve` are those\nof its [configuration keys](configuration.md).\n\n\
-         | command | description |\n|---|---|\n",
-    );
-    for command in root.get_subcommands() {
-        let (name, about) = (command.get_name(), prose(command.get_about()));
-        page += &format!("| [`{name}`](#quorate-{name}) | {about} |\n");
-    }
-    page += "\n## Global flags\n";
-    page += &table(&Vec::from_iter(root.get_arguments().filter_map(row)));
-    let (_heading, codes) = console::EXIT_CODES.split_once('\n').unwrap();
-    page += &format!("\n## Exit codes\n\n```text\n{}\n```\n", codes.trim_end());
-    let of_serve = rows(root.find_subcommand("serve").unwrap(), &root);
-    for command in root.get_subcommands() {
-        section(command, &root, &of_serve, &mut page);
-    }
-    page + &format!("\nThis page is generated by `{UPDATE}`.\n")
-}
-
-fn section(command: &Command, root: &Command, of_serve: &[String], page: &mut String) {
-    let name = command.get_bin_name().unwrap();
-    let level = "#".repeat(name.split(' ').count());
-    let about = prose(command.get_long_about().or(command.get_about()));
-    *page += &format!("\n{level} {name}\n\n{about}");
-    page.extend(command.get_visible_aliases().map(|alias| format!(" Alias: `{alias}`.")));
-    *page += "\n";
-    if !command.is_subcommand_required_set() {
-        let usage = command.clone().render_usage().to_string().replace("\n       ", "\n");
-        *page += &format!("\n```text\n{}\n```\n", usage.trim_start_matches("Usage: "));
-    }
-    let mut rows = rows(command, root);
-    // One that is described differently here keeps its row.
-    let has =
-        |flag: &String| rows.iter().any(|row| row.split('`').nth(1) == flag.split('`').nth(1));
-    if command.get_name() != "serve" && of_serve.iter().all(has) {
-        rows.retain(|row| !of_serve.contains(row));
-        *page += "\nIt takes all flags of [`serve`](#quorate-serve).\n";
-    }
-    *page += &table(&rows);
-    command.get_subcommands().for_each(|command| section(command, root, of_serve, page));
-}
-
-fn rows(command: &Command, root: &Command) -> Vec<String> {
-    let global = Vec::from_iter(root.get_arguments().filter_map(row));
-    command.get_arguments().filter_map(row).filter(|row| !global.contains(row)).collect()
-}
-
-fn table(rows: &[String]) -> String {
-    let head = if rows.is_empty() { "" } else { "\n| argument | description |\n|---|---|\n" };
-    format!("{head}{}", rows.concat())
-}
-
-fn row(flag: &Arg) -> Option<String> {
-    if flag.is_hide_set() || flag.get_id() == "help" {
-        return None;
-    }
-    let mut text = prose(flag.get_long_help().or(flag.get_help()));
-    let mut list = |label: &str, items: Vec<String>| {
-        text.extend((!items.is_empty()).then(|| format!(" {label}: {}.", items.join(", "))));
-    };
-    if flag.get_action().takes_values() {
-        let values = flag.get_possible_values().into_iter().filter(|it| !it.is_hide_set());
-        let values = values.map(|it| match it.get_help() {
-            Some(help) => format!("`{}` ({help})", it.get_name()),
-            None => format!("`{}`", it.get_name()),
-        });
-        list("Values", values.collect());
-        let defaults = flag.get_default_values().iter().filter(|it| !it.is_empty());
-        let defaults = defaults.filter(|_| !flag.is_hide_default_value_set());
-        list("Default", defaults.map(|it| format!("`{}`", it.display())).collect());
-    }
-    list("Variable", flag.get_env().iter().map(|it| format!("`{}`", it.display())).collect());
-    let short = flag.get_short().map(|letter| format!("-{letter}, ")).unwrap_or_default();
-    let [name, text] = [format!("{short}{flag}"), text].map(|cell| cell.replace('|', "\\|"));
-    Some(format!("| `{name}` | {text} |\n"))
-}
-
-/// On one line, with the full stop that clap takes off.
-fn prose(help: Option<&StyledStr>) -> String {
-    let help = help.expect("every command and flag has help").to_string();
-    format!("{}.", Vec::from_iter(help.split_whitespace()).join(" ").trim_end_matches('.'))
+#[test]
+#[should_panic(expected = "the advice of x is no sentence")]
+fn an_entry_without_advice_is_refused() {
+    entry("x", "", Explanation { meaning: "It is so.", advice: "" }, "What to do");
 }

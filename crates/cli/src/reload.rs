@@ -30,10 +30,15 @@ impl Reload<'_> {
         self.filter.reload(filter).map_err(|error| Failure::failed(error.to_string()))?;
         for (old, new) in self.layers.settings().into_iter().zip(layers.settings()) {
             let key = new.key.name;
-            if old.value != new.value && key != "log.filter" && !Layers::is_access_key(key) {
+            if old.value != new.value && !applies(key) {
                 warn!(key, "this change needs a restart");
             }
         }
         Ok(config.access)
     }
+}
+
+/// Whether a change of this key takes effect without a restart.
+pub(crate) fn applies(key: &str) -> bool {
+    key == "log.filter" || Layers::is_access_key(key)
 }

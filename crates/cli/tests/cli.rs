@@ -47,13 +47,49 @@ fn file(text: &str) -> tempfile::NamedTempFile {
 }
 
 #[test]
-fn help_begins_with_milvus() {
+fn help_begins_with_the_dozen_commands_for_milvus() {
     let help = ended(&mut command(&["--help"])).stdout;
-    let top = Vec::from_iter(help.lines().take(8)).concat();
-    assert!(
-        ["Milvus' etcd", "  standalone", "  milvus"].iter().all(|it| top.contains(it)),
-        "{top}"
-    );
+    let (top, _rest) = help.split_once("Administer the group:").expect("the fifth heading");
+    assert_eq!(top.lines().filter(|line| line.starts_with("  ")).count(), 12, "{top}");
+    for text in ["Milvus' etcd", "Run:\n  standalone", "  milvus", "  health", "  snapshot"] {
+        assert!(top.contains(text), "{top}");
+    }
+    assert!(help.contains("--coordinators") && !help.contains("bench-query"), "{help}");
+    let help = ended(&mut command(&["member", "replace", "--help"])).stdout;
+    assert!(help.contains("Examples:") && help.contains("  quorate member replace 2"), "{help}");
+}
+
+#[test]
+fn without_a_command_the_commands_are_listed_as_a_usage_error() {
+    let mut with_variable = command(&[]);
+    with_variable.env("QUORATE_COORDINATORS", "127.0.0.1:1");
+    for mut alone in [command(&[]), command(&["-o", "json"]), with_variable] {
+        let ended = ended(&mut alone);
+        assert_eq!((ended.code, ended.stdout.as_str()), (Some(2), ""));
+        assert!(ended.stderr.contains("Run:\n  standalone"), "{}", ended.stderr);
+        assert_eq!(ended.stderr.lines().last(), Some("quorate: a command is missing"));
+    }
+}
+
+#[test]
+fn former_spellings_take_the_same_arguments() {
+    let arguments = |words: &str| {
+        let ended = ended(command(&Vec::from_iter(words.split(' '))).arg("--help"));
+        assert_eq!(ended.code, Some(0), "{words}: {}", ended.stderr);
+        let lines = ended.stdout.lines().skip_while(|line| !line.starts_with("Usage:")).skip(1);
+        Vec::from_iter(lines.map(str::to_owned))
+    };
+    for (former, present) in [
+        ("channel watch", "channel add"),
+        ("segment list", "collection segments"),
+        ("apply", "balance apply"),
+        ("report", "balance report"),
+        ("bench-query", "bench query"),
+    ] {
+        assert_eq!(arguments(former), arguments(present), "{former}");
+    }
+    let reason = refused(&mut command(&["bench", "--spawn", "query"]), 2);
+    assert!(reason.contains("query"), "{reason}");
 }
 
 #[test]
@@ -86,8 +122,6 @@ fn usage_errors_are_one_line_and_name_what_is_wrong() {
     assert!(reason.contains("NAME=VALUE"), "{reason}");
     let reason = refused(&mut command(&["settings", "set", "ttl_ms=5000", "ttl_ms=6000"]), 2);
     assert!(reason.contains("twice") && reason.contains("6000"), "{reason}");
-    let reason = refused(&mut command(&[]), 2);
-    assert!(reason.contains("command"), "{reason}");
     let reason = refused(&mut command(&["node"]), 2);
     assert!(reason.contains("command"), "{reason}");
     for wrong in ["", "nowhere", "host:0", "host:port", "a:1,,b:2", "ftp://a:1"] {
@@ -172,8 +206,20 @@ fn nobody_there_is_unavailable() {
     let address = listener.local_addr().expect("bound").to_string();
     drop(listener);
     let flags = ["--coordinators", address.as_str(), "--timeout", "300ms"];
-    for verb in [&["status"][..], &["node", "list"], &["channel", "drop", "c"], &["events"]] {
-        let reason = refused(command(verb).args(flags), 5);
+    for verb in [
+        "status",
+        "node list",
+        "channel drop c",
+        "events",
+        "channel add c --collection 1",
+        "channel watch c --collection 1",
+        "segment list c",
+        "balance apply --plan 1",
+        "apply --plan 1",
+        "balance report tasks",
+        "report tasks",
+    ] {
+        let reason = refused(command(&Vec::from_iter(verb.split(' '))).args(flags), 5);
         assert!(reason.contains(&address), "{reason}");
     }
 }

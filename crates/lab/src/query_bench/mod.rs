@@ -1,4 +1,4 @@
-//! `bench-query`: the query side at size. A fresh group of three processes with fsync, query nodes
+//! `bench query`: the query side at size. A fresh group of three processes with fsync, query nodes
 //! simulated in this process: how fast items are placed, what memory they take, what
 //! a failover and a restart of all coordinators cost.
 
@@ -16,7 +16,7 @@ use serde::Serialize;
 use crate::bench::{SERVE_FLAGS, until_interrupted};
 use crate::group::{Group, Service};
 
-/// Arguments of `bench-query`.
+/// Arguments of `bench query`.
 #[derive(Debug, Args)]
 pub struct QueryBench {
     /// Number of segments in all collections together.
