@@ -85,9 +85,9 @@ class Network:
         return self.entrances[member]
 
     def attach(self, member: int) -> Command:
-        program("nsenter")
         namespace = Namespace(self.processes)
-        entrance: Command = [*namespace.enter]
+        nsenter, *flags = namespace.enter
+        entrance: Command = [program(nsenter), *flags]
         batch(
             "ip",
             f"link add name member{member} type veth peer name eth0 netns {namespace.pid}",
