@@ -15,6 +15,8 @@ FIXED = r"^voters .*|(?:member|level|generation) \d+"
 VARYING = r"[0-9a-f]{16,}|\d+\.\d+\.\d+\+\S+|[\d.]+ (?:[KMG]i)?B\b|\d+|(?<!\S)-(?!\S)"
 # Lines that only a slow machine prints, and the shell's notice that a background job was killed.
 INCIDENTAL = re.compile(r"quorate: still waiting: |\S+: line \d+: +\d+ Killed ")
+# `health` adds these unasked once a round trip takes 100 ms, as it can on a busy machine.
+ROUND_TRIP = re.compile(r"^round trip from .*\n", re.MULTILINE)
 
 
 class Step(NamedTuple):
@@ -55,6 +57,8 @@ def pattern_of(line: str) -> str:
 def is_as_shown(step: Step, printed: str) -> bool:
     if step.command == SHOW_EXIT_CODE:
         return printed == step.shown
+    if "round trip from" not in step.shown:
+        printed = ROUND_TRIP.sub("", printed)
     shown, found = masked(step.shown), masked(printed)
     if step.command == "quorate member list":  # any member may win an election
         return sorted(shown) == sorted(found)
