@@ -168,8 +168,8 @@ impl KeySpaceService for KeySpace {
         let (keys, paused) = (state.keys(), state.keys().paused_cleanups());
         if keys.milvus_roots().any(|root| is_cleanup_switch(root, &key) && keys.has_lost_keys(root))
         {
-            let why = "living collections have lost keys, and Milvus would delete their files: run \
-                the undo that `quorate health` names, or `quorate milvus accept-loss`";
+            let why = "living collections have lost keys, and Milvus would delete their files: \
+                bring them back as `quorate health` advises, or run `quorate milvus accept-loss`";
             return Err(status::precondition("KEYS_LOST", why));
         }
         let nothing = Transaction { parts: vec![Default::default()] };

@@ -128,8 +128,9 @@ pub(crate) async fn run(
                 severity: Grade::Note,
                 text: described.remarks.join("; "),
                 remedy: String::from(
-                    "if it had keys here, bring them back first with `quorate undo` or a restore; \
-                     otherwise start Milvus with this group in its etcd.endpoints",
+                    "if it had keys here, first restore a backup with `--at` a time before they \
+                     went (`quorate undo` is safe only before Milvus 2.6); otherwise start Milvus \
+                     with this group in its etcd.endpoints",
                 ),
             });
         } else {

@@ -21,7 +21,8 @@ use crate::Etcd;
 
 const DELETES: &str = "if it has data, it deletes those files: Milvus 2.3 within an hour of its \
     start, later versions within a week, and 3.0 those of TEXT fields after 30 minutes";
-const CHOICES: &str = "if its keys were deleted, `quorate undo` puts them back; for a Milvus that \
+const CHOICES: &str = "if its keys were deleted, restore a backup with `--at` a time before that \
+    (`quorate undo` is safe only before Milvus 2.6); for a Milvus that \
     has data elsewhere run `quorate etcd import`, or restore a backup; \
     for a new one run `quorate milvus new`";
 /// By then the files are gone, or there were none.

@@ -67,12 +67,25 @@ impl Play {
         self.txn(pb::TxnRequest { compare, ..txn([Op::RequestPut(put(ID, 1))]) })
     }
 
-    /// The undo that `health` prints.
+    /// The first command that `health` prints.
     fn remedy(&self) -> Option<String> {
+        Some(self.advice()?.split('`').nth(1).unwrap().replace("quorate ", ""))
+    }
+
+    fn advice(&self) -> Option<String> {
         let health = self.0.must("health");
         let mut findings = health["findings"].as_array().unwrap().iter();
         let remedy = findings.find(|it| it["reason"] == "milvus_segments_lost")?["remedy"].as_str();
-        Some(remedy.unwrap().split('`').nth(1).unwrap().replace("quorate ", ""))
+        remedy.map(str::to_owned)
+    }
+
+    /// Forgets the history of the keys.
+    fn compact(&mut self) {
+        self.put("other", "", 0);
+        let revision = self.read("m").header.unwrap().revision;
+        let mut keys = kv(&connect(&mut self.0, self.1));
+        let compacted = keys.compact(pb::CompactionRequest { revision, physical: true });
+        self.0.runtime.block_on(compacted).unwrap();
     }
 
     #[track_caller]
@@ -118,6 +131,51 @@ fn lost_segments_hold_milvus_across_restarts_until_the_printed_undo_and_a_read_o
 }
 
 #[test]
+fn a_milvus_with_a_streaming_node_is_never_told_to_undo_and_its_restore_works_as_printed() {
+    let checkpoint = "m/meta/streamingnode-meta/wal/dml_0/consume-checkpoint";
+    for (deleted, compacts, is_standalone) in
+        [(SEGMENTS, true, false), ("m/", false, true), ("m/", true, false)]
+    {
+        let mut play = Play::new(Group::alone(), 1);
+        play.put(checkpoint, "", 0);
+        play.delete(deleted);
+        if compacts {
+            play.compact();
+        }
+        let advice = play.advice().unwrap();
+        let is_unknown = compacts && deleted == "m/";
+        assert_eq!(advice.contains("quorate undo"), is_unknown, "{advice}");
+        assert_eq!(advice.contains("From Milvus 2.6 on an undo would lose"), is_unknown);
+        let commands = advice.split('`').skip(1).step_by(2).map(|it| it.replace("quorate ", ""));
+        let commands = Vec::from_iter(commands);
+        assert!(play.0.run(&commands[0]).status.success(), "{advice}");
+        play.0.member(1).stop();
+        play.0.member(1).wipe();
+        if is_standalone {
+            let restore = format!("{} --data-dir 1 --backup-dir backups", commands[2]);
+            assert!(play.0.run(&restore).status.success(), "{restore}");
+            let mut machine = super::standalone::Machine::new(play.0);
+            machine.start();
+            play = Play(machine.0, 1);
+        } else {
+            play.0.start(&[1]);
+            play.0.must(&commands[1].replace("MEMBERS", &play.0.listed(&[1])));
+            play.0.agreed();
+        }
+        assert_eq!((play.read(SEGMENTS).count, play.read(checkpoint).count), (2, 1));
+        assert_eq!(play.advice(), None);
+    }
+}
+
+#[test]
+fn a_milvus_without_a_streaming_node_is_told_to_undo_the_delete_of_its_whole_root() {
+    let mut play = Play::new(Group::alone(), 1);
+    play.delete("m/");
+    play.0.must(&play.remedy().filter(|it| it.starts_with("undo ")).unwrap());
+    assert_eq!((play.read(SEGMENTS).count, play.remedy()), (2, None));
+}
+
+#[test]
 fn an_undo_leaves_out_what_milvus_has_compacted_since_and_warns_of_a_drop() {
     let mut play = Play::new(Group::alone(), 1);
     let [first, second, third] = [1, 2, 3].map(|id| format!("{SEGMENTS}{id}"));
@@ -151,13 +209,7 @@ fn after_several_deletes_each_lost_key_comes_back_with_its_last_value() {
         (1..=2).for_each(|field| play.put(&format!("{files}{field}"), "one and two", 0));
         play.delete("m/meta/datacoord-meta/");
         if compacts {
-            play.put("other", "", 0);
-            let revision = play.read("m").header.unwrap().revision;
-            let mut keys = kv(&connect(&mut play.0, 1));
-            play.0
-                .runtime
-                .block_on(keys.compact(pb::CompactionRequest { revision, physical: true }))
-                .unwrap();
+            play.compact();
         }
         for _each_delete in 0..2 {
             play.remedy().inspect(|undo| drop(play.0.must(undo)));

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milvus_keys::names::DATA_COORDINATOR;
+use milvus_keys::names::{self, DATA_COORDINATOR};
 use state::keys::Keys;
 use state::keys::catalogue::Path;
 use state::keys::loss::Loss;
+use state::keys::record::KeyRevision;
 use state::octets::Octets;
 
 const NAMED_MAX: usize = 5;
@@ -17,6 +18,16 @@ struct Lost<'a> {
     collections: BTreeSet<&'a Octets>,
     has_later: bool,
     has_catalogue: bool,
+}
+
+/// Whether a Milvus has streaming nodes, as from 2.6 on. An undo brings back their assignments of
+/// segments that were flushed meanwhile, and they then discard the rows that they write to those.
+#[derive(Clone, Copy)]
+enum Streaming {
+    Yes,
+    No,
+    /// Its whole root was deleted, and the history of that is compacted.
+    Unknown,
 }
 
 /// Text and remedy for each Milvus that has lost keys with this prefix.
@@ -44,11 +55,27 @@ fn summed_up(keys: &Keys, prefix: &[u8]) -> Vec<(String, String)> {
         lost.has_catalogue |= path.is_in_catalogue();
         lost.first = std::cmp::min_by_key(lost.first, loss, |it| it.revision);
     }
-    roots.into_iter().map(|(root, lost)| lost.words(root)).collect()
+    roots.into_iter().map(|(root, lost)| lost.words(root, streaming(keys, root))).collect()
+}
+
+fn streaming(keys: &Keys, root: &[u8]) -> Streaming {
+    let folders = [names::PHYSICAL, names::LOGS].map(|folder| names::key(root, folder));
+    if folders.iter().any(|folder| keys.with_prefix(folder).next().is_some()) {
+        return Streaming::Yes;
+    }
+    // The delete may have taken those keys, too.
+    let mut is_known = keys.has_catalogue(root);
+    for (_, change) in keys.changes_after(KeyRevision(0)) {
+        if folders.iter().any(|folder| change.key.starts_with(folder)) {
+            return Streaming::Yes;
+        }
+        is_known |= change.key.starts_with(root) && keys.is_lost(&change.key);
+    }
+    if is_known { Streaming::No } else { Streaming::Unknown }
 }
 
 impl Lost<'_> {
-    fn words(&self, root: &[u8]) -> (String, String) {
+    fn words(&self, root: &[u8], streaming: Streaming) -> (String, String) {
         let (name, keys, revision) = (Octets::from(root), self.keys, self.first.revision.0);
         let mut names =
             Vec::from_iter(self.collections.iter().take(NAMED_MAX).map(ToString::to_string));
@@ -72,10 +99,26 @@ impl Lost<'_> {
         };
         let then =
             if self.has_later { ", then see whether `quorate health` names another" } else { "" };
-        let remedy = format!(
-            "run `quorate undo {scope} --yes` (a dry run without --yes){then}; if the delete was \
-             meant, run `quorate milvus accept-loss`"
+        let undo = format!("run `quorate undo {scope} --yes` (a dry run without --yes){then}");
+        let restore = format!(
+            "stop Milvus, and save the state from just before the delete with `quorate snapshot \
+             save before-delete.snap --at {}`. Then restore that file: `quorate snapshot restore \
+             before-delete.snap MEMBERS` on empty members, or `quorate standalone --restore \
+             before-delete.snap` with your usual flags on an empty volume. Keep the old data; \
+             docs/undo.md has the steps",
+            revision.saturating_sub(1)
         );
-        (text, remedy)
+        let mend = match streaming {
+            Streaming::No => undo,
+            Streaming::Yes => format!(
+                "{restore}. Do not undo the delete: this Milvus has a streaming node, which would \
+                 lose later rows"
+            ),
+            Streaming::Unknown => format!(
+                "{restore}. From Milvus 2.6 on an undo would lose later rows, but with an older \
+                 one you can instead {undo}"
+            ),
+        };
+        (text, format!("{mend}; if the delete was meant, run `quorate milvus accept-loss`"))
     }
 }
