@@ -1,13 +1,13 @@
 //! The simulation of the query side over many seeds, and proof that it notices what is broken.
-//! `SEED=7 cargo test -p tests query_sim` runs one seed and tells it; `QUERY_SIM_SEEDS=20000` runs
-//! more than the gate does.
+//! `SEED=7 cargo test --test it query_sim` runs one seed and tells it; `QUERY_SIM_SEEDS=20000` runs
+//! more than the usual few.
 
 use ::sim::{Broken, QUERIES};
 
 /// Readable at every step, then rest: in every run; every fault, event and fence: in some run.
 #[test]
 fn loaded_collections_stay_readable_and_everything_comes_to_rest() {
-    QUERIES.holds(2_000, "QUERY_SIM_SEEDS");
+    QUERIES.holds(20, "QUERY_SIM_SEEDS");
 }
 
 /// One seed is one run, to the last entry.

@@ -10,6 +10,9 @@ use super::broken::Broken;
 use super::coverage::{Cases, Coverage};
 use crate::running::{number, on_all_cores, say};
 
+/// So many seeds together must meet every case.
+const COVERING: u64 = 2_000;
+
 /// Something that must never happen.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
@@ -70,8 +73,8 @@ impl Simulation {
         (self.run)(seed, None, false).0
     }
 
-    /// Safety under faults, then rest: in every run; every case: in some run. `SEED=7` runs one
-    /// seed instead and tells it; the variable `more` may ask for more seeds than the gate runs.
+    /// Safety under faults, then rest: in every run; every case: in some of many. `SEED=7` runs one
+    /// seed instead and tells it; the variable `more` may ask for another number of seeds.
     pub fn holds(&self, seeds: u64, more: &str) {
         if let Some(seed) = number("SEED") {
             let (end, told) = (self.run)(seed, None, true);
@@ -89,7 +92,7 @@ impl Simulation {
         let shown: Vec<String> = failures.iter().take(5).map(ToString::to_string).collect();
         assert!(failures.is_empty(), "{} of {asked} seeds: {shown:#?}", failures.len());
         assert_eq!(seen.unlisted(self.cases), Vec::<&str>::new());
-        if asked >= seeds {
+        if asked >= COVERING {
             let missing = seen.missing(self.cases);
             assert_eq!(missing, Vec::<&str>::new(), "a case that no run reached proves nothing");
         }

@@ -28,6 +28,11 @@ const PARTITIONS: [i64; 2] = [1, 2];
 /// Nobody ever told the group of this one.
 const UNKNOWN: i64 = 99;
 
+/// All of these in the long suite, which sets `AT_SCALE` on an optimised build; otherwise a few.
+fn seeds(all: u64) -> u64 {
+    if std::env::var_os("AT_SCALE").is_some() { all } else { (all / 16).max(4) }
+}
+
 /// A generator whose seed names a run.
 struct Dice(u64);
 
@@ -468,7 +473,7 @@ impl Run {
 
 #[test]
 fn nodes_come_to_have_what_is_wanted() {
-    let runs: u64 = std::env::var("RUNS").ok().and_then(|runs| runs.parse().ok()).unwrap_or(400);
+    let runs = std::env::var("RUNS").map_or(seeds(400), |runs| runs.parse().unwrap());
     let first: u64 = std::env::var("SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(1);
     let (mut checked, mut kept) = (0, 0);
     for seed in first..first + runs {

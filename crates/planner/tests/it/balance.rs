@@ -133,7 +133,7 @@ fn rounds_keep_their_distance() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(60))]
+    #![proptest_config(ProptestConfig::with_cases(crate::scale::cases(60)))]
     /// It ends; the counts are at most one apart; no more moved than had to.
     #[test]
     fn any_counts_come_to_rest(counts in prop::collection::vec(0_usize..12, 1..7)) {

@@ -163,7 +163,7 @@ fn any_choice() -> impl Strategy<Value = Vec<&'static str>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(120))]
+    #![proptest_config(ProptestConfig::with_cases(crate::scale::cases(120)))]
     /// Whatever is chosen: every move is taken, every channel ends up watched, and it ends.
     #[test]
     fn every_mixture_comes_to_rest(

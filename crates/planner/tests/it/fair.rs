@@ -146,7 +146,7 @@ fn less(a: &FairPlan<&str>, b: &FairPlan<&str>) -> bool {
 const NAMES: [&str; 7] = ["a", "b", "c", "d", "e", "f", "g"];
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(crate::scale::cases(64)))]
 
     /// Trying the cheapest places only finds what trying all of them finds.
     #[test]

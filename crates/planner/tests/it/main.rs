@@ -12,6 +12,7 @@ mod large;
 mod policies;
 mod props;
 mod rules;
+mod scale;
 mod scenarios;
 mod serving;
 mod waking;

@@ -175,7 +175,7 @@ fn after(fixture: &Fixture, plan: &Plan, node: NodeRef) -> u32 {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 256, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(crate::scale::cases(256)))]
 
     /// Every move of a plan is accepted on the state it was made for, in any history.
     #[test]

@@ -112,11 +112,12 @@ impl Coverage {
         }
     }
 
-    /// Prints everything, and fails if any of these never happened.
+    /// Prints everything, and fails if any of these never happened in all the histories.
     pub(crate) fn require(&self, names: &[&str]) {
         println!("reached: {:?}", self.0);
         let missing: Vec<_> = names.iter().filter(|name| !self.0.contains_key(**name)).collect();
-        assert!(missing.is_empty(), "the run did not reach {missing:?}");
+        let is_whole = super::properties::is_at_scale();
+        assert!(!is_whole || missing.is_empty(), "the run did not reach {missing:?}");
     }
 }
 

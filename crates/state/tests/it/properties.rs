@@ -27,11 +27,19 @@ use state::outcome::Outcome;
 use state::snapshot::{self, DigestMismatch, Restore};
 
 const STEPS: usize = 300;
+const FEW: u32 = 24;
 
 type Entry = (Context, Request);
 
-/// Calls `test` with the seeds of many histories; a failing one is made shorter.
+/// Whether the long suite runs these tests, on an optimised build.
+pub(super) fn is_at_scale() -> bool {
+    env::var_os("AT_SCALE").is_some()
+}
+
+/// Calls `test` with the seeds of so many histories, or of the first few unless [`is_at_scale`]. A
+/// failing one is made shorter.
 pub(super) fn histories(cases: u32, test: impl Fn(&[u64])) {
+    let cases = if is_at_scale() { cases } else { cases.min(FEW) };
     let config = Config { cases, failure_persistence: None, ..Config::default() };
     let mut seed = [7; 32];
     if let Some(text) = env::var("SEED").ok().and_then(|text| text.parse::<u64>().ok()) {

@@ -1,11 +1,11 @@
-//! How long things take, printed. The bounds are wide: they catch what is quadratic, not what is
-//! slow.
+//! Large commands and states, and how long they take. Only the long suite, which sets `AT_SCALE` on
+//! an optimised build, judges that: its bounds catch what is quadratic, not what is slow.
 #![expect(clippy::disallowed_types, reason = "the clock is outside the state machine")]
 
 use std::time::Instant;
 
 use super::build::{accept, apply, at, channel, registration, request, spec};
-use super::properties::{restore, sections};
+use super::properties::{is_at_scale, restore, sections};
 use state::State;
 use state::channel::{AckResult, ChannelSpec, PhaseKind};
 use state::codec;
@@ -25,7 +25,7 @@ fn timed<T>(what: &str, count: usize, work: impl FnOnce() -> T) -> T {
     let took = begin.elapsed();
     let each = took.as_nanos() / u128::try_from(count).unwrap();
     println!("{what}: {took:?}, {each} ns each");
-    assert!(took.as_secs() < SECONDS_MAX, "{what} took {took:?}");
+    assert!(!is_at_scale() || took.as_secs() < SECONDS_MAX, "{what} took {took:?}");
     result
 }
 
@@ -71,7 +71,7 @@ fn ten_thousand_channels_in_one_command() {
 #[test]
 fn acknowledgements_in_batches() {
     let (mut state, node) = started();
-    let names = names(100_000);
+    let names = names(if is_at_scale() { 100_000 } else { 2_000 });
     for part in names.chunks(10_000) {
         let specs = part.iter().map(|name| spec(name.as_str())).collect();
         accept(&mut state, 0, Command::WatchChannels(specs));
@@ -92,7 +92,7 @@ fn acknowledgements_in_batches() {
         batches.iter().map(|bytes| codec::decode_batch(bytes).unwrap()).collect()
     });
     let context = at(1, 0);
-    timed("apply 100,000 NodeAck, published after each 100", names.len(), || {
+    timed("apply each NodeAck, published after each 100", names.len(), || {
         for batch in &decoded {
             for request in batch {
                 let outcome = state.apply(&context, request);
@@ -102,12 +102,12 @@ fn acknowledgements_in_batches() {
             core::hint::black_box(state.clone());
         }
     });
-    timed("apply 100,000 NodeAck again, no change", names.len(), || {
+    timed("apply each NodeAck again, no change", names.len(), || {
         for request in &requests {
             state.apply(&context, request);
         }
     });
-    assert_eq!(state.counts().watched, 100_000);
+    assert_eq!(usize::try_from(state.counts().watched), Ok(names.len()));
     let written = timed("write a snapshot", names.len(), || sections(&state));
     let bytes: usize = written.iter().map(|(_, bytes)| bytes.len()).sum();
     println!("snapshot: {bytes} bytes in {} sections", written.len());

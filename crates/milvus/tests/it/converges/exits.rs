@@ -10,7 +10,7 @@ use super::{Run, UNKNOWN, id};
 /// The state still calls the shard readable there, so readers would get the growing rows alone.
 #[test]
 fn a_stopping_node_never_watches_again_a_shard_that_it_has_left() {
-    for seed in 1..=20 {
+    for seed in 1..=super::seeds(20) {
         let mut run = Run::new(seed);
         let all: Vec<_> = nodes(&run.state).map(|(node, it)| (node.node_ref(), it.0)).collect();
         for (node, server) in &all[1..] {

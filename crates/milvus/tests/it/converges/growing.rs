@@ -49,7 +49,7 @@ fn change_leader(run: &mut Run) {
 
 #[test]
 fn no_search_has_chosen_a_growing_segment_when_its_partition_goes() {
-    for seed in 1..=20 {
+    for seed in 1..=super::seeds(20) {
         let mut run = Run::new(seed);
         let (collection, channels) = (CollectionId(id(COLLECTION)), names(COLLECTION));
         run.settles();

@@ -13,7 +13,7 @@ const COLLECTION: i64 = COLLECTIONS[0];
 /// The current target has no segment yet. Every search is checked, until all shards of so many
 /// replicas are readable.
 fn after_the_first_flush(replicas: usize, then: impl Fn(&mut Run, CollectionId)) {
-    for seed in 1..=10 {
+    for seed in 1..=super::seeds(10) {
         let (mut run, collection) = (Run::new(seed), CollectionId(id(COLLECTION)));
         run.world.nodes.values_mut().for_each(|node| *node = Default::default());
         run.truth.values_mut().for_each(|truth| truth.sealed.clear());
@@ -48,7 +48,7 @@ fn a_successor_is_not_read_before_it_has_what_was_flushed() {
 /// As when Milvus' own coordinator has had the place in between.
 #[test]
 fn a_leader_that_begins_anew_is_not_read_before_it_has_its_segments() {
-    for seed in 1..=10 {
+    for seed in 1..=super::seeds(10) {
         let (mut run, collection) = (Run::new(seed), CollectionId(id(COLLECTION)));
         run.settles();
         let replica = run.state.load(collection).unwrap().replicas[0];

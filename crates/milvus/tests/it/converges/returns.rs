@@ -29,7 +29,7 @@ fn turns(run: &mut Run, count: usize) {
 
 #[expect(clippy::print_stdout, reason = "a failing test shows its seed")]
 fn hangs_among(count: usize) {
-    for seed in 1..=8 {
+    for seed in 1..=super::seeds(8) {
         println!("seed {seed}");
         let mut run = Run::new(seed);
         run.settles();

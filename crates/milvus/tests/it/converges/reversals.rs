@@ -92,7 +92,7 @@ fn change_leader(run: &mut Run) {
 
 fn asked_during(mut event: impl FnMut(&mut Run, usize)) {
     let mut asked = 0;
-    for seed in 1..=12 {
+    for seed in 1..=super::seeds(12) {
         let (mut run, mut proxy) = (Run::new(seed), Proxy::default());
         run.settles();
         (0..50).for_each(|_| run.turn());

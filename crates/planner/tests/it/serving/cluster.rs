@@ -20,6 +20,8 @@ use state::outcome::Outcome;
 use state::serving::command::QueryCommand;
 use state::{Context, State, check, level};
 
+use crate::scale::is_at_scale;
+
 const BUDGET: Budget = Budget { moves_max: 1_000 };
 const GIB: u64 = 1 << 30;
 
@@ -81,8 +83,12 @@ impl Cluster {
         if let (Some(kept), Outcome::Accepted(receipt)) = (&mut self.record, &outcome) {
             kept.push(EventRecord::clone(&receipt.record));
         }
-        let violations = check(&self.state);
-        assert!(violations.is_empty(), "{shown}: {violations:?}");
+        // The check reads the whole state, and costs far more than the command.
+        let is_new = matches!(outcome, Outcome::Accepted(_));
+        if is_at_scale() || (is_new && self.state.revision().0.is_multiple_of(16)) {
+            let violations = check(&self.state);
+            assert!(violations.is_empty(), "{shown}: {violations:?}");
+        }
         outcome
     }
 

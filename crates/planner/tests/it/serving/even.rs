@@ -13,6 +13,8 @@ use state::items::{FailureKind, Item, ItemKey};
 use state::overrides::command::BalanceCommand;
 
 use super::cluster::{Cluster, sealed, setting};
+use crate::scale::{cases, is_at_scale};
+use state::epoch::Timestamp;
 
 const ROW_BYTES: u64 = 2_048;
 const GIB: u64 = 1 << 30;
@@ -35,16 +37,22 @@ fn skewed(rows: &[u64], others: &[(&str, u64)]) -> (Cluster, Vec<NodeId>) {
 
 /// Lets time pass in ticks of a second; nodes answer every `lag` ticks. Returns what balance moved.
 fn ticks(cluster: &mut Cluster, ticks: usize, lag: usize) -> Vec<ItemMove> {
-    let mut moved = Vec::new();
+    let (mut moved, mut asleep_until) = (Vec::new(), None);
     for tick in 1..=ticks {
         cluster.now = cluster.now.plus_ms(1_000);
-        let plan = cluster.plan();
+        // A leader does not plan either until the time that its last plan has named.
+        if asleep_until.is_some_and(|until| cluster.now < until) && !is_at_scale() {
+            continue;
+        }
+        let (plan, before) = (cluster.plan(), cluster.state.revision());
         let chosen = plan.decision.into_iter().flat_map(|decision| decision.moves);
         moved.extend(chosen.filter(|one| one.cause == Cause::Balance));
         cluster.step();
         if tick % lag == 0 {
             cluster.answer();
         }
+        let is_at_rest = tick % lag == 0 && cluster.state.revision() == before;
+        asleep_until = is_at_rest.then(|| plan.wake_at.unwrap_or(Timestamp(u64::MAX)));
     }
     moved
 }
@@ -252,7 +260,7 @@ fn no_report_of_memory_in_use_chases_items_to_and_fro() {
         dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (dice >> 33) % limit
     };
-    for _ in 0..8 {
+    for _ in 0..cases(8) {
         let sizes: Vec<u64> = (0..30).map(|_| 10_000 + below(90_000)).collect();
         let (mut cluster, nodes) = skewed(&sizes, &[("q2", 64), ("q3", 64)]);
         let mut left: BTreeMap<ItemKey, BTreeSet<NodeId>> = BTreeMap::new();

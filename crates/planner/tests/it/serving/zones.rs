@@ -43,7 +43,8 @@ fn vital_zones(cluster: &Cluster) -> usize {
 
 #[test]
 fn no_zone_is_vital_once_the_group_is_at_rest() {
-    let config = Config { cases: 150, failure_persistence: None, ..Config::default() };
+    let cases = crate::scale::cases(150);
+    let config = Config { cases, failure_persistence: None, ..Config::default() };
     let mut runner =
         TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha));
     let layouts = (2..5_usize, 2..4_u32, vec(0..12_usize, 4..8), vec(0..24_usize, 6));

@@ -116,6 +116,8 @@ fn weighed(made: &Made) -> i128 {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::scale::cases(256)))]
+
     #[test]
     fn the_cost_falls_with_every_plan_until_there_is_none(
         held in prop::collection::vec(prop::collection::vec(0_u64..300, 0..12), 2..6),

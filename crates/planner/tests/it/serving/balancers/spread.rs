@@ -6,6 +6,8 @@ use proptest::prelude::*;
 use super::made::Made;
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(crate::scale::cases(256)))]
+
     #[test]
     fn evening_out_ends(
         held in prop::collection::vec(prop::collection::vec(0_u64..300, 0..12), 2..6),
