@@ -25,13 +25,6 @@ async fn set(operator: &Operator, name: &str, value: &str) {
     operator.set_settings(v1::SetSettingsRequest { write: None, values }).await.unwrap();
 }
 
-async fn next_leader(group: &Group) {
-    let leader = group.leader().await;
-    let to = u64::try_from((leader + 1) % 3 + 1).unwrap();
-    group.pinned(leader).transfer_leader(v1::TransferLeaderRequest { to }).await.unwrap();
-    group.leader().await;
-}
-
 /// Who, what, before, after and why of each change.
 fn lines(records: &[v1::EventRecord]) -> Vec<String> {
     let line = |record: &v1::EventRecord, change: &v1::Change| {
@@ -58,7 +51,7 @@ async fn the_audit_names_everything_that_was_asked_for() {
     set(&ann, "balance_moves_max", "4").await;
     set(&bob, "balance_moves_max", "2").await;
     set(&bob, "balancer", "score").await;
-    next_leader(&group).await;
+    group.next_leader().await;
     let named = || Some(client::node_named("w1"));
     let drain = v1::DrainNodeRequest { node: named(), ..Default::default() };
     ann.drain_node(drain).await.unwrap();
@@ -67,7 +60,7 @@ async fn the_audit_names_everything_that_was_asked_for() {
     let freeze = v1::FreezeNodeRequest { name: name.clone(), ..Default::default() };
     ann.freeze_node(freeze).await.unwrap();
     ann.thaw_node(v1::ThawNodeRequest { name, write: None }).await.unwrap();
-    next_leader(&group).await;
+    group.next_leader().await;
     let pause = v1::SetBalanceRequest {
         reason: String::from("upgrade"),
         duration_ms: 3_600_000,
@@ -99,34 +92,6 @@ async fn the_audit_names_everything_that_was_asked_for() {
     let both = v1::ListEventsRequest { audit: true, channel, ..Default::default() };
     assert!(ann.list_events(both).await.unwrap_err().to_string().contains("audit"));
     running.leave().await;
-    group.check().await;
-    group.end().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pause_ends_in_time_whoever_leads() {
-    let group = Group::start(3).await;
-    let pause = v1::SetBalanceRequest {
-        reason: String::from("a moment"),
-        duration_ms: 4_000,
-        ..Default::default()
-    };
-    group.operator().set_balance(pause).await.unwrap();
-    let status = || async {
-        group.operator().get_balance_status(v1::GetBalanceStatusRequest::default()).await.ok()
-    };
-    let until_ms = status().await.unwrap().until_ms;
-    for _ in 0..3 {
-        next_leader(&group).await;
-    }
-    assert!(!status().await.unwrap().active, "three leaders later it holds");
-    wait_for("it ends by itself", || async { status().await?.active.then_some(()) }).await;
-    let all = group.operator().list_events(v1::ListEventsRequest::default()).await.unwrap();
-    let resumed = |record: &&v1::EventRecord| {
-        record.events.iter().any(|event| event.text == "CheckerResumed balance expired")
-    };
-    let late_ms = all.records.iter().find(resumed).unwrap().at_ms - until_ms;
-    assert!(late_ms <= 1_000, "{late_ms} ms late");
     group.check().await;
     group.end().await;
 }

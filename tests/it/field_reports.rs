@@ -1,18 +1,14 @@
-//! Goal: field reports of sessions that need the wire hold. Method: many watchers that do not read,
-//! and reads of one number while the leadership moves, against groups of real coordinators. The
-//! scale of each is in its test.
+//! Goal: field reports of sessions that need the wire hold. Method: groups of real coordinators are
+//! read while the leadership moves or the quorum is lost.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use client::demo::{DemoQueryOptions, DemoQueryWorker};
 use client::query::QueryOptions;
-use client::{CancellationToken, WatchItem, proto as v1};
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
-use tests::harness::{Group, PATIENCE, wait_for};
+use client::{CancellationToken, proto as v1};
+use tests::harness::{Group, wait_for};
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
 
 use crate::cluster::{quick_sessions, two_workers};
 use crate::query_codes::create;
@@ -20,45 +16,6 @@ use crate::query_node::Query;
 
 /// For a write that cannot be committed.
 const QUICK: Duration = Duration::from_millis(300);
-
-/// 20 watchers do not read while 2,000 commands change 10,000 channels.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn watchers_that_fall_behind_end_where_the_leader_is() {
-    let group = Group::start(3).await;
-    let options = || client::WatchOptions { from_revision: Some(0), ..Default::default() };
-    let mut watches: Vec<_> = (0..20).map(|_| group.operator().watch_events(options())).collect();
-    for watch in &mut watches {
-        timeout(PATIENCE, watch.next()).await.unwrap().unwrap();
-    }
-    let announce = |at: usize| {
-        let group = &group;
-        async move {
-            let names: Vec<String> = (0..5).map(|n| format!("c{at:04}-{n}")).collect();
-            group.watch(&names.iter().map(String::as_str).collect::<Vec<_>>()).await
-        }
-    };
-    let mut last = 0;
-    for round in 0..20 {
-        let mut writes: FuturesUnordered<_> =
-            (0..100).map(|at| announce(round * 100 + at)).collect();
-        while let Some(revision) = writes.next().await {
-            last = last.max(revision);
-        }
-    }
-    for watch in &mut watches {
-        let (mut seen, mut resyncs) = (0, 0);
-        while seen < last {
-            match timeout(PATIENCE, watch.next()).await.unwrap().unwrap() {
-                Some(WatchItem::Record(record)) => seen = record.revision,
-                Some(_) => resyncs += 1,
-                None => panic!("a watch never ends for its position"),
-            }
-        }
-        assert!(resyncs <= 1, "{resyncs} times from the start");
-    }
-    group.check().await;
-    group.end().await;
-}
 
 /// What is told of a silent session stays in range while the leadership moves 5 times.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,16 +1,13 @@
-//! Goal: a leader that hangs costs writers little, and does nothing on its own when it goes on.
-//! Method: real processes, the leader stopped with SIGSTOP.
+//! Goal: writers get past a leader that hangs, and it does nothing on its own when it goes on.
+//! Method: real processes, the leader stopped with SIGSTOP. The simulation judges how soon.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use client::proto as v1;
 use client::{Endpoints, Operator, Options};
 use rustix::process::{Pid, Signal, kill_process};
 use tests::processes::{Dev, json};
 use tokio::time::timeout;
-
-/// The election takes about a second; machines that run tests are busy.
-const PAUSE_MAX: Duration = Duration::from_secs(3);
 
 /// The process of a member: a child of `dev` with this number among its arguments.
 fn process_of(dev: &Dev, member: u64) -> Pid {
@@ -44,11 +41,7 @@ async fn a_leader_that_hung_costs_writers_an_election_and_acknowledges_nothing()
 
     let process = process_of(&dev, leader);
     kill_process(process, Signal::STOP).unwrap();
-    let begun = Instant::now();
     operator.set_settings(ttl(21_000)).await.unwrap();
-    let waited = begun.elapsed();
-    println!("a writer waited for {waited:?}");
-    assert!(waited < PAUSE_MAX, "{waited:?}");
 
     // This waits for the old leader, which reads it as the first thing when it goes on.
     let pinned = operator.pinned(address).unwrap();

@@ -32,7 +32,6 @@ mod fuzzed;
 mod hands;
 mod hangs;
 mod history;
-mod leases;
 mod levels;
 mod logins;
 mod members;

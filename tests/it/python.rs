@@ -2,7 +2,6 @@
 //! Method: their processes against three coordinators; what they print and what the group says
 //! must agree, through a drain and a stop (SIGSTOP) for longer than the ttl, and with TLS.
 
-use std::env::var;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
@@ -13,7 +12,7 @@ use client::demo::{DemoOptions, DemoWorker};
 use client::{CancellationToken, agent, node_named, proto as v1};
 use rustix::process::{Pid, Signal, kill_process};
 use tests::harness::{Group, PATIENCE, wait_for};
-use tests::processes::Dev;
+use tests::processes::{Dev, cargo};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
@@ -40,12 +39,9 @@ impl Python {
     async fn prepare() -> Self {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a root");
         let (examples, credentials) = (root.join("examples/python"), Vec::new());
-        // In the gate, cargo would wait for clippy.
-        if let (Ok(interpreter), Ok(stubs)) = (var("EXAMPLES_PYTHON"), var("EXAMPLES_STUBS")) {
-            return Self { interpreter, stubs, examples, credentials };
-        }
-        let xtask = ["run", "--quiet", "--package", "xtask", "--", "python-env"];
-        let made = Command::new(env!("CARGO")).args(xtask).current_dir(root).output();
+        // `--package` would ask for other features than those of this build.
+        let xtask = ["run", "--quiet", "--bin", "xtask", "--", "python-env"];
+        let made = Command::from(cargo()).args(xtask).output();
         let made = made.await.expect("cargo runs");
         let text = String::from_utf8(made.stdout).expect("utf-8");
         let mut lines = text.lines().map(str::to_owned);

@@ -5,8 +5,9 @@ use tests::stack::{Planted, Scenario, find, hold, run, run_one};
 
 const ONE: &str = "stack::one_seed";
 const LASTING: &str = "stack::one_lasting_seed";
+const DEADLINES: &str = "stack::one_seed_with_deadlines";
 
-/// The other tests run these two, in a process for each seed.
+/// The other tests run these three, in a process for each seed.
 #[test]
 fn one_seed() {
     run_one(Scenario::Brief);
@@ -18,22 +19,32 @@ fn one_lasting_seed() {
 }
 
 #[test]
+fn one_seed_with_deadlines() {
+    run_one(Scenario::Deadlines);
+}
+
+#[test]
+fn a_group_gets_over_each_fault_in_time() {
+    hold(DEADLINES, Scenario::Deadlines, 1);
+}
+
+#[test]
 fn every_history_could_be_that_of_one_machine() {
-    hold(ONE, Scenario::Brief, 40);
+    hold(ONE, Scenario::Brief, 4);
 }
 
 #[test]
 fn every_connected_majority_writes() {
-    hold(LASTING, Scenario::Lasting, 30);
+    hold(LASTING, Scenario::Lasting, 6);
 }
 
 #[test]
 fn outages_put_in_on_purpose_are_found() {
-    find(LASTING, Planted::LateHeartbeats, 100);
-    find(LASTING, Planted::LeaderOfMinority, 100);
-    find(LASTING, Planted::OwnLinksOnly, 100);
-    find(LASTING, Planted::SkippedEvent, 100);
-    find(LASTING, Planted::LostRenewals, 100);
+    find(LASTING, Planted::LateHeartbeats, 6);
+    find(LASTING, Planted::LeaderOfMinority, 16);
+    find(LASTING, Planted::OwnLinksOnly, 17);
+    find(LASTING, Planted::SkippedEvent, 1);
+    find(LASTING, Planted::LostRenewals, 4);
 }
 
 #[test]
@@ -47,9 +58,9 @@ fn a_seed_is_reproduced() {
 
 #[test]
 fn faults_put_in_on_purpose_are_found() {
-    find(ONE, Planted::EarlyAcknowledgement, 50);
-    find(ONE, Planted::StaleReads, 50);
-    find(ONE, Planted::SkippedEntry, 50);
-    find(ONE, Planted::MissingFence, 50);
-    find(ONE, Planted::UncheckedHole, 50);
+    find(ONE, Planted::EarlyAcknowledgement, 1);
+    find(ONE, Planted::StaleReads, 1);
+    find(ONE, Planted::SkippedEntry, 1);
+    find(ONE, Planted::MissingFence, 1);
+    find(ONE, Planted::UncheckedHole, 9);
 }

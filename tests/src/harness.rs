@@ -275,6 +275,14 @@ impl Group {
         .await
     }
 
+    /// Has the leader hand over to the member after it.
+    pub async fn next_leader(&self) {
+        let leader = self.leader().await;
+        let to = u64::try_from((leader + 1) % 3 + 1).unwrap();
+        self.pinned(leader).transfer_leader(v1::TransferLeaderRequest { to }).await.unwrap();
+        self.leader().await;
+    }
+
     /// Stops a member in order; returns the fault if its log has failed.
     pub async fn stop(&mut self, at: usize) -> Option<raft::Fault> {
         self.seats[at].running.take()?.stop().await

@@ -26,19 +26,31 @@ pub fn quorate() -> &'static Path {
         let binary = profile.join("quorate");
         let workspace = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
         let built = binary.metadata().and_then(|file| file.modified()).ok();
-        // `cargo test --workspace` has built it. Building this package alone resolves other
-        // features and takes minutes, so it is done only where the binary is missing or older than
-        // its sources.
+        // Plain `cargo test` has built it, but `cargo test --test it` has not.
         if built < newest(&Path::new(workspace).join("crates")) {
-            let mut build = Command::new(env!("CARGO"));
-            build.args(["build", "--quiet", "--package", "quorate", "--bin", "quorate"]);
+            let mut build = cargo();
+            build.args(["build", "--quiet", "--bin", "quorate"]);
             if profile.ends_with("release") {
                 build.arg("--release");
             }
-            assert!(build.current_dir(workspace).status().expect("cargo runs").success());
+            assert!(build.status().expect("cargo runs").success());
         }
         binary
     })
+}
+
+/// Cargo in the root, as by hand: `ring` watches the variables that cargo has set for this test,
+/// and with them most of the workspace would be compiled again.
+#[must_use]
+pub fn cargo() -> Command {
+    let mut cargo = Command::new(env!("CARGO"));
+    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    for name in names.filter(|it| it.starts_with("CARGO_PKG_") || it.starts_with("CARGO_MANIFEST"))
+    {
+        cargo.env_remove(name);
+    }
+    cargo.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
+    cargo
 }
 
 /// When the newest file below a directory was written.

@@ -46,6 +46,9 @@ where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     F: Future<Output = io::Result<S>> + Send + 'static,
 {
+    if crate::host::is_simulated() {
+        return crate::host::channel(endpoint);
+    }
     let dialer = Dialer::new(endpoint);
     let connector = tower::service_fn(move |_: Uri| {
         let connecting = connect(dialer.clone());

@@ -4,6 +4,7 @@
 mod checker;
 mod clients;
 mod clock;
+mod deadlines;
 mod disaster;
 mod disk;
 mod faults;

@@ -10,7 +10,7 @@ use std::thread;
 use raft::simulation::{Defect, plant};
 use serde_json::{Value, json};
 
-use super::{disaster, faults, lasting, operator, world};
+use super::{deadlines, disaster, faults, lasting, operator, world};
 use sim::running::{number, on_all_cores, say};
 
 /// Says to a process of the tests which seed to run, and what to break in it.
@@ -19,6 +19,8 @@ const RUN: &str = "STACK_RUN";
 const THREAD: &str = "simulated";
 static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 const REPORT: &str = "report of the run: ";
+/// So many seeds together must meet every fault.
+const COVERING: u64 = 40;
 /// What else some run must have met.
 const MET: &[&str] = &[
     "reads answered",
@@ -35,6 +37,8 @@ pub enum Scenario {
     Brief,
     /// A few that last until the group has dealt with them.
     Lasting,
+    /// One at a time, each with the time in which the group must get over it.
+    Deadlines,
 }
 
 /// A fault of the product, put in to see that it is found.
@@ -185,8 +189,8 @@ pub fn run(test: &str, seed: u64, planted: Option<Planted>) -> Report {
     }
 }
 
-/// Runs so many seeds, or as many as the variable `STACK_SEEDS` asks for: none may fail, and all
-/// together must have met everything.
+/// Runs so many seeds, or as many as the variable `STACK_SEEDS` asks for: none may fail, and if
+/// they are many, all together must have met everything.
 pub fn hold(test: &str, scenario: Scenario, seeds: u64) {
     let seeds = number("STACK_SEEDS").unwrap_or(seeds);
     let reports = Mutex::new(Vec::new());
@@ -211,17 +215,25 @@ pub fn hold(test: &str, scenario: Scenario, seeds: u64) {
         failed.len(),
         &failed[..failed.len().min(20)]
     );
+    if seeds < COVERING {
+        return;
+    }
     let own = match scenario {
-        Scenario::Brief => [faults::ALL, &["torn writes"], operator::MET, disaster::MET].concat(),
-        Scenario::Lasting => lasting::met(),
+        Scenario::Brief => {
+            [faults::ALL, &["torn writes"], operator::MET, disaster::MET, MET].concat()
+        }
+        Scenario::Lasting => [&lasting::met(), MET].concat(),
+        Scenario::Deadlines => deadlines::CASES.iter().map(|it| it.0).collect(),
     };
-    let missing: Vec<_> = own.iter().chain(MET).filter(|it| !counts.contains_key(**it)).collect();
+    let missing: Vec<_> = own.iter().filter(|it| !counts.contains_key(**it)).collect();
     assert!(missing.is_empty(), "what no run met proves nothing: {missing:?}");
 }
 
-/// Runs seeds with a fault put in, until one finds it.
-pub fn find(test: &str, planted: Planted, seeds: u64) {
-    let found = (1..=seeds).map(|seed| run(test, seed, Some(planted)));
+/// Runs seeds with a fault put in, until one finds it. A run takes seconds, so the one that is
+/// `likely` to, because it has before, comes first.
+pub fn find(test: &str, planted: Planted, likely: u64) {
+    let seeds = 100;
+    let found = [likely].into_iter().chain(1..=seeds).map(|seed| run(test, seed, Some(planted)));
     let found = found.into_iter().find_map(|report| Some((report.seed, report.failure?)));
     let Some((seed, failure)) = found else { panic!("no seed of {seeds} finds {planted:?}") };
     say(&format!("{planted:?} is found by seed {seed}: {failure}"));

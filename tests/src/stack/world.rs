@@ -12,6 +12,7 @@ use tokio::time::sleep;
 use super::checker;
 use super::clients::{Client, Counts, count};
 use super::clock;
+use super::deadlines;
 use super::disaster;
 use super::faults::Faults;
 use super::history::History;
@@ -59,6 +60,7 @@ pub(super) fn run(scenario: Scenario, seed: u64, planted: Option<Planted>, dir: 
     let applied = Arc::new(Mutex::new(Applied::new(planted)));
     let (voters, machine_count, level) = match scenario {
         Scenario::Brief => (3, SPARE, state::level::KNOWN),
+        Scenario::Deadlines => (3, 3, state::level::KNOWN),
         Scenario::Lasting => {
             let voters = 3 + chance.index(3);
             (voters, voters, lasting::level(seed))
@@ -92,6 +94,7 @@ pub(super) fn run(scenario: Scenario, seed: u64, planted: Option<Planted>, dir: 
         match scenario {
             Scenario::Brief => world.live(&client, chance, seed.is_multiple_of(2))?,
             Scenario::Lasting => lasting::live(&mut world, &client, lasting::level(seed))?,
+            Scenario::Deadlines => deadlines::live(&mut world, &client)?,
         }
         client.complaint.get().cloned().map_or(Ok(()), Err)?;
         watcher.finish(&mut world, &client)?;

@@ -6,6 +6,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use net::host::{self, ConnectionLimit, Incoming, Taken};
+use net::tls::Protocol;
 use quorate_client::proto::channel_service_server::{ChannelService, ChannelServiceServer};
 use quorate_client::proto::collection_service_server::CollectionServiceServer;
 use quorate_client::proto::event_service_server::{EventService, EventServiceServer};
@@ -13,11 +15,10 @@ use quorate_client::proto::node_service_server::{NodeService, NodeServiceServer}
 use quorate_client::proto::session_request::Body as Up;
 use quorate_client::proto::session_response::Body as Down;
 use quorate_client::proto::*;
-use tokio::net::TcpListener;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
-use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_types::{ErrorDetails, StatusExt};
 
@@ -59,7 +60,8 @@ pub(crate) struct Fake {
     streams: mpsc::Receiver<mpsc::Sender<Result<WatchResponse, Status>>>,
     cleanups: mpsc::Receiver<mpsc::Sender<Result<WatchCleanupsResponse, Status>>>,
     leaders: mpsc::Receiver<mpsc::Sender<Result<WatchShardLeadersResponse, Status>>>,
-    /// Of its own, so that its end breaks every connection, as that of a process does.
+    /// Of its own, so that its end breaks every connection, as that of a process does. In memory
+    /// it has none, and shares the paused clock of the test.
     runtime: Option<Runtime>,
 }
 
@@ -96,13 +98,20 @@ pub(crate) fn not_leader(leader: Option<&str>) -> Status {
     }
 }
 
+fn listen() -> (String, Incoming) {
+    let any = ([127, 0, 0, 1], 0).into();
+    let wanted = if host::is_simulated() { crate::memory::address() } else { any };
+    let taken = Taken::take(wanted).expect("a port");
+    let (address, listener) = (taken.address().to_string(), taken.listen().expect("it listens"));
+    (address, listener.incoming(None, Protocol::Grpc, ConnectionLimit::new(u64::MAX)))
+}
+
 impl Fake {
     pub(crate) async fn start(stance: Stance) -> Self {
-        let threads = Builder::new_multi_thread().worker_threads(1).enable_all().build();
-        let runtime = threads.expect("a runtime");
-        let listener = runtime.spawn(TcpListener::bind("127.0.0.1:0")).await;
-        let listener = listener.expect("no panic").expect("a port");
-        let address = listener.local_addr().expect("bound").to_string();
+        let own = || Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let runtime = (!host::is_simulated()).then(|| own().expect("a runtime"));
+        let on = runtime.as_ref().map_or_else(Handle::current, |it| it.handle().clone());
+        let (address, incoming) = on.spawn(async { listen() }).await.expect("no panic");
         let script = Arc::new(Script {
             stance: Mutex::new(stance),
             writes: Mutex::default(),
@@ -127,9 +136,9 @@ impl Fake {
             .add_service(ChannelServiceServer::new(service.clone()))
             .add_service(EventServiceServer::new(service.clone()))
             .add_service(CollectionServiceServer::new(service))
-            .serve_with_incoming(TcpListenerStream::new(listener));
-        runtime.spawn(serve);
-        Self { address, script, sessions, streams, cleanups, leaders, runtime: Some(runtime) }
+            .serve_with_incoming(incoming);
+        on.spawn(serve);
+        Self { address, script, sessions, streams, cleanups, leaders, runtime }
     }
 
     pub(crate) fn set(&self, stance: Stance) {

@@ -1,5 +1,5 @@
 //! The ends of sessions: silence, a stopped process, a word of the coordinator.
-//! Times are real but short; the clock is moved only to play a stopped process.
+//! Short sessions run on the paused clock, so that a busy machine cannot end them.
 //! Run by `cargo test -p quorate-client`.
 
 use std::time::Duration;
@@ -11,7 +11,8 @@ use quorate_client::{Error, proto};
 use tokio::time::Instant;
 use tonic::Code;
 
-use crate::fake::{Fake, Stance, directive, status};
+use crate::fake::{Fake, PATIENCE, Stance, directive, status};
+use crate::memory::connect_in_memory;
 use crate::worker::Running;
 
 const NODE: (u64, u64) = (1, 2);
@@ -41,8 +42,9 @@ async fn begins_anew(leader: &mut Fake, agent: &Running, before: &Register) {
     assert_eq!(agent.calls.all().last().map(String::as_str), Some("stop all"), "stopped first");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn silence_fences_ttl_minus_margin_after_the_last_acknowledged_renewal_was_sent() {
+    connect_in_memory();
     let mut leader = Fake::start(Stance::Leads).await;
     let mut agent = Running::start(&[&leader]);
     let mut session = leader.session().await;
@@ -86,8 +88,9 @@ async fn after_a_process_was_stopped_the_clock_is_asked_before_anything_is_done(
     begins_anew(&mut leader, &agent, &register).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn renewals_keep_the_session_for_longer_than_its_ttl() {
+    connect_in_memory();
     let mut leader = Fake::start(Stance::Leads).await;
     let mut agent = Running::start(&[&leader]);
     let mut session = leader.session().await;
@@ -145,8 +148,9 @@ async fn a_session_that_comes_back_under_another_id_is_over() {
     begins_anew(&mut leader, &agent, &register).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_reconnect_alone_does_not_renew() {
+    connect_in_memory();
     let mut leader = Fake::start(Stance::Leads).await;
     let mut agent = Running::start(&[&leader]);
     let mut session = leader.session().await;
@@ -191,33 +195,36 @@ async fn a_dead_consumer_is_reported_and_commits_carry_the_claim() {
     assert_eq!(ack.reason, "out of memory");
 }
 
-/// With a ttl of 1 s: 32 busy tasks on two threads do not delay a renewal.
+/// Both threads of the runtime are held until the session has been renewed three times.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_busy_runtime_does_not_starve_the_session() {
-    const TTL_MS: u64 = 1_000;
     let mut leader = Fake::start(Stance::Leads).await;
     let mut agent = Running::start_apart(&[&leader]);
     let mut session = leader.session().await;
-    session.begin(NODE, TTL_MS).await;
+    session.begin(NODE, 8_000).await;
     session.full(vec![watch("c", 5)]).await;
     agent.watching("c").await;
     let handle = agent.session().await;
-    let until = std::time::Instant::now() + Duration::from_secs(3);
-    let busy: Vec<_> = (0..32)
-        .map(|_| tokio::spawn(async move { while std::time::Instant::now() < until {} }))
-        .collect();
-    let (mut last, mut worst) = (std::time::Instant::now(), Duration::ZERO);
-    while std::time::Instant::now() < until {
+    let mut busy = Vec::new();
+    for _ in 0..2 {
+        let (release, released) = std::sync::mpsc::sync_channel(1);
+        let (begin, begun) = tokio::sync::oneshot::channel();
+        let task = tokio::spawn(async move {
+            begin.send(()).expect("the test waits");
+            released.recv_timeout(PATIENCE)
+        });
+        begun.await.expect("it runs");
+        busy.push((release, task));
+    }
+    for _ in 0..3 {
         let (seq, report) = session.report().await;
         let acks: Vec<&Ack> = report.acks.iter().collect();
         session.renewed(seq, &acks).await;
-        worst = worst.max(last.elapsed());
-        last = std::time::Instant::now();
         assert!(handle.may_commit());
     }
-    assert!(worst < Duration::from_millis(TTL_MS / 2), "{worst:?} between two renewals");
-    for task in busy {
-        task.await.expect("no panic");
+    for (release, task) in busy {
+        release.send(()).expect("the renewals came while the thread was held");
+        task.await.expect("no panic").expect("released");
     }
     assert_eq!(agent.calls.all(), ["watch c 5"], "never fenced");
 }

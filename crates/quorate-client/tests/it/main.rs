@@ -9,6 +9,7 @@ mod fake_query;
 mod fencing;
 mod keeping;
 mod leaders;
+mod memory;
 mod operator;
 mod publish;
 mod query;

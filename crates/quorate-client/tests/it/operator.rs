@@ -2,14 +2,15 @@
 //! What answers mean is tested beside error.rs; the order of addresses beside route.rs.
 //! Run by `cargo test -p quorate-client`.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_client::proto::*;
 use quorate_client::{Endpoints, Error, ErrorKind, Operator, Options, node_named};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tonic::Code;
 
 use crate::fake::{Fake, Stance};
+use crate::memory::connect_in_memory;
 
 fn operator(addresses: &[&str]) -> Operator {
     with_options(addresses, Options { actor: "tester".to_owned(), ..Options::default() })
@@ -66,10 +67,11 @@ async fn a_retry_after_an_unknown_outcome_carries_the_same_request_id() {
     assert_ne!(second.writes()[1].request_id, before[0].request_id, "another request, another id");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dead_coordinator_costs_no_pause() {
+    connect_in_memory();
     let leader = Fake::start(Stance::Leads).await;
-    let dead = [dead_address().await, dead_address().await];
+    let dead = [(); 2].map(|()| crate::memory::address().to_string());
     let operator = operator(&[&dead[0], &dead[1], &leader.address]);
     let begun = Instant::now();
     operator.find_owner(FindOwnerRequest::default()).await.expect("the third answers");
@@ -115,8 +117,9 @@ async fn a_leader_that_dies_is_followed_to_the_next_one() {
     assert!(second.writes().iter().all(|write| write.request_id == id));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_coordinator_that_hangs_is_left_for_another() {
+    connect_in_memory();
     let hung = Fake::start(Stance::Hangs).await;
     let other = Fake::start(Stance::Leads).await;
     let operator = operator(&[&hung.address, &other.address]);
@@ -128,8 +131,9 @@ async fn a_coordinator_that_hangs_is_left_for_another() {
 }
 
 /// The others name the one that hangs until they have elected another, about a second later.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn writers_lose_no_more_than_the_election_when_a_leader_hangs() {
+    connect_in_memory();
     let hung = Fake::start(Stance::Leads).await;
     let next = Fake::start(Stance::Follows(Some(hung.address.clone()))).await;
     let third = Fake::start(Stance::Follows(Some(hung.address.clone()))).await;
@@ -156,8 +160,9 @@ async fn writers_lose_no_more_than_the_election_when_a_leader_hangs() {
     assert_eq!(hung.writes().len(), 101, "nobody asks one twice that has not answered");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_a_leader_the_deadline_ends_it_and_says_what_it_met() {
+    connect_in_memory();
     let fakes = [Fake::start(Stance::Follows(None)).await, Fake::start(Stance::Hangs).await];
     let options = Options {
         deadline: Duration::from_millis(400),
@@ -226,8 +231,9 @@ async fn reads_carry_the_consistency_of_the_client_unless_they_say_otherwise() {
 }
 
 /// `quorate status` makes several reads, one after the other.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn reads_do_not_wait_for_who_hangs() {
+    connect_in_memory();
     let hangs = Fake::start(Stance::Hangs).await;
     let answers = Fake::start(Stance::Leads).await;
     let operator = operator(&[&hangs.address, &answers.address]);
@@ -239,8 +245,9 @@ async fn reads_do_not_wait_for_who_hangs() {
     assert_eq!((hangs.reads().len(), answers.reads().len()), (1, 4), "it is asked once");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_long_call_is_not_begun_again_after_the_time_of_an_attempt() {
+    connect_in_memory();
     let (attempt_timeout, deadline) = (Duration::from_millis(200), Duration::from_millis(1500));
     for is_long in [false, true] {
         let busy = Fake::start(Stance::Hangs).await;

@@ -4,7 +4,7 @@
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
@@ -18,6 +18,9 @@ use crate::{AnswerError, AskError, Faults, Handle, Member, Patience};
 
 pub(super) const PATIENCE: Patience =
     Patience { leader: Duration::from_secs(10), answer: Duration::from_secs(10) };
+/// Longer than any test waits.
+pub(super) const ENDLESS: Patience =
+    Patience { leader: Duration::from_secs(3600), answer: Duration::from_secs(3600) };
 pub(super) const SHORT: Patience =
     Patience { leader: Duration::from_millis(200), answer: Duration::from_secs(10) };
 
@@ -119,22 +122,17 @@ fn hundreds_of_calls_go_side_by_side() {
 }
 
 #[test]
-fn the_death_of_the_leader_is_told_at_once_and_nothing_is_repeated() {
+fn the_death_of_the_leader_is_told_and_nothing_is_repeated() {
     let (mut group, asked) = answering(never);
     let (leader, asking) = (group.leader(), follower(&group));
     let (runtime, handle) = group.node(asking).running.as_ref().unwrap();
     let handle: Handle = handle.clone();
-    let pending = runtime.spawn(async move {
-        let answer = handle.ask(Bytes::new(), PATIENCE).await;
-        (answer, Instant::now())
-    });
+    let pending = runtime.spawn(async move { handle.ask(Bytes::new(), ENDLESS).await });
     wait_for("the leader to be asked", || (asked.load(Ordering::SeqCst) == 1).then_some(()));
-    let killed = Instant::now();
     group.kill(leader);
-    let (answer, told) = group.block(asking, |_| pending).unwrap();
+    wait_for("it to be told", || pending.is_finished().then_some(()));
+    let answer = group.block(asking, |_| pending).unwrap();
     assert!(answer.as_ref().is_err_and(AskError::is_unknown), "{answer:?}");
-    let took = told.duration_since(killed);
-    assert!(took < Duration::from_secs(1), "told after {took:?}");
     assert_eq!(asked.load(Ordering::SeqCst), 1, "it was asked again");
 }
 

@@ -1,8 +1,8 @@
 //! Whole groups: founding, elections, reads, cut links.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use super::group::{Group, slow_timers, wait_for};
+use super::group::{Group, no_timeouts, wait_for};
 use crate::{BootstrapError, Leadership, MemberState, ProposeError};
 
 #[test]
@@ -24,22 +24,20 @@ fn a_group_elects_commits_and_answers() {
     assert_eq!(status.state, MemberState::Leader);
     assert_eq!(status.members.len(), 3);
     assert!(status.cluster_id.is_some());
-    let age = group.handle(leader).quorum_age().unwrap();
-    assert!(age < Duration::from_secs(1), "{age:?}");
+    wait_for("a recent answer of the quorum", || {
+        group.handle(leader).quorum_age().filter(|age| *age < Duration::from_secs(1))
+    });
 }
 
 #[test]
-fn the_death_of_the_leader_is_noticed_at_once() {
-    let mut group = Group::three(slow_timers);
+fn the_death_of_the_leader_is_noticed_without_a_timeout() {
+    let mut group = Group::three(no_timeouts);
     let committed = group.propose(5);
     group.converge(committed.index);
     let leader = group.leader();
-    let begun = Instant::now();
     group.kill(leader);
     let next = group.leader();
-    let took = begun.elapsed();
     assert_ne!(next, leader);
-    assert!(took < Duration::from_secs(3), "a new leader after {took:?}");
     let committed = group.propose(6);
     group.start(leader).unwrap();
     group.converge(committed.index);
@@ -47,7 +45,7 @@ fn the_death_of_the_leader_is_noticed_at_once() {
 
 #[test]
 fn a_member_that_is_behind_does_not_spoil_the_election() {
-    let mut group = Group::three(slow_timers);
+    let mut group = Group::three(no_timeouts);
     let committed = group.propose(5);
     group.converge(committed.index);
     let leader = group.leader();
@@ -58,12 +56,9 @@ fn a_member_that_is_behind_does_not_spoil_the_election() {
     wait_for("the other to have it", || {
         (group.node(higher).view.applied() >= committed.index).then_some(())
     });
-    let begun = Instant::now();
     group.kill(leader);
     group.faults.heal();
     assert_eq!(group.leader(), higher);
-    let took = begun.elapsed();
-    assert!(took < Duration::from_secs(3), "a new leader after {took:?}");
     group.converge(committed.index);
 }
 

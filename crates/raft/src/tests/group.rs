@@ -38,6 +38,11 @@ pub(crate) fn slow_timers(options: &mut Options) {
     options.timers = Timers { heartbeat_ms: 100, election_min_ms: 3000, election_max_ms: 3500 };
 }
 
+/// No timer causes an election while a test waits, so one that happens has another cause.
+pub(crate) fn no_timeouts(options: &mut Options) {
+    options.timers = Timers { heartbeat_ms: 100, election_min_ms: 60_000, election_max_ms: 61_000 };
+}
+
 /// On a host of its own: on 127.0.0.1, other tests would take the port while its member is down.
 fn free_address() -> SocketAddr {
     static MEMBERS: AtomicU16 = AtomicU16::new(0);

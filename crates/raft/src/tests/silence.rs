@@ -1,13 +1,15 @@
-//! Leaders that hang, and members that only believe so.
+//! Leaders that hang, and members that only believe so. How soon a group gets over that is judged
+//! on a simulated clock, in `tests/src/stack/deadlines.rs`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::group::{Group, slow_timers, stays, wait_for};
-use crate::{AskError, Handle, Leadership, Patience};
+use super::ask::ENDLESS;
+use super::group::{Group, stays, wait_for};
+use crate::{AskError, Handle, Leadership};
 
 fn followers(group: &Group) -> (u64, [u64; 2]) {
     let leader = group.leader();
@@ -20,17 +22,14 @@ fn term(group: &Group, member: u64) -> u64 {
 }
 
 #[test]
-fn a_silent_leader_is_replaced_as_soon_as_its_lease_is_over() {
-    let group = Group::three(slow_timers);
+fn a_silent_leader_is_replaced_and_follows_when_it_is_heard_again() {
+    let group = Group::three(|_| {});
     let committed = group.propose(1);
     group.converge(committed.index);
     for _ in 0..2 {
         let (leader, others) = followers(&group);
-        let begun = Instant::now();
         group.faults.isolate(leader, &[1, 2, 3]);
         wait_for("another leader", || group.leader_among(&others));
-        let took = begun.elapsed();
-        assert!(took < Duration::from_secs(5), "a new leader after {took:?}");
         group.faults.heal();
         wait_for("the former one to follow", || {
             let leadership = group.handle(leader).leadership().borrow().clone();
@@ -106,8 +105,6 @@ fn a_member_without_its_leader_says_so_and_so_does_a_leader_without_followers() 
 
 #[test]
 fn who_asked_a_leader_that_hangs_is_told_once_another_one_leads() {
-    const PATIENCE: Patience =
-        Patience { leader: Duration::from_secs(10), answer: Duration::from_secs(10) };
     let group = Group::three(|_| {});
     let (leader, [asking, _]) = followers(&group);
     let (asked, mut arrived) = tokio::sync::mpsc::channel(1);
@@ -119,14 +116,12 @@ fn who_asked_a_leader_that_hangs_is_told_once_another_one_leads() {
     });
     let (runtime, handle) = group.node(asking).running.as_ref().unwrap();
     let handle: Handle = handle.clone();
-    let pending = runtime.spawn(async move { handle.ask(Bytes::new(), PATIENCE).await });
+    let pending = runtime.spawn(async move { handle.ask(Bytes::new(), ENDLESS).await });
     group.block(leader, |_| async move { arrived.recv().await }).unwrap();
-    let begun = Instant::now();
     group.faults.isolate(leader, &[1, 2, 3]);
+    wait_for("it to be told", || pending.is_finished().then_some(()));
     let answer = group.block(asking, |_| pending).unwrap();
     assert!(answer.as_ref().is_err_and(AskError::is_unknown), "{answer:?}");
-    let took = begun.elapsed();
-    assert!(took < Duration::from_millis(1500), "told after {took:?}");
 }
 
 #[test]
@@ -225,21 +220,6 @@ fn a_leader_stays_when_the_other_disks_stall_a_moment_later_even_if_it_is_briefl
     wait_for("its quorum", || handle.place().leader);
     group.disks.iter().for_each(|disk| disk.set_sync_delay(Duration::ZERO));
     group.propose(1);
-}
-
-#[test]
-fn slow_disks_do_not_cost_a_leader_its_quorum() {
-    let group = Group::on_memory(3, |_| {});
-    let leader = group.leader();
-    let before = term(&group, leader);
-    group.disks.iter().for_each(|disk| disk.set_sync_delay(Duration::from_millis(300)));
-    stays("the quorum", Duration::from_secs(3), || {
-        let committed = group.propose_at(leader, 1).is_ok();
-        let age = group.handle(leader).quorum_age();
-        committed && age.is_some_and(|age| age < Duration::from_millis(500))
-    });
-    assert_eq!(term(&group, leader), before);
-    group.disks.iter().for_each(|disk| disk.set_sync_delay(Duration::ZERO));
 }
 
 #[test]

@@ -75,7 +75,7 @@ pub(super) fn strike(world: &mut World, among: &[Fault], leader: Option<usize>) 
     world.tell(&format!("{name}: member {}", at + 1));
 }
 
-pub(super) fn mend(world: &mut World) {
+pub(in crate::stack) fn mend(world: &mut World) {
     all_links(world, Way::SOUND);
     for member in &mut world.members {
         (member.stopped_until, member.back_at) = (0, 0);
@@ -95,7 +95,7 @@ pub(super) fn pairs(world: &World) -> impl Iterator<Item = (usize, usize)> + use
     (0..count * count).map(move |it| (it / count, it % count)).filter(|(from, to)| from != to)
 }
 
-fn link(world: &World, one: usize, other: usize, way: Way) {
+pub(in crate::stack) fn link(world: &World, one: usize, other: usize, way: Way) {
     world.net.set(one + 1, other + 1, way);
     world.net.set(other + 1, one + 1, way);
 }

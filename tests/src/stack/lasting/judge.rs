@@ -62,7 +62,7 @@ impl Judge {
 }
 
 /// The index and the term of the newest.
-pub(super) fn leader(world: &World) -> Option<(usize, u64)> {
+pub(in crate::stack) fn leader(world: &World) -> Option<(usize, u64)> {
     let leads = |(at, member): (usize, &Member)| match member.raft()?.who_leads() {
         Leadership::Leader { term } => Some((at, term)),
         Leadership::Follower { .. } | Leadership::Unknown { .. } => None,

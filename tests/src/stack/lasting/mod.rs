@@ -1,8 +1,8 @@
 //! Three to five voters under faults that are not mended before the group has been judged: a sound
 //! majority writes within 10 s, also after a rest, and a group that cannot write says so.
 
-mod faults;
-mod judge;
+pub(super) mod faults;
+pub(super) mod judge;
 
 use futures::future::join_all;
 use proto::etcdserverpb as pb;
