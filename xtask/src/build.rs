@@ -1,11 +1,10 @@
-//! Builds every target of the workspace once, with clippy as the compiler: `cargo clippy` beside a
-//! build would check all code and all dependencies a second time. Nothing is run here.
+//! Builds every target of the workspace, with the features of plain `cargo test`, whose build it
+//! shares. Nothing is run here.
 //! Called by whatever needs a test program or the program itself.
 
-use std::env;
 use std::io::BufReader;
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, ensure};
 use cargo_metadata::Message;
@@ -15,6 +14,18 @@ use crate::workspace::Workspace;
 
 /// Their tests stand apart from the sources, but start no process and open no socket.
 const PURE: [&str; 3] = ["crates/api", "crates/planner", "crates/state"];
+
+/// Which build a command of xtask works with.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Build {
+    /// That of `cargo run` and `cargo test`.
+    Plain,
+    /// The same with clippy as the compiler, as in `.ci/run`: `cargo clippy` beside a build would
+    /// check all code and all dependencies a second time.
+    Linted,
+    /// For the long suites.
+    Optimised,
+}
 
 /// What a build has made and found.
 pub(crate) struct Built {
@@ -28,22 +39,38 @@ pub(crate) struct Program {
     pub(crate) path: PathBuf,
     /// Of its package.
     pub(crate) folder: PathBuf,
+    pub(crate) target: String,
     pub(crate) is_unit: bool,
 }
 
-/// All packages but xtask. One alone would get other features, and most of the workspace would be
-/// compiled once more for that.
 pub(crate) fn product(workspace: &Workspace) -> anyhow::Result<&Built> {
     if let Some(built) = workspace.built.get() {
         return Ok(built);
     }
-    let built = packages(workspace, &["--workspace", "--exclude", "xtask"])?;
+    let built = all_targets(workspace)?;
     Ok(workspace.built.get_or_init(|| built))
 }
 
-/// By itself: with the others it would share features, and be compiled a second time for that.
-pub(crate) fn xtask(workspace: &Workspace) -> anyhow::Result<Built> {
-    packages(workspace, &["--package", "xtask"])
+impl Build {
+    /// A command of cargo, such as `test`, that works on this build.
+    pub(crate) fn cargo(self, workspace: &Workspace, command: &str) -> Command {
+        let mut cargo = workspace.cargo();
+        cargo.args([command, "--locked"]);
+        match self {
+            Self::Plain => &mut cargo,
+            Self::Linted => cargo.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"),
+            Self::Optimised => cargo.args(["--profile", "long"]),
+        };
+        cargo
+    }
+
+    /// Where its programs are.
+    pub(crate) fn folder(self, workspace: &Workspace) -> PathBuf {
+        workspace.target.join(match self {
+            Self::Plain | Self::Linted => "debug",
+            Self::Optimised => "long",
+        })
+    }
 }
 
 impl Built {
@@ -54,15 +81,12 @@ impl Built {
     }
 }
 
-fn packages(workspace: &Workspace, which: &[&str]) -> anyhow::Result<Built> {
-    let mut cargo = workspace.cargo();
-    let cargo_path = PathBuf::from(env::var_os("CARGO").unwrap_or_default());
-    let clippy = Some(cargo_path.with_file_name("clippy-driver")).filter(|it| it.exists());
-    cargo.env("RUSTC_WORKSPACE_WRAPPER", workspace.root.join("xtask/compile.sh"));
-    cargo.env("CLIPPY_DRIVER", clippy.unwrap_or_else(|| "clippy-driver".into()));
-    cargo.args(["build", "--locked", "--quiet", "--message-format", "json"]);
-    cargo.args(["--bins", "--tests", "--examples"]);
-    let mut building = cargo.args(which).stdout(Stdio::piped()).spawn().context("no cargo")?;
+fn all_targets(workspace: &Workspace) -> anyhow::Result<Built> {
+    let mut cargo = workspace.build.cargo(workspace, "build");
+    cargo.args(["--quiet", "--message-format", "json"]);
+    // `--tests` has those that `cargo test` runs, and `--test *` the timed ones too.
+    cargo.args(["--bins", "--examples", "--tests", "--test", "*"]);
+    let mut building = cargo.stdout(Stdio::piped()).spawn().context("no cargo")?;
     let messages = BufReader::new(building.stdout.take().context("cargo has no output")?);
     let (mut programs, mut shown, mut warnings) = (Vec::new(), Vec::new(), 0);
     for message in Message::parse_stream(messages) {
@@ -72,7 +96,7 @@ fn packages(workspace: &Workspace, which: &[&str]) -> anyhow::Result<Built> {
                 let folder: PathBuf = made.manifest_path.parent().context("no folder")?.into();
                 let is_unit = made.target.src_path.parent().is_some_and(|it| it.ends_with("src"))
                     || PURE.iter().any(|it| folder.ends_with(it));
-                programs.push(Program { path, folder, is_unit });
+                programs.push(Program { path, folder, target: made.target.name, is_unit });
             }
             // A library and its unit tests have the same warnings.
             Message::CompilerMessage(said) if !shown.contains(&said.message.rendered) => {

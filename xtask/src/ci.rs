@@ -11,8 +11,8 @@ use crate::background::Background;
 use crate::omission::{self, LeftOut};
 use crate::workspace::{Workspace, run as run_command};
 use crate::{
-    build, codegen, database, deploy, documented, etcd, milvus, page, settings_page, tests, tidy,
-    walls,
+    build, codegen, database, deploy, documented, etcd, manual, milvus, page, settings_page, tests,
+    tidy, walls,
 };
 
 #[derive(Clone, Copy)]
@@ -46,6 +46,7 @@ const ALL: &[Step] = &[
     ("installation of Milvus", Beside(|workspace| Ok(milvus::installer(workspace, "milvus")))),
     ("installation of promtool", Beside(|workspace| Ok(milvus::installer(workspace, "deploy")))),
     ("installation of etcd", Beside(|workspace| Ok(milvus::installer(workspace, "etcd")))),
+    ("installation for the manual", Beside(|it| Ok(milvus::installer(it, "manual")))),
     ("python environment", Beside(|workspace| Ok(workspace.xtask(&["python-env"])))),
     ("lints of Python", Beside(|workspace| Ok(workspace.xtask(&["python-lint"])))),
     ("lints of workflows", Beside(|workspace| Ok(workspace.xtask(&["workflow-lint"])))),
@@ -54,12 +55,12 @@ const ALL: &[Step] = &[
     ("dependencies", Check(|workspace| cargo(workspace, "fetch --locked"))),
     ("packages can be published", Check(package)),
     ("state compiles without planner", Check(walls::without_planner)),
-    ("xtask's tests", Check(tests::own)),
+    // `.ci/run` calls this one itself, beside those above.
+    ("cargo test", Check(tests::all)),
     BUILD,
-    ("simulations", Beside(tests::simulations)),
-    ("tests", Check(tests::others)),
     ("documented commands exist", Check(documented::check)),
     ("docs/settings.md is fresh", Check(settings_page::check)),
+    ("the examples in the manual", Check(|workspace| manual::run(workspace, &[]))),
     ("the example database", Abreast(database::gate)),
     ("samples for deployment", Check(|workspace| deploy::run(workspace, &[]))),
     ("the page in Chromium", Check(page::check)),
@@ -71,20 +72,40 @@ const QUICK: &[Step] = &[
     FORMAT,
     TIDY,
     BUILD,
-    ("100 seeds", Beside(tests::some_seeds)),
+    ("a few seeds", Beside(tests::some_seeds)),
     ("unit tests", Check(tests::units)),
 ];
 
-/// Runs the steps from the first whose name begins so; stops at the first that fails, and names it
-/// in the last line.
-pub(crate) fn run(workspace: &Workspace, quick: bool, from: &str) -> anyhow::Result<()> {
-    let all = if quick { QUICK } else { ALL };
-    let first = all.iter().position(|(name, _)| name.starts_with(from)).with_context(|| {
-        let names: Vec<&str> = all.iter().map(|(name, _)| *name).collect();
-        format!("no step begins with `{from}`; the steps are: {}", names.join(", "))
-    })?;
+/// Which steps run.
+#[derive(clap::Args)]
+pub(crate) struct Part {
+    /// Begin with the step whose name begins so
+    #[arg(long, value_name = "STEP")]
+    from: Option<String>,
+    /// End before the step whose name begins so
+    #[arg(long, value_name = "STEP")]
+    before: Option<String>,
+}
+
+impl Part {
+    fn of(&self, all: &'static [Step]) -> anyhow::Result<&'static [Step]> {
+        let position = |start: &String| {
+            all.iter().position(|(name, _)| name.starts_with(start)).with_context(|| {
+                let names: Vec<&str> = all.iter().map(|(name, _)| *name).collect();
+                format!("no step begins with `{start}`; the steps are: {}", names.join(", "))
+            })
+        };
+        let first = self.from.as_ref().map_or(Ok(0), position)?;
+        let end = self.before.as_ref().map_or(Ok(all.len()), position)?;
+        all.get(first..end).filter(|it| !it.is_empty()).context("that leaves no step")
+    }
+}
+
+/// Stops at the first step that fails, and names it in the last line.
+pub(crate) fn run(workspace: &Workspace, quick: bool, part: &Part) -> anyhow::Result<()> {
+    let steps = part.of(if quick { QUICK } else { ALL })?;
     let (begin, mut times, mut running) = (Instant::now(), Vec::new(), Vec::new());
-    for (name, work) in &all[first..] {
+    for (name, work) in steps {
         println!("=== {name}");
         let start = Instant::now();
         match work {
@@ -105,7 +126,7 @@ pub(crate) fn run(workspace: &Workspace, quick: bool, from: &str) -> anyhow::Res
     for (name, background) in running {
         times.push(awaited(name, background)?);
     }
-    let gate = if quick || first > 0 { "a part of the gate" } else { "gate" };
+    let gate = if quick || steps.len() < ALL.len() { "a part of the gate" } else { "gate" };
     println!();
     times.iter().for_each(|step| println!("{}", step.line));
     println!(

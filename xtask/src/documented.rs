@@ -64,7 +64,7 @@ fn collect(text: &str, commands: &mut Commands) {
 
 /// The words and flags of `quorate NOUN VERB --flag`, if this is such a line.
 fn parse(written: &str) -> Option<(Vec<String>, Vec<String>)> {
-    let starts = ["cargo run --profile demo --", "target/demo/quorate", "quorate"];
+    let starts = ["cargo run --", "target/debug/quorate", "quorate"];
     let rest = starts.iter().find_map(|start| written.strip_prefix(start))?;
     if !rest.starts_with(' ') {
         return None;
@@ -95,9 +95,9 @@ mod tests {
         let both = |words: &str, flags: &str| Some((words.to_owned(), flags.to_owned()));
         assert_eq!(parsed("quorate log inspect DIRECTORY"), both("log inspect", ""));
         assert_eq!(parsed("quorate explain channel NAME"), both("explain channel", ""));
-        assert_eq!(parsed("target/demo/quorate events --follow"), both("events", "--follow"));
+        assert_eq!(parsed("target/debug/quorate events --follow"), both("events", "--follow"));
         assert_eq!(parsed("quorate dev  # run a group"), both("dev", ""));
-        let drill = "cargo run --profile demo -- dev --drill all -o json";
+        let drill = "cargo run -- dev --drill all -o json";
         assert_eq!(parsed(drill), both("dev", "--drill -o"));
         for other in ["quorate", "quorate.v1", "cargo xtask ci", "quorate-dev/x"] {
             assert_eq!(parsed(other), None, "{other}");

@@ -18,6 +18,7 @@ mod full;
 mod fuzz;
 mod glibc;
 mod installation;
+mod manual;
 mod milvus;
 mod omission;
 mod package;
@@ -40,6 +41,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
+use build::Build;
 use workspace::Workspace;
 
 #[derive(Parser)]
@@ -57,9 +59,9 @@ enum Command {
         #[command(subcommand)]
         tier: Option<Tier>,
         #[command(flatten)]
-        start: Start,
+        part: ci::Part,
     },
-    /// Runs the tests whose name contains FILTER, built as the gate builds them
+    /// Runs the tests whose name contains FILTER, in the build of `cargo test`
     Test {
         /// Also flags of Rust's test programs, such as --nocapture
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "FILTER")]
@@ -117,6 +119,12 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Runs the examples of the manual, and compares what they print with the pages
+    Manual {
+        /// For pytest, such as `-k repair`
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Tests the Python package and the example database under faults
     #[command(disable_help_flag = true)]
     Database {
@@ -166,17 +174,10 @@ enum Command {
 
 #[derive(Subcommand)]
 enum Tier {
-    /// Only format, tidy, clippy, unit tests and 100 seeds of the simulations
-    Quick(Start),
+    /// Only format, tidy, clippy, unit tests and a few seeds of the simulations
+    Quick(ci::Part),
     /// The suites that are too long for the gate, and the upgrades, on the release build
     Full(full::Options),
-}
-
-#[derive(clap::Args)]
-struct Start {
-    /// Begin with the step whose name begins so
-    #[arg(long, value_name = "STEP", default_value = "", hide_default_value = true)]
-    from: String,
 }
 
 fn main() -> ExitCode {
@@ -194,12 +195,14 @@ fn main() -> ExitCode {
 }
 
 fn run(command: &Command) -> anyhow::Result<()> {
-    let workspace = Workspace::find()?;
+    let mut workspace = Workspace::find()?;
+    if let Command::Ci { tier, .. } = command {
+        let is_full = matches!(tier, Some(Tier::Full(_)));
+        workspace.build = if is_full { Build::Optimised } else { Build::Linted };
+    }
     match command {
-        Command::Ci { tier: None, start } => ci::run(&workspace, false, &start.from),
-        Command::Ci { tier: Some(Tier::Quick(start)), .. } => {
-            ci::run(&workspace, true, &start.from)
-        }
+        Command::Ci { tier: None, part } => ci::run(&workspace, false, part),
+        Command::Ci { tier: Some(Tier::Quick(part)), .. } => ci::run(&workspace, true, part),
         Command::Ci { tier: Some(Tier::Full(options)), .. } => full::run(&workspace, options),
         Command::Test { arguments } => tests::matching(&workspace, arguments),
         Command::Tidy => tidy::check(&workspace),
@@ -223,6 +226,7 @@ fn run(command: &Command) -> anyhow::Result<()> {
         Command::Etcd { arguments } => etcd::run(&workspace, arguments),
         Command::Database { arguments } => database::run(&workspace, arguments),
         Command::Deploy { arguments } => deploy::run(&workspace, arguments),
+        Command::Manual { arguments } => manual::run(&workspace, arguments),
         Command::Page { part: None } => page::check(&workspace),
         Command::Page { part: Some(part) } if part == "scale" => page::scale(&workspace),
         Command::Page { part: Some(_) } => page::pictures(&workspace),

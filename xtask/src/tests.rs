@@ -1,4 +1,4 @@
-//! Runs the test programs that `build` has made, and says which run beside which.
+//! Runs the Rust tests: all through cargo, or some from the programs that `build` has made.
 //! Called by the gate and by `cargo xtask test`.
 
 use std::ffi::OsStr;
@@ -7,54 +7,16 @@ use std::process::Command;
 use anyhow::{Context, bail, ensure};
 
 use crate::build::{self, Program};
-use crate::python;
-use crate::workspace::Workspace;
+use crate::workspace::{Workspace, run};
 
-/// The modules of tests/it that keep every processor busy; `sim::` is `query_sim::` as well.
-const SIMULATIONS: [&str; 2] = ["sim::", "stack::"];
-/// Tests in tests/it that put a group under load, and judge how much it gets done.
-const UNDER_LOAD: [&str; 5] = [
-    "field_reports::watchers_that_fall_behind",
-    "leases::leases_outlive_their_leaders",
-    "process::a_load_survives_its_leader",
-    "process::nothing_acknowledged_is_lost",
-    "process::the_drills_prove",
-];
-/// Most other tests wait for timers and disks.
-const AT_ONCE: &str = "4";
+/// The target that only `ci full` runs.
+const TIMED: &str = "timed";
 /// What the quick gate runs of the simulations.
 const QUICK: [&str; 2] = ["sim::nothing_forbidden", "query_sim::loaded_collections"];
-const QUICK_SEEDS: &str = "100";
 
-/// The tests of xtask itself.
-pub(crate) fn own(workspace: &Workspace) -> anyhow::Result<()> {
-    let built = build::xtask(workspace)?;
-    run_all(built.has_no_warnings()?.programs.iter().map(|program| Ok(program.bare(workspace))))
-}
-
-/// Every test that [`simulations`] does not run.
-pub(crate) fn others(workspace: &Workspace) -> anyhow::Result<()> {
-    let simulator = simulator(workspace)?;
-    let commands = build::product(workspace)?.programs.iter().map(|program| {
-        let mut command = program.command(workspace)?;
-        if program.path == simulator.path {
-            // Thousands of short processes would each have huge pages cleared that they never use.
-            command.env("MIMALLOC_ALLOW_THP", "0");
-            let apart = SIMULATIONS.iter().chain(&UNDER_LOAD);
-            command.args(apart.flat_map(|name| ["--skip", name]));
-        }
-        Ok(command)
-    });
-    let mut alone = simulator.command(workspace)?;
-    alone.args(UNDER_LOAD).env("RUST_TEST_THREADS", "1");
-    run_all(commands.chain([Ok(alone)]))
-}
-
-/// The seeded simulations, to be run beside tests that wait.
-pub(crate) fn simulations(workspace: &Workspace) -> anyhow::Result<Command> {
-    let mut command = integration(workspace)?;
-    command.args(SIMULATIONS).env("RUST_TEST_THREADS", "2");
-    Ok(command)
+/// The README's command.
+pub(crate) fn all(workspace: &Workspace) -> anyhow::Result<()> {
+    run(workspace.build.cargo(workspace, "test").arg("--no-fail-fast"))
 }
 
 /// The tests that need no other process.
@@ -66,7 +28,7 @@ pub(crate) fn units(workspace: &Workspace) -> anyhow::Result<()> {
 /// A few seeds of both simulations of the state machine.
 pub(crate) fn some_seeds(workspace: &Workspace) -> anyhow::Result<Command> {
     let mut command = integration(workspace)?;
-    command.args(QUICK).env("SIM_SEEDS", QUICK_SEEDS).env("QUERY_SIM_SEEDS", QUICK_SEEDS);
+    command.args(QUICK);
     Ok(command)
 }
 
@@ -74,7 +36,7 @@ pub(crate) fn some_seeds(workspace: &Workspace) -> anyhow::Result<Command> {
 pub(crate) fn matching(workspace: &Workspace, arguments: &[String]) -> anyhow::Result<()> {
     let mut commands = Vec::new();
     for program in &build::product(workspace)?.programs {
-        if program.has_test(workspace, arguments)? {
+        if program.target != TIMED && program.has_test(workspace, arguments)? {
             let mut command = program.command(workspace)?;
             command.args(arguments);
             commands.push(Ok(command));
@@ -97,12 +59,25 @@ pub(crate) fn program_with(workspace: &Workspace, filters: &[&str]) -> anyhow::R
 
 /// The program of tests/it.
 pub(crate) fn integration(workspace: &Workspace) -> anyhow::Result<Command> {
-    simulator(workspace)?.command(workspace)
+    target(workspace, "tests", "it")
 }
 
-fn simulator(workspace: &Workspace) -> anyhow::Result<&Program> {
-    let is_it = |it: &&Program| !it.is_unit && it.folder == workspace.root.join("tests");
-    build::product(workspace)?.programs.iter().find(is_it).context("tests/it was not built")
+/// The program of crates/NAME/tests/it.
+pub(crate) fn of_crate(workspace: &Workspace, name: &str) -> anyhow::Result<Command> {
+    target(workspace, &format!("crates/{name}"), "it")
+}
+
+/// The program of tests/timed, which runs one test at a time.
+pub(crate) fn timed(workspace: &Workspace) -> anyhow::Result<Command> {
+    let mut command = target(workspace, "tests", TIMED)?;
+    command.env("RUST_TEST_THREADS", "1");
+    Ok(command)
+}
+
+fn target(workspace: &Workspace, folder: &str, name: &str) -> anyhow::Result<Command> {
+    let is_it = |it: &&Program| it.target == name && it.folder == workspace.root.join(folder);
+    let found = build::product(workspace)?.programs.iter().find(is_it);
+    found.with_context(|| format!("{folder} has no tests `{name}`"))?.command(workspace)
 }
 
 /// Runs all, also after a failure.
@@ -138,16 +113,8 @@ impl Program {
     fn command(&self, workspace: &Workspace) -> anyhow::Result<Command> {
         let mut command = self.bare(workspace);
         command.env("CARGO_BIN_EXE_quorate", workspace.quorate()?);
-        for (name, value) in
-            [("RUST_TEST_THREADS", AT_ONCE.into()), ("BINARY", workspace.quorate()?)]
-        {
-            if std::env::var_os(name).is_none() {
-                command.env(name, value);
-            }
-        }
-        if !self.is_unit && self.folder == workspace.root.join("tests") {
-            let python::Environment { interpreter, stubs } = python::prepare(workspace)?;
-            command.env("EXAMPLES_PYTHON", interpreter).env("EXAMPLES_STUBS", stubs);
+        if std::env::var_os("BINARY").is_none() {
+            command.env("BINARY", workspace.quorate()?);
         }
         Ok(command)
     }

@@ -10,7 +10,7 @@ use std::{env, fs};
 
 use anyhow::{Context, bail, ensure};
 
-use crate::build;
+use crate::build::{self, Build};
 
 /// The root of the repository and its build directory.
 pub(crate) struct Workspace {
@@ -18,6 +18,7 @@ pub(crate) struct Workspace {
     pub(crate) root: PathBuf,
     /// Cargo's target directory.
     pub(crate) target: PathBuf,
+    pub(crate) build: Build,
     /// Set once the product is built.
     pub(crate) built: OnceLock<build::Built>,
 }
@@ -36,7 +37,7 @@ impl Workspace {
             Some(folder) => root.join(folder),
             None => root.join("target"),
         };
-        Workspace { root, target, built: OnceLock::new() }
+        Workspace { root, target, build: Build::Plain, built: OnceLock::new() }
     }
 
     /// A command that starts in the root.
@@ -53,7 +54,7 @@ impl Workspace {
     /// The program itself, built with the tests.
     pub(crate) fn quorate(&self) -> anyhow::Result<PathBuf> {
         build::product(self)?;
-        Ok(self.target.join("debug/quorate"))
+        Ok(self.build.folder(self).join("quorate"))
     }
 
     /// Another command of xtask. Not through cargo, which would wait for any build.
@@ -71,8 +72,6 @@ impl Workspace {
     /// Cargo, or a program that calls it.
     pub(crate) fn like_cargo(&self, program: impl AsRef<OsStr>) -> Command {
         let mut cargo = self.command(program);
-        // Line tables slow down every compilation; backtraces name functions without them.
-        cargo.env("CARGO_PROFILE_DEV_DEBUG", "false");
         // `cargo run` sets these for xtask, and `ring` watches them: with them, nearly all of a
         // build that was made by hand would be compiled again.
         let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());

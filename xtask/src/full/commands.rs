@@ -12,6 +12,9 @@ use crate::milvus::{self, PROGRAM};
 use crate::workspace::{Workspace, run};
 use crate::{build, fuzz, released, tests};
 
+/// The folders of tests/ that have an `install.py`, and a command of xtask with their name.
+const PYTHON: [&str; 6] = ["milvus", "etcd", "deploy", "database", "installation", "manual"];
+
 pub(super) struct Commands<'a> {
     workspace: &'a Workspace,
     program: Option<PathBuf>,
@@ -32,9 +35,11 @@ impl<'a> Commands<'a> {
                 return Ok(workspace.xtask(&words));
             }
             ["test", ..] => (tests::program_with(workspace, &words[1..])?, &words[1..]),
+            ["crate", name, ..] => (tests::of_crate(workspace, name)?, &words[2..]),
+            ["timed", ..] => (tests::timed(workspace)?, &words[1..]),
             ["example", name, ..] => (self.example(name)?, &words[2..]),
             ["page", ..] => (workspace.xtask(&[]), &words[..]),
-            [tests @ ("milvus" | "etcd" | "deploy" | "database" | "installation"), first, ..] => {
+            [tests, first, ..] if PYTHON.contains(&tests) => {
                 let mut installer = milvus::installer(workspace, tests);
                 milvus::install(installer.arg(first).envs(variables.clone()), tests)?;
                 (workspace.xtask(&[]), &words[..])
@@ -58,7 +63,7 @@ impl<'a> Commands<'a> {
         build::product(self.workspace)?;
         let mut command = milvus::interpreter(self.workspace, "milvus")?;
         command.args(["-m", "harness.isolated"]);
-        command.arg(self.workspace.target.join("debug/examples").join(name));
+        command.arg(self.workspace.build.folder(self.workspace).join("examples").join(name));
         Ok(command)
     }
 

@@ -12,6 +12,7 @@ pub(super) struct Suite {
     pub(super) name: String,
     pub(super) load: Load,
     /// Variables, then a command of xtask, or `example` and a program of tests/examples.
+    /// `timed` is tests/timed, and `crate NAME` the tests in crates/NAME/tests/it.
     /// `@COMMIT` is the binary of that release, and `@new` the one under test.
     pub(super) line: String,
 }
@@ -111,6 +112,14 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("group/fences", Light, "milvus fences"),
     ("group/leases", Light, "milvus leases --number 2000"),
     ("group/simulated", Heavy, "STACK_SEEDS=300 test stack::every_connected"),
+    ("group/simulated-deadlines", Heavy, "STACK_SEEDS=100 test stack::a_group_gets_over"),
+    ("group/simulated-histories", Heavy, "STACK_SEEDS=100 test stack::every_history"),
+    ("group/simulated-channels", Heavy, "SIM_SEEDS=2000 test sim::nothing_forbidden"),
+    ("group/simulated-queries", Heavy, "QUERY_SIM_SEEDS=2000 test query_sim::loaded_collections"),
+    ("group/timed", Heavy, "timed"),
+    ("group/state-machine", Heavy, "AT_SCALE=1 crate state"),
+    ("group/planner", Heavy, "AT_SCALE=1 crate planner"),
+    ("group/milvus-driver", Heavy, "AT_SCALE=1 crate milvus"),
     ("group/leader-killed", Light, "example failover kill 5"),
     ("group/leader-stopped", Light, "example failover stop 5"),
     ("group/leader-cut-off", Light, "example failover cut 5"),
@@ -123,6 +132,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("group/slow-follower", Heavy, "example guards slow"),
     ("group/readiness", Heavy, "example guards crowd 15"),
 
+    ("upgrade/manual", Light, "manual test_pages.py -k upgrade --old @a194edb"),
     ("upgrade/under-milvus", Light, "milvus living upgrade --old @fc1860a"),
     ("upgrade/under-milvus-latest", Light, "milvus living upgrade --old @a194edb"),
 

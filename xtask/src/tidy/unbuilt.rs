@@ -17,7 +17,8 @@ pub(crate) fn examine(
 ) -> anyhow::Result<()> {
     let metadata = MetadataCommand::new().current_dir(&workspace.root).no_deps().exec()?;
     let mut roots = Vec::new();
-    for target in metadata.packages.iter().flat_map(|it| &it.targets).filter(|it| it.test) {
+    let targets = metadata.packages.iter().flat_map(|it| &it.targets);
+    for target in targets.filter(|it| it.test || it.is_test()) {
         roots.push(target.src_path.strip_prefix(&metadata.workspace_root)?.into());
     }
     for path in unbuilt(files, &roots) {
