@@ -45,7 +45,7 @@ fn both_protocols_are_measured() {
 
 #[test]
 fn the_workers_of_one_measurement_do_not_disturb_the_next() {
-    let size = "--clients 16 --duration 100ms --warm-up 0s";
+    let size = format!("--clients {} --duration 100ms --warm-up 0s", tests::sized(2, 16));
     let report = json(&bench(&format!("--spawn --kind acks,reads {size}")));
     assert_eq!(report["loads"].as_array().unwrap().len(), 2, "{report}");
 }

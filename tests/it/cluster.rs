@@ -224,7 +224,7 @@ async fn leadership_is_handed_over_on_request_and_writers_go_on() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_witness_of_a_group_does_not_lag_with_its_followers() {
     let group = Group::start(3).await;
-    for round in 0..100 {
+    for round in 0..tests::sized(8, 100) {
         // Many at once, so that followers still apply when the leader has answered.
         let names: Vec<String> = (0..300).map(|number| format!("c{round}-{number}")).collect();
         let before = group.witness().await;

@@ -152,7 +152,10 @@ fn a_milvus_with_a_streaming_node_is_never_told_to_undo_and_its_restore_works_as
         play.0.member(1).stop();
         play.0.member(1).wipe();
         if is_standalone {
-            let restore = format!("{} --data-dir 1 --backup-dir backups", commands[2]);
+            let addresses = &play.0.member(1).addresses;
+            let usual =
+                format!("--client-listen {} --peer-listen {}", addresses.client, addresses.peer);
+            let restore = format!("{} --data-dir 1 --backup-dir backups {usual}", commands[2]);
             assert!(play.0.run(&restore).status.success(), "{restore}");
             let mut machine = super::standalone::Machine::new(play.0);
             machine.start();
