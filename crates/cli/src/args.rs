@@ -53,6 +53,9 @@ pub(crate) enum Command {
     /// Show what changed between two moments.
     Diff(past::diff::Diff),
     /// Put deleted keys back, or revert other changes of keys.
+    ///
+    /// Do not use it on the keys of Milvus 2.6 or later, which can then lose rows: docs/undo.md
+    /// says how to restore instead.
     Undo(past::undo::Undo),
     /// List and verify the continuous backup.
     #[command(subcommand)]

@@ -25,6 +25,8 @@ const CHOICES: &str = "if its keys were deleted, restore a backup with `--at` a 
     (`quorate undo` is safe only before Milvus 2.6); for a Milvus that \
     has data elsewhere run `quorate etcd import`, or restore a backup; \
     for a new one run `quorate milvus new`";
+const LOST_FIRST: &str = "bring back the deleted keys, as the finding milvus_segments_lost says. \
+    Do not allow a new Milvus: that gives them up, and Milvus would delete their files";
 /// By then the files are gone, or there were none.
 const NOTED_MS: u64 = 8 * 24 * 60 * 60 * 1_000;
 const REFUSED_READ_DELAY: Duration = Duration::from_secs(1);
@@ -137,7 +139,8 @@ pub(crate) async fn judge(
     let has_milvus = keys.milvus_roots().next().is_some();
     if (requires_consent || keys.expects_milvus()) && !has_milvus && !keys.allows_new_milvus() {
         let text = "there is no Milvus metadata, so no Milvus can start: it would delete its files";
-        verdict.add(Reason::MilvusNeedsConsent, || (text, CHOICES));
+        let remedy = if keys.lost(b"").next().is_some() { LOST_FIRST } else { CHOICES };
+        verdict.add(Reason::MilvusNeedsConsent, || (text, remedy));
     }
     let remedy = "if it has data, stop it now and import its etcd into a new group, or restore a \
         backup; otherwise nothing is needed";

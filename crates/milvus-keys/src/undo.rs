@@ -15,8 +15,8 @@ use state::keys::undo::{BYTES_MAX, KEYS_MAX, Reversal, STEP_KEYS_MAX, is_protect
 use state::octets::Octets;
 use state::{State, level};
 
-use crate::since;
 use crate::words::{counted, shown};
+use crate::{names, since};
 
 const ROWS_MAX: usize = 20;
 /// A step ends once it has so many, so that other writes get their turn.
@@ -173,6 +173,16 @@ impl Plan {
                 continue;
             }
             let name = shown(root);
+            let folders = [names::PHYSICAL, names::LOGS].map(|folder| names::key(root, folder));
+            let streams =
+                |keys: &Keys| folders.iter().any(|it| keys.with_prefix(it).next().is_some());
+            if streams(then) || streams(now) {
+                warnings.push(format!(
+                    "Milvus {name} has a streaming node, and after this undo it can lose rows that \
+                     it acknowledges. Restore the state from before the mistake instead, as \
+                     docs/undo.md says"
+                ));
+            }
             if self.overwrites {
                 warnings.extend(since::compacted(then, now, root));
             } else if now.collector_since(root) > Some(then.revision()) {

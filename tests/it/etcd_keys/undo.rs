@@ -138,11 +138,14 @@ fn a_milvus_with_a_streaming_node_is_never_told_to_undo_and_its_restore_works_as
     {
         let mut play = Play::new(Group::alone(), 1);
         play.put(checkpoint, "", 0);
-        play.delete(deleted);
+        let revision = play.delete(deleted);
+        play.prints(&format!("undo {revision}"), "has a streaming node");
         if compacts {
             play.compact();
         }
         let advice = play.advice().unwrap();
+        assert!(advice.contains(&format!("before-{revision}.snap")), "{advice}");
+        assert!(!play.0.must("health").to_string().contains("quorate milvus new"));
         let is_unknown = compacts && deleted == "m/";
         assert_eq!(advice.contains("quorate undo"), is_unknown, "{advice}");
         assert_eq!(advice.contains("From Milvus 2.6 on an undo would lose"), is_unknown);

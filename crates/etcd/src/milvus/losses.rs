@@ -100,13 +100,15 @@ impl Lost<'_> {
         let then =
             if self.has_later { ", then see whether `quorate health` names another" } else { "" };
         let undo = format!("run `quorate undo {scope} --yes` (a dry run without --yes){then}");
+        // With one name for every incident, a later restore could take the file of an earlier one.
+        let (at, file) = (revision.saturating_sub(1), format!("before-{revision}.snap"));
         let restore = format!(
-            "stop Milvus, and save the state from just before the delete with `quorate snapshot \
-             save before-delete.snap --at {}`. Then restore that file: `quorate snapshot restore \
-             before-delete.snap MEMBERS` on empty members, or `quorate standalone --restore \
-             before-delete.snap` with your usual flags on an empty volume. Keep the old data; \
-             docs/undo.md has the steps",
-            revision.saturating_sub(1)
+            "stop Milvus, and while the group still runs, save the state from just before the \
+             delete with `quorate snapshot save {file} --at {at}`. Restore that file with `quorate \
+             snapshot restore {file} MEMBERS` on empty members, or with `quorate standalone \
+             --restore {file}` and your usual flags on an empty volume, and keep the old data. If \
+             the save fails, restore the continuous backup with `--at {at}`. Go further back if \
+             `quorate events --audit` shows an earlier mistake; docs/undo.md has the steps"
         );
         let mend = match streaming {
             Streaming::No => undo,

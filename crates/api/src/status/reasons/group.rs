@@ -83,11 +83,12 @@ errors! {
          fresh requests get this error, compare the caller's clock with the members'.";
 
     "LEVEL_TOO_LOW" FailedPrecondition ["needed_level" "level"]:
-        "The call needs a newer feature than the group has switched on. A group has a level, its \
-         cluster version, which stays as it is after an upgrade until you raise it. If a worker \
+        "The call needs a newer feature than the group has switched on. Upgrading the members \
+         does not raise the group's level (its cluster version); you do that yourself. If a worker \
          gets this error when it registers, the worker itself is too old for the group.",
-        "Upgrade all members first. Then run `quorate member raise-level` to see the levels, and \
-         `quorate member raise-level LEVEL` with at least the level that the error asks for. \
+        "Upgrade all members first. `quorate member raise-level` without an argument only \
+         lists the levels. Then run `quorate member raise-level LEVEL` \
+         with at least the level that the error asks for. \
          Raising it cannot be undone, and rules out going back to an older release; see \
          [upgrade](upgrade.md). If a worker was refused, upgrade that worker instead.";
 

@@ -41,7 +41,8 @@ errors! {
         "Milvus' garbage collection cannot be turned on, because keys of collections that still \
          exist were deleted. Milvus would delete their files.",
         "Bring the keys back as `quorate health` advises. If Milvus has a streaming node, as from \
-         2.6 on, that takes a [restore](backup.md#restore) with `--at` a time before the delete, \
+         2.6 on, that takes a [restore](undo.md#milvus-26-and-later-restore-instead) \
+         to a time before the delete, \
          since an undo loses rows there. Only if you meant to lose the data, run `quorate milvus \
          accept-loss`.";
 

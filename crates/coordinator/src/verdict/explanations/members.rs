@@ -16,8 +16,8 @@ pub(crate) const INVARIANT_BROKEN: Explanation = Explanation {
     meaning: "The state contradicts one of Quorate's own consistency rules, which points to a \
         bug. The check runs only while the state has at most 50,000 records.",
     advice: "Keep copies of the data directories, and report the text of the finding. To get a \
-        sound group again, [restore a backup](backup.md#restore) from before the finding first \
-        appeared.",
+        sound group again, stop Milvus and [restore a backup](backup.md#restore) from before the \
+        finding first appeared.",
 };
 
 pub(crate) const MEMBER_SHUT_OUT: Explanation = Explanation {
@@ -71,8 +71,8 @@ pub(crate) const COMMIT_STALLED: Explanation = Explanation {
     advice: "Read the text of the finding. If the writes have not reached the other members, \
         check the network from the leader to them for low bandwidth, packet loss and a wrong MTU; \
         `quorate health --links` shows the round trips. If the members received the writes but \
-        have not confirmed them, check the speed and the free space of their disks. The group \
-        goes on by itself once the cause is gone. See [a link is down or \
+        have not confirmed them, check the speed and the free space of their disks. Writes \
+        resume by themselves once the cause is fixed. See [a link is down or \
         slow](repair.md#a-link-is-down-or-slow).",
 };
 

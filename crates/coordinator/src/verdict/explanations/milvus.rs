@@ -7,8 +7,9 @@ pub(crate) const MILVUS_SEGMENTS_LOST: Explanation = Explanation {
         rows from its next start on. Quorate has switched Milvus' garbage collection off, so that \
         the files stay.",
     advice: "Follow the remedy in the finding, which has the revision filled in. If Milvus has a \
-        streaming node, as from 2.6 on, stop Milvus and [restore a backup](backup.md#restore) \
-        with `--at` a time before the delete. Do not undo the delete there: that loses rows. With \
+        streaming node, as from 2.6 on, stop Milvus and, before you stop the group, follow [the \
+        steps for a restore](undo.md#milvus-26-and-later-restore-instead). \
+        Do not undo the delete there: that loses rows. With \
         an older Milvus, leave it running and [undo](undo.md) the delete. Only if you meant to \
         lose those rows, run `quorate milvus accept-loss`.",
 };
@@ -109,8 +110,9 @@ pub(crate) const MILVUS_NEEDS_CONSENT: Explanation = Explanation {
     meaning: "The group has no Milvus metadata, and refuses to let a Milvus start. A Milvus that \
         has data but finds no metadata would delete its files.",
     advice: "If your Milvus has its metadata in an etcd, [import that](migrate.md). If the \
-        metadata was here and is lost or deleted, [restore a backup](backup.md#restore), with \
-        `--at` a time before any delete; an undo loses rows from Milvus 2.6 on. Only if this \
+        metadata was here and is lost, [restore a backup](backup.md#restore). If somebody deleted \
+        it, keep the group running and see [after a delete](milvus-files.md#after-a-delete). \
+        Only if this \
         Milvus is new and has no data, run `quorate milvus new`.",
 };
 
