@@ -135,7 +135,7 @@ impl std::fmt::Debug for Queue {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
-    use futures::future::join_all;
+    use futures::future::{join, join_all};
     use state::access::Credential;
 
     use super::*;
@@ -176,9 +176,11 @@ mod tests {
             |port, given| is_right_from(&logins, ([10, 0, 0, 1], port).into(), "anna", given);
         assert!(log_in(1, "right").await);
         let guesses = ["a", "b", "c", "d"].map(|guess| log_in(2, guess));
+        // The check runs on a thread, and could end before the new connection is in the queue.
+        let busy = logins.processor.lock().await;
         let others = async {
             assert_eq!(log_in(1, "right").now_or_never(), Some(true));
-            assert!(log_in(3, "right").await);
+            assert!(join(log_in(3, "right"), async { drop(busy) }).await.0);
             assert_eq!(began.elapsed(), PAUSE);
         };
         assert_eq!(tokio::join!(join_all(guesses), others).0, [false; 4]);
