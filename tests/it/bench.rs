@@ -43,13 +43,6 @@ fn both_protocols_are_measured() {
     }
 }
 
-#[test]
-fn the_workers_of_one_measurement_do_not_disturb_the_next() {
-    let size = format!("--clients {} --duration 100ms --warm-up 0s", tests::sized(2, 16));
-    let report = json(&bench(&format!("--spawn --kind acks,reads {size}")));
-    assert_eq!(report["loads"].as_array().unwrap().len(), 2, "{report}");
-}
-
 /// A worker that could still say goodbye would race with its revocation, in about one of five.
 #[test]
 fn growth_is_measured_with_a_worker_that_dies() {

@@ -25,7 +25,7 @@ fn a_seed_is_reproduced() {
 /// and hardly ever else.
 #[test]
 fn rolling_restarts_move_hardly_more_than_they_must() {
-    for seed in 1..=4 {
+    for seed in (1..).take(tests::sized(1, 4)) {
         let end = roll(seed);
         println!("{end}, {end:?}");
         assert_eq!(end.unrest, None);

@@ -2,6 +2,7 @@
 //! an optimised build, so `cargo test` leaves them to `cargo xtask ci full group/timed`.
 #![expect(clippy::unwrap_used, reason = "these are tests: what is missing fails them")]
 
+mod bench;
 mod drills;
 mod leases;
 mod pauses;

@@ -116,7 +116,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("group/simulated-histories", Heavy, "STACK_SEEDS=100 test stack::every_history"),
     ("group/simulated-channels", Heavy, "SIM_SEEDS=2000 test sim::nothing_forbidden"),
     ("group/simulated-queries", Heavy, "QUERY_SIM_SEEDS=2000 test query_sim::loaded_collections"),
-    ("group/large", Heavy, "AT_SCALE=1 test cluster::the_witness bench::the_workers"),
+    ("group/large", Heavy, "AT_SCALE=1 test cluster::the_witness rolling_restarts"),
     ("group/timed", Heavy, "timed"),
     ("group/state-machine", Heavy, "AT_SCALE=1 crate state"),
     ("group/planner", Heavy, "AT_SCALE=1 crate planner"),
