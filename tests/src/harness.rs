@@ -159,6 +159,8 @@ impl Group {
 
     /// The same on these disks; none: in a directory.
     pub async fn waiting_on(disks: Vec<Option<MemoryDisk>>, change: impl Fn(&mut Config)) -> Self {
+        // As `quorate serve` does: several groups share this process.
+        server::raise_open_files();
         let mut seats = Vec::new();
         for (member, disk) in (1..).zip(disks) {
             let dir = tempfile::tempdir().unwrap();

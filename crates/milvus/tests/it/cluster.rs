@@ -27,6 +27,7 @@ use proto::milvus::query::{
     UnsubDmChannelRequest, WatchDmChannelsRequest,
 };
 use proto::milvus::rootcoord::root_coord_server::{RootCoord, RootCoordServer};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tonic::transport::Server;
@@ -309,6 +310,9 @@ async fn listen() -> (TcpListener, SocketAddr) {
 
 /// Starts a query node in a runtime of its own: to end that closes its connections, as a kill does.
 pub(crate) fn start_node(node: Served) -> (SocketAddr, Runtime) {
+    // Dozens of clusters run side by side, and the usual soft limit is 1,024 open files.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("within the limit");
     let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let (told, address) = std::sync::mpsc::sync_channel(1);
     let served = Server::builder().add_service(QueryNodeServer::new(node));
