@@ -47,7 +47,11 @@ pub(crate) fn product(workspace: &Workspace) -> anyhow::Result<&Built> {
     if let Some(built) = workspace.built.get() {
         return Ok(built);
     }
-    let built = all_targets(workspace)?;
+    let mut built = targets(workspace, &["--bins", "--examples", "--tests"])?;
+    // `--tests` has only those that `cargo test` runs, and makes cargo ignore any `--test`.
+    let timed = targets(workspace, &["--test", "timed"])?;
+    built.programs.extend(timed.programs);
+    built.warnings += timed.warnings;
     Ok(workspace.built.get_or_init(|| built))
 }
 
@@ -81,11 +85,9 @@ impl Built {
     }
 }
 
-fn all_targets(workspace: &Workspace) -> anyhow::Result<Built> {
+fn targets(workspace: &Workspace, which: &[&str]) -> anyhow::Result<Built> {
     let mut cargo = workspace.build.cargo(workspace, "build");
-    cargo.args(["--quiet", "--message-format", "json"]);
-    // `--tests` has those that `cargo test` runs, and `--test *` the timed ones too.
-    cargo.args(["--bins", "--examples", "--tests", "--test", "*"]);
+    cargo.args(["--quiet", "--message-format", "json"]).args(which);
     let mut building = cargo.stdout(Stdio::piped()).spawn().context("no cargo")?;
     let messages = BufReader::new(building.stdout.take().context("cargo has no output")?);
     let (mut programs, mut shown, mut warnings) = (Vec::new(), Vec::new(), 0);
