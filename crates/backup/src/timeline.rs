@@ -106,6 +106,19 @@ impl Timeline {
         self.snapshots.iter().chain(&self.pieces).chain(&self.unusable)
     }
 
+    /// The groups that its group has replaced, first the one whose state it began with. Empty
+    /// unless it comes from a [`Catalog`](crate::Catalog) and its `origin.json` could be read.
+    #[must_use]
+    pub fn predecessors(&self) -> &[String] {
+        &self.origin.predecessors
+    }
+
+    /// The wall clock at the restore or recovery that began it; 0: there was none, or as above.
+    #[must_use]
+    pub fn restored_ms(&self) -> u64 {
+        self.origin.restored_ms
+    }
+
     /// How many usable objects it has, and their bytes.
     #[must_use]
     pub fn size(&self) -> (usize, u64) {
