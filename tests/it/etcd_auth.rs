@@ -65,6 +65,22 @@ fn a_change_of_rights_holds_at_once_on_another_member() {
 }
 
 #[test]
+fn a_password_with_blanks_or_a_newline_at_its_ends_logs_in_as_it_was_set() {
+    let (group, http) = alone();
+    let users = [("root", "secret\n", "secret\n"), ("app", " secret ", " secret \n")];
+    for (name, password, _) in users {
+        http.must("auth/user/add", json!({"name": name, "password": password}));
+    }
+    http.must("auth/user/grant", json!({"user": "root", "role": "root"}));
+    http.must("auth/enable", "");
+    for (name, _, file) in users {
+        std::fs::write(group.file("password"), file).unwrap();
+        group.must(&format!("user login {name} --password-file password"));
+    }
+    group.says("user login root --password-file password", 8, "password");
+}
+
+#[test]
 fn ranges_hold_for_commands_and_after_a_restore_and_a_lost_password_is_replaced() {
     let (mut group, http) = alone();
     for name in ["a/1", "b/1"] {

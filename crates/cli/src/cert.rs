@@ -5,14 +5,17 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use console::authority::{Authority, YEAR};
-use console::{Failure, Output, parse::duration};
+use console::{
+    Failure, Output,
+    parse::{directory, duration},
+};
 use serde_json::json;
 
 /// Arguments of `cert`.
 #[derive(Debug, Args)]
 pub(crate) struct Cert {
     /// Directory of the CA and of what it issues.
-    #[arg(long, global = true, default_value = "certs")]
+    #[arg(long, global = true, default_value = "certs", value_parser = directory())]
     dir: PathBuf,
     /// How long the certificate lasts; default: a year, and ten for the CA.
     #[arg(long, global = true, value_parser = duration, value_name = "DURATION")]

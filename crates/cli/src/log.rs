@@ -13,7 +13,7 @@ pub(crate) enum Log {
     /// Print every entry of the log in words.
     Inspect {
         /// Data directory of a coordinator that is not running.
-        #[arg(value_name = "DIR")]
+        #[arg(value_name = "DIR", value_parser = console::parse::directory())]
         data_dir: PathBuf,
     },
 }

@@ -42,7 +42,7 @@ pub(crate) struct Standalone {
     #[arg(long, value_name = "SIZE", value_parser = quota)]
     take_over_quota: Option<u64>,
     /// Where the etcd that is taken over has its log, if it ran with --wal-dir.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = parse::directory())]
     etcd_wal_dir: Option<PathBuf>,
     /// Take over an etcd although writes may be missing, with Milvus' garbage collection off.
     #[arg(long)]

@@ -20,6 +20,7 @@ use crate::shape::Receipt;
 
 /// A password with fewer characters gets a warning.
 const PASSWORD_ADVISED: usize = 12;
+const PASSWORD_FILE_BYTES_MAX: u64 = 1 << 16;
 
 /// Commands about users.
 #[derive(Debug, Subcommand)]
@@ -134,9 +135,7 @@ pub(crate) async fn run(command: User, global: &Global, output: &Output) -> Resu
             show_receipt(output, operator.remove_user(request).await?.receipt)
         }
         User::Login { name, password_file, token_out } => {
-            let (name, password) = (name.trim().to_owned(), read_password(&password_file)?);
-            check_transport(global)?;
-            let token = operator.log_in(LogInRequest { name, password }).await?.token;
+            let token = log_in(name.trim(), &password_file, &operator, global).await?;
             let Some(path) = token_out else {
                 return output.show(&json!({ "token": token }), |_| token.clone());
             };
@@ -269,6 +268,31 @@ async fn put(
     let put = Put { receipt: answer.receipt.unwrap_or_default().into(), token };
     // Nothing but the token, so that it can be piped into a file.
     output.show(&put, |put| put.token.clone().unwrap_or_else(|| put.receipt.text()))
+}
+
+/// `etcdctl user add` keeps the newline at the end of a Secret, and `user add` takes it off.
+async fn log_in(
+    name: &str,
+    file: &Path,
+    operator: &Operator,
+    global: &Global,
+) -> Result<String, Failure> {
+    let unusable = |why: String| Failure::usage(format!("{}: {why}", file.display()));
+    let passwords = input::file::read(file, PASSWORD_FILE_BYTES_MAX)
+        .and_then(|bytes| input::file::passwords(&bytes))
+        .map_err(|error| unusable(format!("cannot be read: {error}")))?;
+    check_transport(global)?;
+    let mut failure = unusable("is empty".into());
+    for password in passwords {
+        failure = match operator.log_in(LogInRequest { name: name.to_owned(), password }).await {
+            Ok(answer) => return Ok(answer.token),
+            Err(error) => error.into(),
+        };
+        if !matches!(failure, Failure::Because(Code::Denied, _)) {
+            break;
+        }
+    }
+    Err(failure)
 }
 
 /// A password goes only where a token may.

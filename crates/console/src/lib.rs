@@ -16,6 +16,7 @@ mod record;
 pub mod render;
 pub mod stop;
 mod text_ids;
+mod time;
 pub mod waiting;
 
 pub use connect::{connect, connect_to, endpoints};

@@ -3,12 +3,14 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use jiff::Timestamp;
-
 use crate::parse::{duration, revision};
+use crate::render::MOMENTS_MS;
+use crate::time::{self, Unread};
 
 const ALLOWED: &str = "must be a revision, a time with its zone such as 2026-03-01T14:30:00Z, or \
                        how long ago, such as 10m or \"10 minutes ago\"";
+const NO_ZONE: &str = "must be a time with its zone: add UTC or an offset such as +08:00, since a \
+                       name such as CST stands for several zones";
 
 /// The value of `--since`, `--until` and `--at`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,19 +25,25 @@ impl FromStr for Moment {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let text = text.trim();
-        if text == "now" {
+        let text = input::trim(text);
+        if text.eq_ignore_ascii_case("now") {
             return Ok(Self::Ago(Duration::ZERO));
         }
         if let Ok(revision) = revision(text) {
             return Ok(Self::Revision(revision));
         }
-        if let Ok(time) = text.parse::<Timestamp>() {
-            return Ok(Self::Time(u64::try_from(time.as_millisecond()).unwrap_or(0)));
+        // So a member's log writes times, and nobody means an age of decades.
+        let logged = text.strip_suffix("ms").and_then(|number| number.trim_end().parse().ok());
+        if let Some(ms) = logged.filter(|ms| MOMENTS_MS.contains(ms)) {
+            return Ok(Self::Time(ms));
         }
-        duration(text.strip_suffix("ago").unwrap_or(text).trim_end())
-            .map(Self::Ago)
-            .or(Err(ALLOWED))
+        match time::parse(text) {
+            Ok(time) => return Ok(Self::Time(u64::try_from(time.as_millisecond()).unwrap_or(0))),
+            Err(Unread::NoZone) => return Err(NO_ZONE),
+            Err(Unread::NoTime) => {}
+        }
+        let age = text.strip_prefix("now-").or_else(|| text.strip_suffix("ago"));
+        duration(age.unwrap_or(text)).map(Self::Ago).or(Err(ALLOWED))
     }
 }
 

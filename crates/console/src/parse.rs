@@ -1,8 +1,10 @@
-//! Values of flags: addresses, durations, sizes. Each says in its error what is allowed.
+//! Values of flags: addresses, directories, durations, sizes. Each error says what is allowed.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytesize::ByteSize;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 
 /// As good as for ever, and still safe to add to a clock.
 const DURATION_MAX: Duration = Duration::from_secs(1_000_000 * 31_557_600);
@@ -19,11 +21,16 @@ pub fn address(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
+/// Accepts what [`input::directory`] does: `value_parser = parse::directory()`.
+pub fn directory() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new()
+        .try_map(|path| input::directory(path).map_err(|allowed| format!("must be {allowed}")))
+}
+
 /// Accepts durations such as `500ms`, `10s` or `2m`.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let duration = humantime::parse_duration(text)
-        .or_else(|_error| humantime::parse_duration(&text.to_lowercase()))
-        .map_err(|_error| "must be a duration such as 500ms, 10s or 2m".to_owned())?;
+    let duration = input::duration(text)
+        .ok_or_else(|| "must be a duration such as 500ms, 10s or 2m".to_owned())?;
     if duration > DURATION_MAX {
         return Err("must be at most a million years".to_owned());
     }

@@ -27,7 +27,7 @@ pub fn revision(revision: u64) -> String {
 }
 
 /// The years 2001 to 2286; other numbers of milliseconds are durations.
-const MOMENTS_MS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
+pub(crate) const MOMENTS_MS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
 
 /// A line of the history with the moments it names as times: `until 1700000000000 ms`.
 pub fn moments(line: &str) -> String {

@@ -59,6 +59,21 @@ pub fn text(bytes: &[u8]) -> io::Result<&str> {
         .map_err(|error| undecodable(&bytes[..error.valid_up_to()], "neither UTF-8 nor UTF-16"))
 }
 
+/// What a file may mean as a password that another program has set: its text without blanks at
+/// the ends, its bytes as they are, and those without the last line break. None twice.
+pub fn passwords(bytes: &[u8]) -> io::Result<Vec<String>> {
+    let decoded = decode(bytes)?;
+    let (text, mut found) = (text(&decoded)?, Vec::new());
+    let exact = str::from_utf8(bytes).unwrap_or(text);
+    let unmarked = text.replace('\u{feff}', "");
+    for password in [unmarked.trim(), exact, text.strip_suffix('\n').unwrap_or(text)] {
+        if !password.is_empty() && !found.iter().any(|it| it == password) {
+            found.push(password.to_owned());
+        }
+    }
+    Ok(found)
+}
+
 fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<Vec<u8>> {
     let (pairs, odd) = bytes.as_chunks();
     let mut text = String::new();

@@ -1,12 +1,18 @@
 //! Files, names and numbers as people write them, brought into one form for server and commands.
 //! Never for apply: members of different versions have different tables of Unicode.
 
+mod directory;
+mod duration;
 pub mod file;
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use bytesize::ByteSize;
 use unicode_normalization::UnicodeNormalization;
+
+pub use self::directory::directory;
+pub use self::duration::duration;
 
 /// Takes off blanks, also the invisible ones that come with text copied from a page.
 pub fn trim(text: &str) -> &str {
@@ -46,12 +52,14 @@ pub fn in_unit_of(key: &str, value: &str) -> Option<u64> {
     if value.ends_with(|char: char| char.is_ascii_digit()) {
         return None;
     }
+    let whole = |unit: Duration| {
+        // No key lasts for months, so `5M` is five minutes.
+        let (span, unit) = (duration(&value.to_lowercase())?.as_nanos(), unit.as_nanos());
+        (span / unit).try_into().ok().filter(|_| span.is_multiple_of(unit))
+    };
     match key.trim_end_matches("_per_second").rsplit(['_', '.']).next()? {
-        "ms" => {
-            let span = humantime::parse_duration(&value.to_lowercase()).ok()?;
-            let is_whole = span.subsec_nanos().is_multiple_of(1_000_000);
-            span.as_millis().try_into().ok().filter(|_| is_whole)
-        }
+        "ms" => whole(Duration::from_millis(1)),
+        "hours" => whole(Duration::from_secs(3_600)),
         "bytes" => value.parse::<ByteSize>().ok().map(|size| size.as_u64()),
         "percent" | "percentage" => value.strip_suffix('%')?.trim_end().parse().ok(),
         _ => None,

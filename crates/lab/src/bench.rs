@@ -156,6 +156,7 @@ pub struct Bench {
     program: Option<PathBuf>,
     /// Directory of that group; what an earlier run left there is deleted.
     #[arg(long, default_value = "quorate-bench", value_name = "DIR", requires = "spawn")]
+    #[arg(value_parser = console::parse::directory())]
     data_dir: PathBuf,
     /// Number of times to kill the leader and measure the time to the first acknowledged write.
     #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "N")]

@@ -53,6 +53,7 @@ pub struct Dev {
     /// it is kept after a failure. Files that you save beside the group's stay, and the next run
     /// then refuses the directory.
     #[arg(long, default_value = "quorate-dev", value_name = "DIR")]
+    #[arg(value_parser = console::parse::directory())]
     data_dir: PathBuf,
     /// Keep what is in the directory, and do not remove it at the end.
     #[arg(long)]

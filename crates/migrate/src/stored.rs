@@ -26,6 +26,7 @@ pub(crate) struct StoredFlags {
     salvage: bool,
     /// The log of that data directory, if etcd ran with --wal-dir.
     #[arg(long, alias = "etcd-wal-dir", requires = "file", value_name = "DIR")]
+    #[arg(value_parser = console::parse::directory())]
     wal_dir: Option<PathBuf>,
 }
 

@@ -15,7 +15,7 @@ use crate::offline::refused;
 #[derive(Debug, Args)]
 pub(crate) struct Recover {
     /// Data directory of the survivor. Stop this one; other survivors should run, to be compared.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = console::parse::directory())]
     data_dir: PathBuf,
     /// Number of the survivor; only needed if its FORMAT file is lost.
     #[arg(long, value_name = "N")]

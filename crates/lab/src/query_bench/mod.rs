@@ -36,6 +36,7 @@ pub struct QueryBench {
     failover_trials: u32,
     /// Directory of the group; what an earlier run left there is deleted.
     #[arg(long, default_value = "quorate-bench", value_name = "DIR")]
+    #[arg(value_parser = console::parse::directory())]
     data_dir: PathBuf,
     /// Start the group with TLS and tokens.
     #[arg(long)]

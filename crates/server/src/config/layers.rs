@@ -219,17 +219,9 @@ impl Layers {
         if !matches!(origin, Origin::File(_)) && is_quoted(&meant) {
             return Err(ConfigError::Quoted { place: place(&origin), value });
         }
-        // It would be a directory of that name. One that exists may hold a member's data.
-        let is_unexpanded =
-            key.kind == Kind::Path && meant.starts_with("~/") && !Path::new("~").exists();
-        if is_unexpanded || !key.accepts(&meant) {
-            let tilde = || String::from("a path without ~, which only a shell expands");
-            return Err(ConfigError::BadValue {
-                place: place(&origin),
-                key: key.name.to_owned(),
-                value,
-                allowed: if is_unexpanded { tilde() } else { key.allowed() },
-            });
+        if let Some(allowed) = objection(key, &meant) {
+            let key = key.name.to_owned();
+            return Err(ConfigError::BadValue { place: place(&origin), key, value, allowed });
         }
         self.values.insert(key.name, (meant, origin));
         Ok(())
@@ -242,10 +234,28 @@ pub fn is_quoted(value: &str) -> bool {
     matches!(value.as_bytes(), [b'"', .., b'"'] | [b'\'', .., b'\''])
 }
 
+/// What is allowed, if this value is not.
+fn objection(key: &Key, value: &str) -> Option<String> {
+    if !key.accepts(value) {
+        return Some(key.allowed());
+    }
+    let allowed = match key.name {
+        "data_dir" => input::directory(value).err(),
+        super::backup::TO => value.parse::<backup::Location>().err(),
+        // A file that is named so is missing, and this says why.
+        _ if key.kind == Kind::Path && value.starts_with("~/") => input::directory(value).err(),
+        _ => None,
+    };
+    allowed.map(str::to_owned)
+}
+
 /// What is allowed, if the value is wrong in a way that may put a secret into the message.
 fn refusal_of_secret(key: &Key, value: &str) -> Option<&'static str> {
     if key.name == super::backup::TO && backup::Location::is_url(value) {
         return input::trim(value).trim_matches(['"', '\'']).parse::<backup::Location>().err();
+    }
+    if key.name == "data_dir" && value.contains('@') {
+        return input::directory(value).err();
     }
     let is_secret = key.name.starts_with("tls.") && net::tls::is_secret(value);
     is_secret.then_some("the name of a file, not a secret")
