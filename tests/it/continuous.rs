@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
 use proto::mvccpb::KeyValue;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde_json::Value;
 use server::clock::wall_ms;
 use tests::members::{Group, MEMBERS, Member};
@@ -137,6 +138,96 @@ fn a_follower_stands_in_for_a_leader_without_a_backup_and_a_restore_begins_a_tim
     let next = group.must("snapshot restore backups --dry-run");
     assert_eq!((&next["timeline"], next["backup"]["key_revision"].as_i64()), (&new, revision));
     assert!(new != old && next["generation"] == 2);
+}
+
+/// With its remedy; empty: the member does not report it.
+fn finding(group: &Group, member: u8, reason: &str) -> String {
+    let operator = &group.members[usize::from(member) - 1].operator;
+    let answer = group.runtime.block_on(operator.list_findings(Default::default()));
+    let mut found = answer.into_iter().flat_map(|it| it.findings).filter(|it| it.reason == reason);
+    found.next().map(|it| format!("{}: {}", it.text, it.remedy)).unwrap_or_default()
+}
+
+#[test]
+fn every_member_warns_of_a_share_that_is_not_mounted_and_of_a_stranger_in_it() {
+    let mut group = Group::found(None, back_up);
+    write(&mut group, 1, 0);
+    let own = wait_for_the_backup(&group, 1);
+    let is_noted = |it: &Member| it.data.join("continuous-backup").exists();
+    wait_for("the members to note the backup", || group.members.iter().all(is_noted));
+    MEMBERS.into_iter().for_each(|member| group.member(member).kill());
+    let [mount_point, share] = ["backups", "share"].map(|name| group.folder.path().join(name));
+    fs::rename(&mount_point, &share).unwrap();
+    group.start(&MEMBERS);
+    let all_say = |group: &Group, reason, text: &str| {
+        wait_for(reason, || MEMBERS.iter().all(|it| finding(group, *it, reason).contains(text)));
+    };
+    all_say(&group, "backup_vanished", "mount");
+    assert!(group.members.iter().any(|it| it.log().contains("all earlier backups are gone")));
+    group.must("health");
+
+    let mut other = Group::default();
+    other.add(None).flags.push(format!("--backup-to={}", share.display()));
+    other.start(&[1]);
+    other.must(&format!("member bootstrap {}", other.listed(&[1])));
+    keys(&mut other, 0);
+    write(&mut other, 1, 0);
+    let stranger = wait_for_the_backup(&other, 1);
+    other.member(1).stop();
+    assert!(other.member(1).log().contains("that of an unrelated group"));
+    renameat_with(CWD, &share, CWD, &mount_point, RenameFlags::EXCHANGE).unwrap();
+    all_say(&group, "backup_shared", &format!("--timeline {}", own.as_str().unwrap()));
+    wait_for("the end of the warning", || finding(&group, 1, "backup_vanished").is_empty());
+    for timeline in [own, stranger] {
+        group.says("snapshot restore backups --dry-run", 4, timeline.as_str().unwrap());
+    }
+}
+
+#[test]
+fn standalone_warns_when_its_backup_files_are_gone_until_that_is_confirmed() {
+    let mut group = Group::default();
+    let backups = group.folder.path().join("backups");
+    let member = group.add(None);
+    member.command = "standalone";
+    member.flags.extend([format!("--backup-dir={}", backups.display()), "--backup-to=off".into()]);
+    member.start();
+    keys(&mut group, 0);
+    write(&mut group, 1, 0);
+    let saved = |group: &Group| group.members[0].log().matches("saved a backup").count();
+    wait_for("a backup", || saved(&group) == 1);
+    assert_eq!(finding(&group, 1, "backup_vanished"), "");
+    group.member(1).stop();
+    fs::remove_dir_all(&backups).unwrap();
+    group.member(1).start();
+    wait_for("a new backup", || saved(&group) == 2);
+    group.member(1).stop();
+    group.member(1).start();
+    wait_for("the warning", || finding(&group, 1, "backup_vanished").contains("mount"));
+    fs::remove_file(backups.join(backup::EARLIER_MISSING)).unwrap();
+    wait_for("its end", || finding(&group, 1, "backup_vanished").is_empty());
+}
+
+#[test]
+fn a_state_of_several_chunks_is_saved_uploaded_and_restored() {
+    let mut group = Group::alone();
+    let (mut kv, mut random) = (group.keys(1), sim::Rng::new(1));
+    for number in 0..3 {
+        let words = (0..100_000).flat_map(|_| random.between(0, u64::MAX - 1).to_le_bytes());
+        let (key, value) = (format!("k{number}").into(), words.collect());
+        group.runtime.block_on(kv.put(PutRequest { key, value, ..Default::default() })).unwrap();
+    }
+    group.member(1).stop();
+    back_up(group.member(1));
+    group.start(&[1]);
+    let held = keys(&mut group, 0);
+    wait_for_the_backup(&group, 1);
+    assert!(group.must("snapshot save file")["bytes"].as_u64() > Some(2 << 20));
+    for source in ["backups", "file"] {
+        group.member(1).wipe();
+        group.start(&[1]);
+        group.must(&format!("snapshot restore {source} {}", group.listed(&[1])));
+        assert!(keys(&mut group, 0) == held, "{source}");
+    }
 }
 
 #[test]

@@ -67,6 +67,7 @@ mod stalls;
 mod surface;
 mod terminals;
 mod users;
+mod values;
 mod verdicts;
 mod waiting;
 mod wire;

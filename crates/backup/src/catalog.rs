@@ -1,9 +1,13 @@
 //! All timelines at a location, and which of them a restore means.
 
-use crate::error::Error;
+use futures::{FutureExt, StreamExt};
+
+use crate::error::{Error, split_remedy};
 use crate::reader::Until;
 use crate::repository::Repository;
 use crate::timeline::{ORIGIN, Timeline};
+
+const READS_AT_ONCE: usize = 16;
 
 #[derive(Debug, Clone, Default)]
 pub struct Catalog {
@@ -15,24 +19,33 @@ pub struct Catalog {
 
 impl Catalog {
     /// # Errors
-    /// When the store cannot be read.
+    /// When the store cannot be listed to the end.
     pub async fn read(repository: &Repository) -> Result<Self, Error> {
-        let mut timelines = repository.timelines().await?;
+        Ok(Self::with_origins(repository, repository.timelines().await?).await)
+    }
+
+    /// An origin that cannot be read stops nothing: its timeline then replaces no other one, so
+    /// the user is asked if there are several.
+    pub(crate) async fn with_origins(
+        repository: &Repository,
+        mut timelines: Vec<Timeline>,
+    ) -> Self {
         let generation = timelines.last().map_or(0, |timeline| timeline.generation);
         timelines.retain(|timeline| timeline.end().is_some());
-        for timeline in timelines.iter_mut().filter(|timeline| timeline.has_origin) {
-            // Without its origin it replaces no other one, so the user is asked.
-            let note = repository.read_note(&timeline.key(ORIGIN)).await?;
-            match serde_json::from_slice(&note.unwrap_or_default()) {
-                Ok(origin) => timeline.origin = origin,
-                Err(_) => timeline.ignored.push(format!("{ORIGIN}: damaged")),
-            }
-        }
-        Ok(Self { timelines, generation })
+        let described = timelines.iter_mut().filter(|timeline| timeline.has_origin);
+        let reads = Vec::from_iter(described.map(|it| read_origin(repository, it).boxed()));
+        futures::stream::iter(reads).buffer_unordered(READS_AT_ONCE).collect::<()>().await;
+        Self { timelines, generation }
+    }
+
+    /// Those that no other has replaced.
+    pub(crate) fn heads(&self) -> impl Iterator<Item = &Timeline> {
+        self.timelines.iter().filter(|it| !self.timelines.iter().any(|other| other.replaces(it)))
     }
 
     /// The timeline whose name begins so. Without a name: the only one that no other has replaced,
-    /// or its ancestor if the moment is before the restore that began it.
+    /// or its ancestor if the moment is before the restore that began it. Only a relative replaces
+    /// a timeline, so of two unrelated groups neither is chosen, whichever is newer.
     ///
     /// # Errors
     /// When there is none, or more than one.
@@ -44,10 +57,9 @@ impl Catalog {
             return exact
                 .map_or_else(|| only(all().filter(|it| it.name.starts_with(name)), &missing), Ok);
         }
-        let heads = all().filter(|it| !all().any(|other| other.replaces(it)));
-        let mut chosen = only(heads, "there is no continuous backup")?;
+        let mut chosen = only(self.heads(), "there is no continuous backup")?;
         while until.is_before(chosen) {
-            let (parent, generation) = (chosen.origin.predecessors.first(), chosen.generation);
+            let (parent, generation) = (chosen.predecessors().first(), chosen.generation);
             let parents =
                 all().filter(|it| Some(&it.cluster_id) == parent && it.generation < generation);
             chosen = only(parents, "that is before a restore whose source has no timeline here")?;
@@ -56,14 +68,35 @@ impl Catalog {
     }
 }
 
+async fn read_origin(repository: &Repository, timeline: &mut Timeline) {
+    let why = match repository.read_note(&timeline.key(ORIGIN)).await {
+        Ok(note) => match serde_json::from_slice(&note.unwrap_or_default()) {
+            Ok(origin) => return timeline.origin = Some(origin),
+            Err(_) => "damaged".to_owned(),
+        },
+        Err(error) => format!("cannot be read: {}", split_remedy(&error.to_string()).0),
+    };
+    timeline.ignored.push(format!("{ORIGIN}: {why}"));
+}
+
 fn only<'a>(
     found: impl Iterator<Item = &'a Timeline>,
     if_none: &str,
 ) -> Result<&'a Timeline, Error> {
+    let found = Vec::from_iter(found);
     let words = |it: &&Timeline| {
-        format!("{} (last write {} ms)", it.name, it.end().unwrap_or_default().time_ms)
+        let (name, family) = (&it.name, it.family());
+        let mut others = found.iter().filter(|other| other.name != *name);
+        let descent = if !it.knows_predecessors() {
+            format!(", whose {ORIGIN} cannot be read")
+        } else if others.all(|other| other.is_unrelated_to(&family)) {
+            ", of an unrelated group".to_owned()
+        } else {
+            String::new()
+        };
+        format!("{name} (last write {} ms{descent})", it.end().unwrap_or_default().time_ms)
     };
-    match Vec::from_iter(found).as_slice() {
+    match found.as_slice() {
         [] => Err(Error::OutOfReach(if_none.to_owned())),
         [one] => Ok(one),
         several => Err(Error::Ambiguous(Vec::from_iter(several.iter().map(words)).join(", "))),

@@ -1,6 +1,7 @@
 //! The reader for the fuzzer and the simulation. The fuzzer could never guess a checksum, so its
 //! bytes are given the names that fit them. Snapshots and commands have targets of their own.
 
+use std::io::Read;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
@@ -38,7 +39,10 @@ impl Hashed {
 }
 
 impl Replay for Hashed {
-    fn restore(mut snapshot: Bytes) -> Result<Self, String> {
+    fn restore(mut from: impl Read + Send + Sync + 'static) -> Result<Self, String> {
+        let mut bytes = Vec::new();
+        from.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+        let mut snapshot = bytes.as_slice();
         let read = snapshot.try_get_u64_le().ok().zip(snapshot.try_get_u128_le().ok());
         read.map(|(revision, hash)| Self { revision, hash }).ok_or_else(|| "too short".into())
     }

@@ -11,6 +11,7 @@ mod object;
 mod piece;
 mod reader;
 mod repository;
+mod snapshot;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -18,10 +19,12 @@ mod timeline;
 mod upload;
 
 pub use catalog::Catalog;
-pub use error::Error;
+pub use error::{Error, split_remedy};
 pub use location::Location;
 pub use object::Point;
 pub use reader::{Reader, Replay, Restored, Until, Verified};
-pub use repository::Repository;
+pub use repository::{EARLIER_MISSING, Repository};
+pub use snapshot::Content;
+pub use store::sync_folder;
 pub use timeline::{Span, Timeline};
 pub use upload::{Frozen, Group, Policy, Source, Status, Uploader};

@@ -9,7 +9,8 @@ use url::Url;
 use crate::timeline::FOLDER;
 
 const FORM: &str = "a directory, or s3://BUCKET/PREFIX with optional ?endpoint=http://HOST:PORT, \
-    &region=NAME and &credentials=instance; keys belong in AWS_ACCESS_KEY_ID and \
+    &region=NAME, &addressing=virtual and &credentials=instance; \
+    keys belong in AWS_ACCESS_KEY_ID and \
     AWS_SECRET_ACCESS_KEY";
 
 /// Never holds a secret, so it can be logged.
@@ -28,13 +29,33 @@ pub struct BucketAddress {
     pub(crate) region: Option<String>,
     /// Whether the metadata service of a cloud machine may be asked for credentials.
     pub(crate) asks_instance: bool,
+    /// None: in the path, unless the store asks for the host name.
+    pub(crate) addressing: Option<Addressing>,
+}
+
+/// Where a request names the bucket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Addressing {
+    Path,
+    Virtual,
+}
+
+impl Addressing {
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        match name {
+            "path" => Some(Self::Path),
+            "virtual" => Some(Self::Virtual),
+            _ => None,
+        }
+    }
 }
 
 impl Location {
     /// Whether this is meant as the address of a bucket, even if it is a wrong one.
     #[must_use]
     pub fn is_url(text: &str) -> bool {
-        text.contains("://") || text.get(..3).is_some_and(|it| it.eq_ignore_ascii_case("s3:"))
+        text.contains("://")
+            || text.trim_start().get(..3).is_some_and(|it| it.eq_ignore_ascii_case("s3:"))
     }
 
     /// The directory, if it has a continuous backup; its inner folder stands for it.
@@ -52,7 +73,7 @@ impl FromStr for Location {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if !Self::is_url(text) && !text.is_empty() {
-            return Ok(Self::Directory(text.into()));
+            return input::directory(text).map(Self::Directory);
         }
         BucketAddress::parse(text.trim()).map(|it| Self::Bucket(Box::new(it))).ok_or(FORM)
     }
@@ -83,6 +104,7 @@ impl BucketAddress {
             match &*name {
                 "endpoint" => address.endpoint = Some(endpoint(&value)?),
                 "region" if is_plain(&value) => address.region = Some(value.into()),
+                "addressing" => address.addressing = Some(Addressing::named(&value)?),
                 "credentials" if value == "instance" => address.asks_instance = true,
                 _ => return None,
             }

@@ -1,7 +1,7 @@
 //! The name of an object says all that is needed to plan with it, so one listing shows what can be
 //! restored, and there is no index that two writers could disagree about.
 
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 /// A place in the log of one history.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub(crate) struct Object {
 
 impl Object {
     pub(crate) fn new(cluster_id: &str, kind: Kind, end: Point, content: &[u8]) -> Self {
-        Self::named(cluster_id, kind, end, wide(content.len()), xxh3_64(content))
+        Self::named(cluster_id, kind, end, Sum::of(content))
     }
 
     /// The object whose name this one begins with, if it is of that group.
@@ -58,11 +58,13 @@ impl Object {
         } else {
             Kind::Piece { after: next(10).filter(|it| *it < end.index)?, raw_bytes: next(10)? }
         };
-        let object = Self::named(cluster_id, kind, end, next(10)?, next(16)?);
+        let sum = Sum { bytes: next(10)?, checksum: next(16)? };
+        let object = Self::named(cluster_id, kind, end, sum);
         name.starts_with(&object.name).then_some(object)
     }
 
-    fn named(cluster_id: &str, kind: Kind, end: Point, bytes: u64, checksum: u64) -> Self {
+    pub(crate) fn named(cluster_id: &str, kind: Kind, end: Point, sum: Sum) -> Self {
+        let Sum { bytes, checksum } = sum;
         let (own, ending) = match kind {
             Kind::Snapshot { revision } => (revision.to_string(), "snap"),
             Kind::Piece { after, raw_bytes } => (format!("{after}-{raw_bytes}"), "log"),
@@ -82,7 +84,11 @@ impl Object {
     }
 
     pub(crate) fn matches(&self, content: &[u8]) -> bool {
-        wide(content.len()) == self.bytes && xxh3_64(content) == self.checksum
+        Sum::of(content) == self.sum()
+    }
+
+    pub(crate) const fn sum(&self) -> Sum {
+        Sum { bytes: self.bytes, checksum: self.checksum }
     }
 
     /// The index after which its entries begin; a snapshot has none.
@@ -98,6 +104,39 @@ impl Object {
             Kind::Snapshot { .. } => 0,
             Kind::Piece { raw_bytes, .. } => raw_bytes,
         }
+    }
+}
+
+/// What a name says of the content.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Sum {
+    pub(crate) bytes: u64,
+    checksum: u64,
+}
+
+impl Sum {
+    fn of(content: &[u8]) -> Self {
+        Self { bytes: wide(content.len()), checksum: xxh3_64(content) }
+    }
+}
+
+/// The same for content that comes in chunks.
+#[derive(Default)]
+pub(crate) struct Summing {
+    bytes: u64,
+    hasher: Box<Xxh3>,
+}
+
+impl Summing {
+    /// Returns the bytes so far.
+    pub(crate) fn add(&mut self, chunk: &[u8]) -> u64 {
+        self.hasher.update(chunk);
+        self.bytes = self.bytes.saturating_add(wide(chunk.len()));
+        self.bytes
+    }
+
+    pub(crate) fn sum(&self) -> Sum {
+        Sum { bytes: self.bytes, checksum: self.hasher.digest() }
     }
 }
 

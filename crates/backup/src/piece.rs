@@ -9,6 +9,8 @@ use crate::object::{Kind, Object, Point, wide};
 const FORMAT: u8 = 1;
 const HAS_BODY: u8 = 1;
 const HAS_WITNESS: u8 = 2;
+/// Of an entry, without its body.
+const FIELDS_BYTES_MAX: usize = 49;
 const ZSTD_LEVEL: i32 = 1;
 /// Above one read of the log that ends with the largest entry.
 pub(crate) const RAW_BYTES_MAX: usize = 80 << 20;
@@ -55,7 +57,11 @@ impl Piece {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let (mut out, Point { index, mark, time_ms }) = (vec![FORMAT], self.after);
+        let Point { index, mark, time_ms } = self.after;
+        // A vector that grows by doubling would take up to three times as much meanwhile.
+        let bodies = usize::try_from(self.body_bytes()).unwrap_or(0);
+        let mut out = Vec::with_capacity(bodies + (self.entries.len() + 1) * FIELDS_BYTES_MAX);
+        out.put_u8(FORMAT);
         [index, mark, time_ms].into_iter().for_each(|number| out.put_u64_le(number));
         self.entries.iter().for_each(|entry| put(entry, &mut out));
         out

@@ -2,8 +2,8 @@
 //! entry that is missing, damaged or of another history it stops, and says so.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::io::Read;
 
-use bytes::Bytes;
 use futures::TryStreamExt;
 use raft::{AppliedEntry, EntryMeta};
 
@@ -19,10 +19,12 @@ const WITNESSES_KEPT: usize = 4_096;
 const VANISHED_MAX: u32 = 8;
 
 /// The state that a backup is of.
-pub trait Replay: Sized {
+pub trait Replay: Sized + Send + 'static {
+    /// May block: a large snapshot is downloaded while it is read.
+    ///
     /// # Errors
     /// When the snapshot cannot be decoded.
-    fn restore(snapshot: Bytes) -> Result<Self, String>;
+    fn restore(snapshot: impl Read + Send + Sync + 'static) -> Result<Self, String>;
 
     /// Applies the commands of an entry, as far as they do not lead beyond a revision.
     ///
@@ -51,10 +53,10 @@ pub enum Until {
 
 impl Until {
     /// Whether it is before the restore that began this timeline.
-    pub(crate) const fn is_before(self, timeline: &Timeline) -> bool {
+    pub(crate) fn is_before(self, timeline: &Timeline) -> bool {
         match self {
             Self::End => false,
-            Self::Time(at_ms) => at_ms < timeline.origin.restored_ms,
+            Self::Time(at_ms) => at_ms < timeline.restored_ms(),
             Self::Revision { generation, .. } => generation < timeline.generation,
         }
     }
@@ -97,6 +99,8 @@ pub struct Reader {
     timeline: Timeline,
     found: Verified,
     is_forked: bool,
+    /// Why the store did not hand out a snapshot for which an older one stands in.
+    refused: Option<Error>,
 }
 
 struct Cursor<R> {
@@ -113,7 +117,7 @@ impl Reader {
     #[must_use]
     pub fn new(repository: &Repository, timeline: &Timeline) -> Self {
         let (repository, timeline) = (repository.clone(), timeline.clone());
-        Self { repository, timeline, found: Verified::default(), is_forked: false }
+        Self { repository, timeline, found: Verified::default(), is_forked: false, refused: None }
     }
 
     /// # Errors
@@ -123,6 +127,8 @@ impl Reader {
         let mut cursor = self.base(until).await?;
         let mut entries_lost = 0;
         if !self.advance(&mut cursor, until, end).await? {
+            // Nothing is lost that the store only withholds.
+            self.refused.take().map_or(Ok(()), Err)?;
             let mut later = self.timeline.snapshots.iter().map(|it| it.end.index);
             let next = later.find(|index| *index > cursor.at.index).unwrap_or(end);
             entries_lost = next - cursor.at.index;
@@ -188,12 +194,17 @@ impl Reader {
             .rfind(|it| !tried.contains(&it.name))
             .cloned()
         {
-            if let Some(cursor) = self.load(&snapshot).await? {
-                return Ok(cursor);
+            match self.load(&snapshot).await {
+                Ok(Some(cursor)) => return Ok(cursor),
+                Ok(None) => {}
+                // The log from an older one leads to the same state.
+                Err(error) if self.refused.is_none() => self.refused = Some(error),
+                Err(error) => return Err(error),
             }
             tried.push(snapshot.name);
             self.timeline = self.repository.relist(&self.timeline).await?;
         }
+        self.refused.take().map_or(Ok(()), Err)?;
         let name = &self.timeline.name;
         Err(match self.timeline.snapshots.first().filter(|_| self.found.damage.is_empty()) {
             Some(oldest) => Error::OutOfReach(format!(
@@ -212,11 +223,11 @@ impl Reader {
 
     /// None: it is damaged, or was pruned meanwhile.
     async fn load<R: Replay>(&mut self, snapshot: &Object) -> Result<Option<Cursor<R>>, Error> {
-        let content = self.repository.read(&self.timeline, snapshot).await;
+        let read = self.repository.read_snapshot(&self.timeline, snapshot, R::restore).await;
         let unreadable = |why| {
             self.repository.reject(&self.timeline, snapshot, &format!("cannot be read: {why}"))
         };
-        match content.and_then(|content| R::restore(content).map_err(unreadable)) {
+        match read.and_then(|state| state.map_err(unreadable)) {
             Ok(state) => {
                 self.found.snapshots += 1;
                 let witnesses = VecDeque::from([state.witness()]);
@@ -261,7 +272,7 @@ impl Reader {
         until: Until,
         last: u64,
     ) -> Result<bool, Error> {
-        let Self { repository, timeline, found, is_forked } = self;
+        let Self { repository, timeline, found, is_forked, .. } = self;
         let (time_max, revision_max) = until.bounds();
         let is_there = |it: &Cursor<R>| it.at.index >= last || it.state.revision() >= revision_max;
         let mut ends = BTreeMap::<u64, Vec<Point>>::new();

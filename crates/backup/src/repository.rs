@@ -1,33 +1,49 @@
-//! A store with the backup's rules on top: every request has a deadline, and every object that is
-//! read is checked against its name.
+//! A store with the backup's rules on top: every request has a deadline, only a whole listing
+//! counts, and every object that is read is checked against its name.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use futures::{FutureExt, StreamExt};
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use parking_lot::Mutex;
-use tokio::time::timeout;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
 
-use crate::error::Error;
+use crate::error::{Error, Fault};
 use crate::location::Location;
-use crate::object::{Kind, Object, Point, wide};
+use crate::object::{Kind, Object, Point, Summing};
 use crate::piece::Piece;
-use crate::store::{Bucket, Directory, Store};
+use crate::snapshot::{self, Measured, Pipe};
+use crate::store::{Bucket, Directory, Store, Variables, collect, in_time};
 use crate::timeline::{FOLDER, Timeline};
 
-/// For any request; a large one has a second more for each [`SLOWEST_BYTES_PER_SECOND`].
-const PATIENCE_S: u64 = 20;
-const SLOWEST_BYTES_PER_SECOND: u64 = 128 << 10;
-/// What a listing or a batch of deletions counts as.
+/// In a location whose backups were all gone at some time. It lies there and not with a member, so
+/// it disappears by itself when the share is mounted again, and holds for whoever leads.
+pub const EARLIER_MISSING: &str = "earlier-backups-missing.txt";
+const EARLIER_MISSING_TEXT: &str = "Quorate found none of the backups that it had saved here, and \
+    began anew.\nIf this folder should be a mounted share, mount it. Otherwise delete this file, \
+    which ends the warning of `quorate health`.\n";
+
+/// What a page of a listing or a batch of deletions counts as.
 const BATCH_BYTES: u64 = 4 << 20;
 const DELETES_AT_ONCE: usize = 1_000;
 const READS_AT_ONCE: usize = 4;
 const NOTE_BYTES_MAX: u64 = 1 << 20;
+/// S3 sends empty pages while it skips deleted versions.
+const EMPTY_PAGES_MAX: u32 = 10_000;
 /// Less is handled in less time than it takes to wake another thread.
 const IN_PLACE_BYTES: u64 = 32 << 10;
+/// A request of at most so many bytes is sent once more if it has no answer after so long.
+const REPEATED_BYTES_MAX: u64 = 64 << 10;
+const REPEAT_AFTER: Duration = Duration::from_secs(2);
+/// A proxy may cut a larger upload off without an answer; nginx allows so much by default.
+const SAFE_BYTES: u64 = 1 << 20;
+/// Then larger pieces are tried again: the limit may have been raised, or never have existed.
+const LIMIT_KEPT: Duration = Duration::from_secs(600);
 
 /// The backups at one location.
 #[derive(Clone)]
@@ -35,6 +51,8 @@ pub struct Repository {
     store: Arc<dyn Store>,
     /// Keys whose content was found wrong, although the listing looks right.
     damaged: Arc<Mutex<BTreeSet<String>>>,
+    /// The bytes to which pieces are kept, and since when.
+    limit: Arc<Mutex<Option<(u64, Instant)>>>,
 }
 
 impl Repository {
@@ -43,12 +61,12 @@ impl Repository {
     pub fn open(location: &Location) -> Self {
         Self::on(match location {
             Location::Directory(path) => Arc::new(Directory::new(path)),
-            Location::Bucket(address) => Arc::new(Bucket::new(address)),
+            Location::Bucket(address) => Arc::new(Bucket::new(address, &Variables::of_process())),
         })
     }
 
     pub(crate) fn on(store: Arc<dyn Store>) -> Self {
-        Self { store, damaged: Arc::default() }
+        Self { store, damaged: Arc::default(), limit: Arc::default() }
     }
 
     /// A small file; none: it does not exist.
@@ -56,7 +74,8 @@ impl Repository {
     /// # Errors
     /// When the store cannot be read.
     pub async fn read_note(&self, key: &str) -> Result<Option<Bytes>, Error> {
-        match in_time(0, self.store.get(key, NOTE_BYTES_MAX)).await {
+        let get = || async { collect(self.store.get(key).await?, NOTE_BYTES_MAX).await };
+        match insist(0, get).await.map_err(Error::from) {
             Err(Error::Missing(_)) => Ok(None),
             other => other.map(Some),
         }
@@ -66,16 +85,51 @@ impl Repository {
     /// When the store cannot be written.
     pub async fn write_note(&self, key: &str, text: String) -> Result<(), Error> {
         in_time(0, self.store.make_folder_for(key)).await?;
-        in_time(0, self.store.put(key, text.into())).await
+        let content = Bytes::from(text);
+        Ok(insist(0, || self.store.put(key, content.clone())).await?)
     }
 
-    /// From one listing, so without their origins.
+    /// Leaves the file [`EARLIER_MISSING`].
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// When the store cannot be written.
+    pub async fn note_earlier_missing(&self) -> Result<(), Error> {
+        self.write_note(EARLIER_MISSING, EARLIER_MISSING_TEXT.into()).await
+    }
+
+    /// Whether the file [`EARLIER_MISSING`] is there; none: that cannot be told now.
+    pub async fn lacks_earlier(&self) -> Option<bool> {
+        self.read_note(EARLIER_MISSING).await.ok().map(|note| note.is_some())
+    }
+
+    /// From one whole listing, so without their origins.
+    ///
+    /// # Errors
+    /// When the store cannot be read, or not to the end.
     pub async fn timelines(&self) -> Result<Vec<Timeline>, Error> {
-        let listing = in_time(BATCH_BYTES, self.store.list(FOLDER)).await?;
-        Ok(Timeline::all(listing, &self.damaged.lock()))
+        self.list(|| ()).await
+    }
+
+    /// The same, with a call after each page.
+    pub(crate) async fn list(&self, answered: impl Fn()) -> Result<Vec<Timeline>, Error> {
+        let (mut listing, mut from, mut empty_pages) = (BTreeMap::new(), None, 0);
+        loop {
+            let list = repeated(|| self.store.list(FOLDER, from.as_ref()));
+            let (page, known) = (in_time(BATCH_BYTES, list).await?, listing.len());
+            answered();
+            let is_empty = page.objects.is_empty();
+            listing.extend(page.objects.into_iter().map(|it| (it.key.clone(), it)));
+            empty_pages += u32::from(is_empty);
+            if page.next.is_none() {
+                return Ok(Timeline::all(listing.into_values().collect(), &self.damaged.lock()));
+            }
+            // The newest objects come last, so a part would pass for a sound, older backup.
+            let is_stuck = page.next == from || (!is_empty && listing.len() == known);
+            if is_stuck || empty_pages > EMPTY_PAGES_MAX {
+                return Err(Error::cut_listing());
+            }
+            from = page.next;
+        }
     }
 
     /// The same timeline as it is now.
@@ -84,12 +138,34 @@ impl Repository {
         found.ok_or_else(|| Error::Missing(timeline.key("")))
     }
 
-    pub(crate) async fn read(&self, of: &Timeline, object: &Object) -> Result<Bytes, Error> {
+    /// Whether it could be read, without reading it.
+    pub(crate) async fn probe(&self, of: &Timeline, object: &Object) -> Result<(), Error> {
         let key = of.key(&object.name);
-        let content = in_time(object.bytes, self.store.get(&key, object.bytes)).await?;
-        let named = object.clone();
-        let checked = compute(object.bytes, move || named.matches(&content).then_some(content));
-        checked.await?.ok_or_else(|| self.reject(of, object, "has a wrong checksum"))
+        insist(0, || self.store.probe(&key)).await.map_err(|it| self.unread(of, object, it))
+    }
+
+    /// Reads all of it, and keeps nothing.
+    pub(crate) async fn read_back(&self, of: &Timeline, object: &Object) -> Result<(), Error> {
+        if object.bytes <= snapshot::SMALL_BYTES {
+            return self.read(of, object).await.map(drop);
+        }
+        self.download(of, object, None).await
+    }
+
+    /// What `decode` makes of its content, which is known to be right only afterwards.
+    pub(crate) async fn read_snapshot<T: Send + 'static>(
+        &self,
+        of: &Timeline,
+        object: &Object,
+        decode: impl FnOnce(Box<dyn Read + Send + Sync>) -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        if object.bytes <= snapshot::SMALL_BYTES {
+            return Ok(decode(Box::new(io::Cursor::new(self.read(of, object).await?))));
+        }
+        let (out, pipe) = Pipe::new();
+        let decoded = net::host::spawn_blocking(move || decode(Box::new(pipe)));
+        self.download(of, object, Some(out)).await?;
+        decoded.await.map_err(|error| Error::Member(error.to_string()))
     }
 
     /// In their order, with a few requests ahead.
@@ -109,38 +185,110 @@ impl Repository {
         futures::stream::iter(reads).buffered(READS_AT_ONCE).boxed()
     }
 
+    async fn read(&self, of: &Timeline, object: &Object) -> Result<Bytes, Error> {
+        let key = of.key(&object.name);
+        let get = || async { collect(self.store.get(&key).await?, object.bytes).await };
+        let content = insist(object.bytes, get).await.map_err(|it| self.unread(of, object, it))?;
+        let named = object.clone();
+        let checked = compute(object.bytes, move || named.matches(&content).then_some(content));
+        checked.await?.ok_or_else(|| self.reject(of, object, "has a wrong checksum"))
+    }
+
+    /// Each chunk has a deadline of its own, since the time of whoever takes them must not count.
+    async fn download(
+        &self,
+        of: &Timeline,
+        object: &Object,
+        out: Option<mpsc::Sender<Bytes>>,
+    ) -> Result<(), Error> {
+        let (key, mut summing) = (of.key(&object.name), Summing::default());
+        let unread = |fault| self.unread(of, object, fault);
+        let mut chunks = in_time(0, self.store.get(&key)).await.map_err(unread)?;
+        while let Some(chunk) = in_time(0, chunks.try_next()).await.map_err(unread)?
+            && summing.add(&chunk) <= object.bytes
+        {
+            if let Some(out) = &out {
+                // A decoder that has given up leaves the checksum to say why.
+                let _unread = out.send(chunk).await;
+            }
+        }
+        let wrong = || self.reject(of, object, "has a wrong checksum");
+        (summing.sum() == object.sum()).then_some(()).ok_or_else(wrong)
+    }
+
+    fn unread(&self, of: &Timeline, object: &Object, fault: Fault) -> Error {
+        match fault {
+            Fault::Archived(why) => self.reject(of, object, &format!("is archived: {why}")),
+            Fault::Other(Error::Store(why)) => {
+                Error::Store(format!("cannot read {}: {why}", of.key(&object.name)))
+            }
+            other => other.into(),
+        }
+    }
+
     /// Later listings count it as unusable.
     pub(crate) fn reject(&self, of: &Timeline, object: &Object, why: &str) -> Error {
         self.damaged.lock().insert(of.key(&object.name));
         Error::Damaged(format!("{} {why}", of.key(&object.name)))
     }
 
-    pub(crate) async fn write_piece(&self, to: &Timeline, piece: Piece) -> Result<Object, Error> {
-        let cluster_id = to.cluster_id.clone();
-        let packed = compute(piece.body_bytes(), move || piece.pack(&cluster_id)).await?;
-        self.write(to, packed.map_err(|error| Error::Member(error.to_string()))?).await
+    /// How large a piece may be, as far as the store has shown.
+    pub(crate) fn piece_bytes_max(&self) -> u64 {
+        let limit = self.limit.lock().filter(|(_, since)| since.elapsed() < LIMIT_KEPT);
+        limit.map_or(u64::MAX, |(bytes, _)| bytes)
+    }
+
+    /// Stores as many of its first entries as the store takes in one request.
+    pub(crate) async fn write_beginning(
+        &self,
+        to: &Timeline,
+        mut piece: Piece,
+    ) -> Result<Object, Fault> {
+        loop {
+            let (count, packed) = (piece.entries.len(), pack(to, piece.clone()).await?);
+            if count <= 1 || packed.0.bytes <= self.piece_bytes_max() {
+                match self.write(to, packed).await {
+                    Err(Fault::TooLarge(_)) if count > 1 => {}
+                    other => return other,
+                }
+            }
+            piece.entries.truncate(count / 2);
+        }
+    }
+
+    pub(crate) async fn write_piece(&self, to: &Timeline, piece: Piece) -> Result<Object, Fault> {
+        self.write(to, pack(to, piece).await?).await
     }
 
     pub(crate) async fn write_snapshot(
         &self,
         to: &Timeline,
         (end, revision): (Point, u64),
-        content: Bytes,
+        Measured { sum, chunks }: Measured,
     ) -> Result<Object, Error> {
-        let (cluster_id, kind) = (to.cluster_id.clone(), Kind::Snapshot { revision });
-        let bytes = wide(content.len());
-        let named =
-            compute(bytes, move || (Object::new(&cluster_id, kind, end, &content), content));
-        self.write(to, named.await?).await
+        let object = Object::named(&to.cluster_id, Kind::Snapshot { revision }, end, sum);
+        if sum.bytes <= snapshot::SMALL_BYTES {
+            return Ok(self.write(to, (object, collect(chunks, sum.bytes).await?)).await?);
+        }
+        let key = to.key(&object.name);
+        in_time(sum.bytes, self.store.put_chunks(&key, sum.bytes, chunks)).await?;
+        self.damaged.lock().remove(&key);
+        Ok(object)
     }
 
     async fn write(
         &self,
         to: &Timeline,
         (object, content): (Object, Bytes),
-    ) -> Result<Object, Error> {
+    ) -> Result<Object, Fault> {
         let key = to.key(&object.name);
-        in_time(object.bytes, self.store.put(&key, content)).await?;
+        if let Err(fault) = insist(object.bytes, || self.store.put(&key, content.clone())).await {
+            if matches!(fault, Fault::TooLarge(_)) || object.bytes > SAFE_BYTES {
+                let bytes = self.piece_bytes_max().min(object.bytes / 2);
+                *self.limit.lock() = Some((bytes, Instant::now()));
+            }
+            return Err(fault);
+        }
         self.damaged.lock().remove(&key);
         Ok(object)
     }
@@ -155,17 +303,39 @@ impl Repository {
 
     /// Removes what interrupted uploads have left in a timeline.
     pub(crate) async fn sweep(&self, of: &Timeline) -> Result<(), Error> {
-        in_time(BATCH_BYTES, self.store.sweep(&of.key(""))).await
+        Ok(in_time(BATCH_BYTES, self.store.sweep(&of.key(""))).await?)
     }
 }
 
-async fn in_time<T>(
+/// A request that moves so many bytes, and does no harm if it arrives twice.
+async fn insist<T, F: Future<Output = Result<T, Fault>>>(
     bytes: u64,
-    request: impl Future<Output = Result<T, Error>>,
-) -> Result<T, Error> {
-    let seconds = PATIENCE_S + bytes / SLOWEST_BYTES_PER_SECOND;
-    let answer = timeout(Duration::from_secs(seconds), request).await;
-    answer.map_err(|_| Error::Store(format!("no answer within {seconds} s")))?
+    request: impl Fn() -> F,
+) -> Result<T, Fault> {
+    if bytes > REPEATED_BYTES_MAX {
+        return in_time(bytes, request()).await;
+    }
+    in_time(bytes, repeated(request)).await
+}
+
+/// One lost request must not hold up all that follow. The first goes on meanwhile, or a store that
+/// is always slow would never get to answer.
+async fn repeated<F: Future>(request: impl Fn() -> F) -> F::Output {
+    let again = async {
+        sleep(REPEAT_AFTER).await;
+        request().await
+    };
+    tokio::select! {
+        biased;
+        answer = request() => answer,
+        answer = again => answer,
+    }
+}
+
+async fn pack(of: &Timeline, piece: Piece) -> Result<(Object, Bytes), Error> {
+    let cluster_id = of.cluster_id.clone();
+    let packed = compute(piece.body_bytes(), move || piece.pack(&cluster_id)).await?;
+    packed.map_err(|error| Error::Member(error.to_string()))
 }
 
 async fn compute<T: Send + 'static>(

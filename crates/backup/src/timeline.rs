@@ -45,7 +45,8 @@ pub struct Timeline {
     /// Cut, compressed or damaged: they still prove that the group got so far.
     pub(crate) unusable: Vec<Object>,
     pub(crate) has_origin: bool,
-    pub(crate) origin: Origin,
+    /// None: it was not read, or could not be.
+    pub(crate) origin: Option<Origin>,
 }
 
 impl Timeline {
@@ -63,7 +64,9 @@ impl Timeline {
         let mut found = BTreeMap::new();
         for listed in &listing {
             let mut parts = listed.key.splitn(3, '/').skip(1);
-            let (Some(folder), Some(name)) = (parts.next(), parts.next()) else { continue };
+            // Some tools make an empty object for each folder.
+            let (folder, name) = (parts.next(), parts.next().filter(|name| !name.is_empty()));
+            let (Some(folder), Some(name)) = (folder, name) else { continue };
             if let Some(timeline) = found.entry(folder).or_insert_with(|| Self::named(folder)) {
                 timeline.add(name, listed, damaged.contains(&listed.key));
             }
@@ -110,13 +113,29 @@ impl Timeline {
     /// unless it comes from a [`Catalog`](crate::Catalog) and its `origin.json` could be read.
     #[must_use]
     pub fn predecessors(&self) -> &[String] {
-        &self.origin.predecessors
+        self.origin.as_ref().map_or(&[], |origin| &origin.predecessors)
     }
 
     /// The wall clock at the restore or recovery that began it; 0: there was none, or as above.
     #[must_use]
     pub fn restored_ms(&self) -> u64 {
-        self.origin.restored_ms
+        self.origin.as_ref().map_or(0, |origin| origin.restored_ms)
+    }
+
+    /// Whether [`Self::predecessors`] has them all. If not, it may descend from any group.
+    #[must_use]
+    pub const fn knows_predecessors(&self) -> bool {
+        self.generation == 0 || self.origin.is_some()
+    }
+
+    /// Its group, and those that this has replaced.
+    pub(crate) fn family(&self) -> Vec<String> {
+        [self.predecessors(), std::slice::from_ref(&self.cluster_id)].concat()
+    }
+
+    /// Whether it is known to be of none of these groups, and to descend from none.
+    pub(crate) fn is_unrelated_to(&self, family: &[String]) -> bool {
+        self.knows_predecessors() && !self.family().iter().any(|id| family.contains(id))
     }
 
     /// How many usable objects it has, and their bytes.
@@ -170,16 +189,20 @@ impl Timeline {
         self.objects().map(|it| it.end).filter(|end| !continued.contains(&end.index)).collect()
     }
 
-    /// Whether this one has taken the place of that one, which has not gone on since. It takes
-    /// both the indexes and the clocks to say so: a wrong clock only makes the user choose.
+    /// Whether this one has taken the place of that one, which has not gone on since. Descent and
+    /// indexes say so, but not for the time between the restore and this one's first upload. Only
+    /// there a clock is asked, and it can do no more than make the user choose.
     pub(crate) fn replaces(&self, other: &Self) -> bool {
-        let Origin { predecessors, restored_ms, others } = &self.origin;
-        let mut family = other.origin.predecessors.iter().chain([&other.cluster_id]);
+        let Some(Origin { predecessors, restored_ms, others }) = &self.origin else { return false };
         let end = other.end().unwrap_or_default();
+        // Log time stays ahead for good once a leader's clock was, and nothing is stored before it
+        // is written.
+        let last = other.objects().filter(|it| it.end.index == end.index);
+        let stored_ms = last.map(|it| it.stored_ms).filter(|ms| *ms > 0).min();
         self.generation > other.generation
-            && family.any(|id| predecessors.contains(id))
+            && other.family().iter().any(|id| predecessors.contains(id))
             && others.get(&other.name).is_some_and(|then| end.index <= *then)
-            && end.time_ms <= *restored_ms
+            && end.time_ms.min(stored_ms.unwrap_or(u64::MAX)) <= *restored_ms
     }
 }
 

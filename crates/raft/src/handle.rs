@@ -332,9 +332,14 @@ impl Handle {
         membership::change(&self.replica, change, requirements).await
     }
 
-    /// A snapshot file of a state that this member had after an entry.
-    pub fn export(&self, (index, term): (u64, u64), job: Box<dyn SnapshotJob>) -> Export {
-        Export::new(&self.replica, Position { index, term }, job)
+    /// A snapshot file of a state that this member had after an entry. Each `job` must write the
+    /// same sections.
+    pub fn export(
+        &self,
+        (index, term): (u64, u64),
+        job: impl Fn() -> Box<dyn SnapshotJob> + Send + Sync + 'static,
+    ) -> Export {
+        Export::new(&self.replica, Position { index, term }, Arc::new(job))
     }
 
     /// Writes a snapshot of the applied state now.

@@ -201,7 +201,7 @@ impl Coordinator {
             etcd,
             milvus: milvus.map(Taken::listen).transpose()?,
         };
-        let mut backup = (Arc::new(Continuous::new(&config.backup)), JoinSet::new());
+        let mut backup = (Arc::new(Continuous::new(config)), JoinSet::new());
         let setup = Setup {
             member: MemberId(config.member),
             raft: raft.clone(),

@@ -16,7 +16,7 @@ const OURS: [(&str, &str); 20] = [
     ("milvus-keys", "state proto"),
     ("net", "input"),
     ("raft", "proto net"),
-    ("backup", "raft net"),
+    ("backup", "raft input net"),
     ("coordinator", "state planner etcd-file proto net raft"),
     ("api", "coordinator milvus-keys state planner proto input net raft"),
     ("etcd", "coordinator milvus-keys state etcd-file proto net raft"),

@@ -25,7 +25,7 @@ pub async fn findings(
 ) -> Result<v1::ListFindingsResponse, Status> {
     let (header, mut verdict) = judge(api, read.unwrap_or_default()).await?;
     let backup = verdict.backup.take().map(|backup| {
-        let proto::members::Backup { location, timeline, lag_ms, through_ms, error, forks } =
+        let proto::members::Backup { location, timeline, lag_ms, through_ms, error, forks, .. } =
             backup;
         v1::BackupStatus { location, timeline, lag_ms, through_ms, error, forks }
     });

@@ -1,5 +1,5 @@
 //! Sends a state as a snapshot file. Which state is settled before the first answer; the file is
-//! made beside everything else.
+//! made beside everything else, and is never in memory as a whole.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use coordinator::ancestry;
 use coordinator::view::View;
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
 use proto::v1;
+use raft::SnapshotError;
 use state::State;
 use state::epoch::Revision;
 use tokio::sync::mpsc;
@@ -18,11 +21,13 @@ use tonic::Status;
 use crate::events::past::state_at;
 use crate::{ApiContext, status};
 
-const PIECE_BYTES: usize = 1 << 20;
+/// It is sent in one answer.
+const KEPT_BYTES_MAX: usize = 1 << 20;
 /// Callers give up a stream that says nothing for long.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(2);
 
 type Piece = Result<v1::SaveSnapshotResponse, Status>;
+type Chunks = BoxStream<'static, Result<Bytes, SnapshotError>>;
 
 /// A file on its way.
 pub(crate) type Pieces = ReceiverStream<Piece>;
@@ -56,19 +61,38 @@ pub(crate) async fn open(
     Ok(ReceiverStream::new(pieces))
 }
 
-async fn file(api: &ApiContext, view: View, revision: u64) -> Result<Bytes, Status> {
+/// The file and its size, which every answer states. To learn that, it is encoded once before it
+/// is sent; a small one is kept.
+async fn file(api: &ApiContext, view: View, revision: u64) -> Result<(Chunks, u64), Status> {
     let state = if revision == 0 { view.state } else { state_at(api, Revision(revision)).await? };
+    // Not while it is sent: a caller that reads slowly would hold up all others.
     let _turn = api.forecast_turn().await?;
-    let job = ancestry::backup(State::clone(&state), api.core.raft.lineage());
-    let file = api.core.raft.export((view.index, view.term), job).into_bytes().await;
-    file.map_err(|error| status::internal(error.to_string()))
+    let lineage = api.core.raft.lineage();
+    let job = move || ancestry::backup(State::clone(&state), lineage.clone());
+    let export = api.core.raft.export((view.index, view.term), job);
+    let (mut chunks, mut kept, mut bytes) = (export.chunks(), Some(Vec::new()), 0);
+    while let Some(chunk) = chunks.try_next().await.map_err(unencoded)? {
+        bytes += chunk.len();
+        kept = kept.filter(|_| bytes <= KEPT_BYTES_MAX);
+        kept.iter_mut().for_each(|kept| kept.extend_from_slice(&chunk));
+    }
+    let chunks = match kept {
+        Some(whole) => futures::stream::iter([Ok(whole.into())]).boxed(),
+        None => export.chunks(),
+    };
+    Ok((chunks, u64::try_from(bytes).unwrap_or(u64::MAX)))
 }
 
-async fn send(out: &mpsc::Sender<Piece>, index: u64, mut file: Bytes) -> Option<()> {
-    let total_bytes = u64::try_from(file.len()).ok()?;
-    while !file.is_empty() {
-        let chunk = file.split_to(file.len().min(PIECE_BYTES));
-        out.send(Ok(v1::SaveSnapshotResponse { index, total_bytes, chunk })).await.ok()?;
+/// None: the caller is gone.
+async fn send(out: &mpsc::Sender<Piece>, index: u64, file: (Chunks, u64)) -> Option<()> {
+    let (mut chunks, total_bytes) = file;
+    while let Some(chunk) = chunks.next().await {
+        let piece = chunk.map(|chunk| v1::SaveSnapshotResponse { index, total_bytes, chunk });
+        out.send(piece.map_err(unencoded)).await.ok()?;
     }
     Some(())
+}
+
+fn unencoded(error: SnapshotError) -> Status {
+    status::internal(error.to_string())
 }

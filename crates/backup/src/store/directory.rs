@@ -2,23 +2,41 @@
 //! threads, not the exit of the process.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use tokio::sync::{Semaphore, oneshot};
+use futures::StreamExt;
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use super::{Listed, Store};
-use crate::error::Error;
+use super::{Chunks, Cursor, Listed, Page, Parts, Store, one_chunk};
+use crate::error::{Error, Fault, with_remedy};
+use crate::object::wide;
 use crate::timeline::Timeline;
 
 const THREADS_MAX: usize = 8;
+const CHUNK_BYTES: u64 = 1 << 20;
 const PARTIAL: &str = ".partial-";
 /// By then its writer is dead.
 const ABANDONED: Duration = Duration::from_secs(600);
 
+/// Makes the names in a folder of backups durable, as far as its file system can: some network
+/// mounts answer that they cannot sync a folder.
+///
+/// # Errors
+/// When it cannot be opened, or the sync fails for another reason.
+pub fn sync_folder(folder: &Path) -> io::Result<()> {
+    match File::open(folder)?.sync_all() {
+        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => {
+            Ok(())
+        }
+        other => other,
+    }
+}
+
+#[derive(Clone)]
 pub(crate) struct Directory {
     root: PathBuf,
     threads: Arc<Semaphore>,
@@ -34,7 +52,7 @@ impl Directory {
         &self,
         key: &str,
         work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
-    ) -> Result<T, Error> {
+    ) -> Result<T, Fault> {
         let (path, (done, result)) = (self.root.join(key), oneshot::channel());
         let permit = Arc::clone(&self.threads).acquire_owned().await;
         let thread = std::thread::Builder::new().name("backup-file".into()).spawn(move || {
@@ -42,16 +60,13 @@ impl Directory {
             drop(permit);
         });
         let result = async { thread.map(|_| result)?.await.map_err(io::Error::other)? };
-        result.await.map_err(|error: io::Error| match error.kind() {
-            ErrorKind::NotFound => Error::Missing(key.to_owned()),
-            _ => Error::Store(error.to_string()),
-        })
+        result.await.map_err(|error| explain(key, &error).into())
     }
 }
 
 #[tonic::async_trait]
 impl Store for Directory {
-    async fn list(&self, folder: &str) -> Result<Vec<Listed>, Error> {
+    async fn list(&self, folder: &str, _: Option<&Cursor>) -> Result<Page, Fault> {
         let outer = folder.to_owned();
         let list = move |path: &Path| {
             let mut listing = Vec::new();
@@ -68,46 +83,71 @@ impl Store for Directory {
                     }
                 }
             }
-            Ok(listing)
+            Ok(Page { objects: listing, next: None })
         };
         self.run(folder, list).await
     }
 
-    async fn get(&self, key: &str, bytes_max: u64) -> Result<Bytes, Error> {
-        let read = move |path: &Path| match path.metadata()?.len() > bytes_max {
-            true => Ok(Bytes::new()),
-            false => fs::read(path).map(Bytes::from),
-        };
-        self.run(key, read).await
+    async fn get(&self, key: &str) -> Result<Chunks, Fault> {
+        let (first, file) = self.run(key, |path| read_chunk(File::open(path)?)).await?;
+        let (store, key) = (self.clone(), key.to_owned());
+        let rest = futures::stream::try_unfold(file, move |file| {
+            let (store, key) = (store.clone(), key.clone());
+            async move {
+                let Some(file) = file else { return Ok(None) };
+                store.run(&key, |_| read_chunk(file)).await.map(Some)
+            }
+        });
+        Ok(one_chunk(first).chain(rest).boxed())
     }
 
-    async fn put(&self, key: &str, content: Bytes) -> Result<(), Error> {
+    async fn probe(&self, key: &str) -> Result<(), Fault> {
+        self.run(key, |path| File::open(path)?.read(&mut [0]).map(drop)).await
+    }
+
+    async fn put(&self, key: &str, content: Bytes) -> Result<(), Fault> {
+        self.put_chunks(key, wide(content.len()), one_chunk(content)).await
+    }
+
+    async fn put_chunks(&self, key: &str, bytes: u64, chunks: Chunks) -> Result<(), Fault> {
         let (folder, name) = key.rsplit_once('/').unwrap_or(("", key));
-        let name = name.to_owned();
+        let (name, (out, mut sent)) = (name.to_owned(), mpsc::channel::<Bytes>(1));
         let write = move |folder: &Path| {
             let mut file = tempfile::Builder::new().prefix(PARTIAL).tempfile_in(folder)?;
-            file.as_file_mut().write_all(&content)?;
+            let mut written = 0;
+            while written < bytes {
+                let chunk = sent.blocking_recv().ok_or(ErrorKind::UnexpectedEof)?;
+                file.as_file_mut().write_all(&chunk)?;
+                written += wide(chunk.len());
+            }
             file.as_file().sync_all()?;
             file.persist(folder.join(name))?;
-            File::open(folder)?.sync_all()
+            sync_folder(folder)
         };
-        self.run(folder, write).await
+        let feed = async move {
+            let (mut parts, mut left) = (Parts::new(chunks), bytes);
+            while left > 0 && out.send(parts.next(left.min(CHUNK_BYTES)).await?).await.is_ok() {
+                left = left.saturating_sub(CHUNK_BYTES);
+            }
+            Ok(())
+        };
+        tokio::try_join!(biased; feed, self.run(folder, write)).map(drop)
     }
 
-    async fn delete(&self, keys: Vec<String>) -> Result<(), Error> {
+    async fn delete(&self, keys: Vec<String>) -> Result<(), Fault> {
         self.run("", move |root| keys.iter().try_for_each(|key| remove(&root.join(key)))).await
     }
 
-    async fn make_folder_for(&self, key: &str) -> Result<(), Error> {
+    async fn make_folder_for(&self, key: &str) -> Result<(), Fault> {
         let make = |path: &Path| {
             let missing = path.ancestors().skip(1).take_while(|dir| !dir.exists()).count();
             path.parent().map_or(Ok(()), fs::create_dir_all)?;
-            path.ancestors().skip(2).take(missing).try_for_each(|dir| File::open(dir)?.sync_all())
+            path.ancestors().skip(2).take(missing).try_for_each(sync_folder)
         };
         self.run(key, make).await
     }
 
-    async fn sweep(&self, folder: &str) -> Result<(), Error> {
+    async fn sweep(&self, folder: &str) -> Result<(), Fault> {
         let sweep = |path: &Path| {
             for (name, file) in entries(path)? {
                 let is_old = file.modified()?.elapsed().is_ok_and(|age| age > ABANDONED);
@@ -119,6 +159,31 @@ impl Store for Directory {
         };
         self.run(folder, sweep).await
     }
+}
+
+fn explain(key: &str, error: &io::Error) -> Error {
+    let remedy = match error.kind() {
+        ErrorKind::NotFound => return Error::Missing(key.to_owned()),
+        ErrorKind::PermissionDenied => {
+            "give the directory and all in it to the user that runs Quorate, who needs the same \
+             numeric id on every machine"
+        }
+        ErrorKind::ReadOnlyFilesystem => {
+            "mount the directory for writing; under systemd, add it to `ReadWritePaths`"
+        }
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
+            "make room in the directory, or lower `backup.keep_bytes`"
+        }
+        _ => return Error::Store(error.to_string()),
+    };
+    Error::Store(with_remedy(&error.to_string(), remedy))
+}
+
+/// Shorter than [`CHUNK_BYTES`] only at the end, and then without the file.
+fn read_chunk(file: File) -> io::Result<(Bytes, Option<File>)> {
+    let mut chunk = Vec::new();
+    let count = (&file).take(CHUNK_BYTES).read_to_end(&mut chunk)?;
+    Ok((chunk.into(), Some(file).filter(|_| wide(count) == CHUNK_BYTES)))
 }
 
 /// Without those that vanish meanwhile, and links that lead nowhere.

@@ -10,9 +10,11 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::group::pass;
+use super::s3::{ADDRESS, KEYS, Quirks, Server};
+use crate::error::Fault;
 use crate::fuzz::Hashed;
-use crate::store::{Listed, Memory, Store};
-use crate::{Catalog, Error, Reader, Repository, Restored, Until};
+use crate::store::{self, Chunks, Cursor, Memory, Page, Store};
+use crate::{Catalog, Error, Location, Reader, Repository, Restored, Until};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mood {
@@ -31,13 +33,26 @@ pub(super) struct Bucket {
     pub(super) mood: Mutex<Mood>,
     pub(super) clock_ahead_ms: Mutex<u64>,
     pub(super) requests: Mutex<BTreeMap<&'static str, u64>>,
+    /// Whether it is reached through an S3 server, which has the quirks.
+    is_behind_s3: bool,
+    pub(super) quirks: Mutex<Quirks>,
     random: Mutex<u64>,
     born: Instant,
 }
 
 impl Bucket {
     pub(super) fn new(seed: u64) -> Arc<Self> {
+        Self::with(seed, None)
+    }
+
+    pub(super) fn behind_s3(seed: u64, quirks: Quirks) -> Arc<Self> {
+        Self::with(seed, Some(quirks))
+    }
+
+    fn with(seed: u64, quirks: Option<Quirks>) -> Arc<Self> {
         Arc::new(Self {
+            is_behind_s3: quirks.is_some(),
+            quirks: Mutex::new(quirks.unwrap_or_default()),
             objects: Arc::default(),
             mood: Mutex::new(Mood::Well),
             clock_ahead_ms: Mutex::default(),
@@ -58,7 +73,34 @@ impl Bucket {
     }
 
     pub(super) fn remote(self: &Arc<Self>) -> Repository {
-        Repository::on(Arc::new(Arc::clone(self)))
+        match self.is_behind_s3 {
+            true => self.at(ADDRESS, &KEYS),
+            false => Repository::on(Arc::new(Arc::clone(self))),
+        }
+    }
+
+    /// Through the S3 client, with this address and environment.
+    pub(super) fn at(self: &Arc<Self>, address: &str, variables: &[(&str, &str)]) -> Repository {
+        let Ok(Location::Bucket(address)) = address.parse() else { panic!("{address}") };
+        let variables =
+            variables.iter().map(|&(name, value)| (name.into(), value.into())).collect();
+        let server = Arc::new(Server(Arc::clone(self)));
+        Repository::on(Arc::new(store::Bucket::over(&address, &variables, Some(server))))
+    }
+
+    /// As a command does it, which knows nothing of the store yet.
+    pub(super) async fn restore_remotely(
+        self: &Arc<Self>,
+        name: Option<&str>,
+        until: Until,
+    ) -> Result<Restored<Hashed>, Error> {
+        let repository = self.remote();
+        let catalog = Catalog::read(&repository).await?;
+        Reader::new(&repository, catalog.choose(name, until)?).restore(until).await
+    }
+
+    pub(super) fn now_ms(&self) -> u64 {
+        u64::try_from(self.born.elapsed().as_millis()).unwrap() + *self.clock_ahead_ms.lock()
     }
 
     /// Without the network, so it sees one instant.
@@ -87,7 +129,10 @@ impl Bucket {
         pass(1 + self.below(most)).await;
     }
 
-    async fn request<T: Send + 'static, F: Future<Output = Result<T, Error>> + Send + 'static>(
+    pub(super) async fn request<
+        T: Send + 'static,
+        F: Future<Output = Result<T, Error>> + Send + 'static,
+    >(
         self: &Arc<Self>,
         kind: &'static str,
         effect: impl FnOnce(Arc<Self>) -> F,
@@ -115,43 +160,43 @@ impl Bucket {
 
 #[tonic::async_trait]
 impl Store for Arc<Bucket> {
-    /// In two pages, between which others write.
-    async fn list(&self, folder: &str) -> Result<Vec<Listed>, Error> {
+    /// In two halves, between which others write.
+    async fn list(&self, folder: &str, _: Option<&Cursor>) -> Result<Page, Fault> {
         let folder = folder.to_owned();
-        self.request("list", |bucket| async move {
-            let mut page = bucket.objects.list(&folder).await?;
-            page.truncate(page.len() / 2);
-            let last = page.last().map(|it| it.key.clone()).unwrap_or_default();
+        let list = |bucket: Self| async move {
+            let mut objects = bucket.objects.list(&folder, None).await?.objects;
+            objects.truncate(objects.len() / 2);
+            let last = objects.last().map(|it| it.key.clone()).unwrap_or_default();
             bucket.travel().await;
-            page.extend(bucket.objects.list(&folder).await?.into_iter().filter(|it| it.key > last));
-            Ok(page)
-        })
-        .await
+            let later = bucket.objects.list(&folder, None).await?.objects;
+            objects.extend(later.into_iter().filter(|it| it.key > last));
+            Ok(Page { objects, next: None })
+        };
+        Ok(self.request("list", list).await?)
     }
 
-    async fn get(&self, key: &str, bytes_max: u64) -> Result<Bytes, Error> {
+    async fn get(&self, key: &str) -> Result<Chunks, Fault> {
         let key = key.to_owned();
-        self.request("get", |bucket| async move { bucket.objects.get(&key, bytes_max).await }).await
+        Ok(self.request("get", |bucket| async move { Ok(bucket.objects.get(&key).await?) }).await?)
     }
 
-    async fn put(&self, key: &str, content: Bytes) -> Result<(), Error> {
+    async fn put(&self, key: &str, content: Bytes) -> Result<(), Fault> {
         let key = key.to_owned();
-        self.request("put", |bucket| async move {
-            let now_ms = u64::try_from(bucket.born.elapsed().as_millis()).unwrap();
-            bucket.objects.0.lock().insert(key, (content, now_ms + *bucket.clock_ahead_ms.lock()));
+        let put = |bucket: Self| async move {
+            bucket.objects.0.lock().insert(key, (content, bucket.now_ms()));
             Ok(())
-        })
-        .await
+        };
+        Ok(self.request("put", put).await?)
     }
 
-    async fn delete(&self, keys: Vec<String>) -> Result<(), Error> {
-        self.request("delete", |bucket| async move {
+    async fn delete(&self, keys: Vec<String>) -> Result<(), Fault> {
+        let delete = |bucket: Self| async move {
             for key in keys {
                 bucket.objects.delete(vec![key]).await?;
                 pass(1).await;
             }
             Ok(())
-        })
-        .await
+        };
+        Ok(self.request("delete", delete).await?)
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use raft::{AppliedEntry, EntryMeta, Lineage, PastError};
 use tokio::sync::watch;
@@ -94,7 +94,9 @@ impl Source for Member {
     fn freeze(&self) -> Frozen {
         let index = self.applied();
         let &(_, state, time_ms) = self.log.lock().at(index);
-        let content = pass(50).map(move |()| Ok(state.snapshot().into())).boxed();
+        let content = Arc::new(move || {
+            pass(50).map(move |()| Ok(state.snapshot().into())).into_stream().boxed()
+        });
         Frozen { index, time_ms, revision: state.revision(), content }
     }
 }

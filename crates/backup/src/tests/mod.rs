@@ -2,5 +2,8 @@
 
 mod bucket;
 mod group;
+mod quirks;
+mod s3;
 mod seeds;
+mod store_seeds;
 mod stories;

@@ -23,14 +23,14 @@ async fn it_is_less_than_a_second_behind_and_an_empty_or_idle_group_uploads_noth
     assert!(bucket.keys("").len() < 20, "small pieces are merged");
     bucket.requests.lock().clear();
     pass(HOUR_MS).await;
-    assert_eq!(*bucket.requests.lock(), [("list", 75)].into());
+    assert_eq!(*bucket.requests.lock(), [("get", 75), ("list", 75)].into());
 }
 
 /// docs/continuous-backup.md has these figures.
 #[tokio::test(start_paused = true)]
 async fn the_requests_of_a_day() {
     for (every_ms, most) in
-        [(3_000, [31_000, 33_000, 1_900, 1_900]), (250, [118_000, 120_000, 1_900, 1_900])]
+        [(3_000, [31_000, 35_000, 1_900, 1_900]), (250, [118_000, 122_000, 1_900, 1_900])]
     {
         let bucket = Bucket::new(0);
         let cluster = Cluster::new("a", &bucket, POLICY);
@@ -92,12 +92,44 @@ async fn a_restored_group_is_the_default_only_while_the_old_one_has_not_gone_on(
     rehearsal.write(5, 1_000).await;
     assert_eq!(bucket.restore(None, Until::End).await.unwrap().state, rehearsal.state());
     assert_eq!(bucket.restore(None, before).await.unwrap().state, old.state());
-    old.write(1, 1_000).await;
+    pass(60_000).await;
+    assert_eq!((old.status().rivals, rehearsal.status().rivals), (vec!["g1-b".into()], vec![]));
+    old.write(1, 60_000).await;
+    assert_eq!((rehearsal.status().rivals, old.status().strangers), (vec!["g0-a".into()], vec![]));
     assert!(matches!(bucket.restore(None, Until::End).await, Err(Error::Ambiguous(_))));
     assert_eq!(bucket.restore(Some("g0"), Until::End).await.unwrap().state, old.state());
     let real = old.restored_as("c", 2);
     real.write(1, 1_000).await;
     assert_eq!(bucket.restore(None, Until::End).await.unwrap().state, real.state());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clock_that_was_ahead_does_not_keep_a_restored_group_from_being_the_default() {
+    let bucket = Bucket::new(0);
+    let mut old = Cluster::new("a", &bucket, POLICY);
+    old.log.lock().clock_ahead_ms = 9_000 * HOUR_MS;
+    old.write(5, 1_000).await;
+    old.leaders.clear();
+    old.log.lock().clock_ahead_ms = 0;
+    let new = old.restored_as("b", 1);
+    new.write(5, 1_000).await;
+    assert_eq!(bucket.restore(None, Until::End).await.unwrap().state, new.state());
+}
+
+#[tokio::test(start_paused = true)]
+async fn of_two_unrelated_groups_neither_is_the_default_however_new_or_often_restored() {
+    let bucket = Bucket::new(0);
+    let (ours, mut theirs) =
+        (Cluster::new("a", &bucket, POLICY), Cluster::new("b", &bucket, POLICY));
+    tokio::join!(ours.write(2, 1_000), theirs.write(3, 1_000));
+    theirs.leaders.clear();
+    let restored = theirs.restored_as("c", 1);
+    restored.write(3, 30_000).await;
+    let Err(Error::Ambiguous(both)) = bucket.restore(None, Until::End).await else { panic!() };
+    assert!(both.starts_with("g0-a") && both.contains("g1-c"), "{both}");
+    assert_eq!(both.matches("of an unrelated group").count(), 2, "{both}");
+    assert_eq!([ours.status().strangers, restored.status().strangers], [["g1-c"], ["g0-a"]]);
+    assert_eq!(bucket.restore(Some("g0-a"), Until::End).await.unwrap().state, ours.state());
 }
 
 #[tokio::test(start_paused = true)]

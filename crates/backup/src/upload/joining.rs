@@ -30,6 +30,14 @@ impl Uploader {
                 sleep(RETRY_MIN).await;
             }
         };
+        let has_objects = |it: &Timeline| it.cluster_id == group.cluster_id && it.end().is_some();
+        if all.iter().any(has_objects) {
+            self.progress.lock().has_stored = true;
+        } else if self.source.had_backup() || self.progress.lock().has_stored {
+            // As below a share that is not mounted. Going on is better than no backup at all.
+            self.repository.note_earlier_missing().await?;
+            self.progress.lock().note_lack(true);
+        }
         let timeline = self.choose(&all, &group).await?;
         if !timeline.has_origin {
             let ends = all.iter().filter_map(|it| Some((it.name.clone(), it.end()?.index)));
@@ -39,7 +47,7 @@ impl Uploader {
             let text = format!("{:#}\n", serde_json::json!(origin));
             self.repository.write_note(&timeline.key(ORIGIN), text).await?;
         }
-        self.progress.lock().note_timeline(&timeline, &all);
+        tokio::join!(self.look_around(&timeline, all), self.look_for_note());
         Ok(timeline)
     }
 

@@ -1,18 +1,18 @@
 //! Keeps a backup up to date with a member's log. It reads that log like any other reader and
 //! queues nothing, so a store that is slow or away costs neither a write nor memory.
 
+mod checking;
 mod joining;
 mod plan;
 mod progress;
 mod upkeep;
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use raft::{AppliedEntry, Lineage, PastError};
 use tokio::sync::watch;
@@ -21,10 +21,11 @@ use tracing::{debug, info, warn};
 
 use self::progress::Progress;
 pub use self::progress::Status;
-use crate::error::Error;
+use crate::error::{Error, Fault};
 use crate::object::Point;
 use crate::piece::{Piece, mark};
 use crate::repository::Repository;
+use crate::snapshot::{Content, Measured};
 use crate::timeline::Timeline;
 
 const RETRY_MIN: Duration = Duration::from_millis(100);
@@ -52,7 +53,7 @@ pub struct Frozen {
     pub index: u64,
     pub time_ms: u64,
     pub revision: u64,
-    pub content: BoxFuture<'static, Result<Bytes, String>>,
+    pub content: Content,
 }
 
 /// The member whose log is backed up.
@@ -65,6 +66,11 @@ pub trait Source: Send + Sync {
 
     /// An empty group begins no timeline: it may have been started in place of a lost one.
     fn has_data(&self) -> bool;
+
+    /// Whether its group is known to have had a backup in this place, before this uploader began.
+    fn had_backup(&self) -> bool {
+        false
+    }
 
     /// Log time.
     fn now_ms(&self) -> u64;
@@ -92,7 +98,9 @@ pub struct Uploader {
     source: Arc<dyn Source>,
     policy: Policy,
     progress: Mutex<Progress>,
-    next_upkeep: Mutex<Instant>,
+    /// The names of the objects that were read back, and when.
+    sound: Mutex<BTreeMap<String, Instant>>,
+    next_check: Mutex<Instant>,
     next_snapshot: Mutex<Instant>,
     is_hurried: watch::Sender<bool>,
 }
@@ -101,10 +109,10 @@ impl Uploader {
     #[must_use]
     pub fn new(repository: Repository, source: Arc<dyn Source>, policy: Policy) -> Self {
         // Early, or a member that restarts often would never get to it.
-        let next_upkeep = Mutex::new(Instant::now() + upkeep::period(policy) / 8);
+        let next_check = Mutex::new(Instant::now() + checking::period(policy) / 8);
         let (progress, next_snapshot) = (Mutex::default(), Mutex::new(Instant::now()));
-        let is_hurried = watch::Sender::default();
-        Self { repository, source, policy, progress, next_upkeep, next_snapshot, is_hurried }
+        let (sound, is_hurried) = (Mutex::default(), watch::Sender::default());
+        Self { repository, source, policy, progress, sound, next_check, next_snapshot, is_hurried }
     }
 
     /// From now on it does not wait for the interval.
@@ -123,6 +131,7 @@ impl Uploader {
         loop {
             self.progress.lock().observe(&*self.source);
             let Err(error) = self.follow().await;
+            self.progress.lock().waiting_since = None;
             let before = self.progress.lock().error.replace(error.to_string());
             if before.is_none() {
                 warn!(%error, "the continuous backup failed; retrying");
@@ -154,16 +163,21 @@ impl Uploader {
             }
             self.progress.lock().anchor();
         }
+        let (listed, listings) = watch::channel(Timeline::default());
         tokio::select! {
             biased;
             failed = log => failed,
-            failed = self.keep_up(&timeline) => failed,
+            failed = self.keep_checking(&timeline, listed) => failed,
+            failed = self.keep_up(listings) => failed,
         }
     }
 
     /// The end of the backup if the log still goes on from there, otherwise a new snapshot.
     async fn starting_point(&self, timeline: &Timeline) -> Result<(Point, Option<Frozen>), Error> {
-        if let Some(reach) = timeline.reach() {
+        // A snapshot leads past an entry that the store does not take. If that fails as well, the
+        // next attempt tries the entry again, so that a raised limit leaves no gap.
+        let too_large = self.progress.lock().too_large_after.take();
+        if let Some(reach) = timeline.reach().filter(|it| Some(it.index) != too_large) {
             let is_current = reach.index >= self.source.applied();
             let next = if is_current { None } else { self.entry(reach.index + 1).await? };
             if is_current || next.is_some() {
@@ -190,7 +204,12 @@ impl Uploader {
             let (read_ms, last) = (self.source.now_ms(), self.source.applied());
             while at.index < last {
                 let entries = self.source.entries(at.index + 1, last).await?;
-                at = self.repository.write_piece(timeline, Piece { after: at, entries }).await?.end;
+                let piece = Piece { after: at, entries };
+                let written = self.repository.write_beginning(timeline, piece).await;
+                if let Err(Fault::TooLarge(_)) = written {
+                    self.progress.lock().too_large_after = Some(at.index);
+                }
+                at = written?.end;
                 let since_ms = if at.index < last { at.time_ms } else { read_ms };
                 let is_behind = at.index < self.source.applied();
                 self.progress.lock().advance(at, is_behind.then_some(since_ms));
@@ -207,10 +226,11 @@ impl Uploader {
 
     async fn upload_snapshot(&self, to: &Timeline, at: Point, frozen: Frozen) -> Result<(), Error> {
         let begun = Instant::now();
-        let content = frozen.content.await.map_err(Error::Member)?;
+        let content = Measured::of(frozen.content).await?;
         *self.next_snapshot.lock() = begun + begun.elapsed() * REST_PER_SNAPSHOT;
         let bytes = self.repository.write_snapshot(to, (at, frozen.revision), content).await?.bytes;
         *self.next_snapshot.lock() = Instant::now();
+        self.progress.lock().has_stored = true;
         info!(timeline = to.name, index = at.index, bytes, "uploaded a snapshot");
         Ok(())
     }

@@ -6,7 +6,8 @@ use crate::timeline::{Timeline, rank};
 
 /// Before compression. The newest small piece is written again by each merge until it is larger.
 const SMALL_BYTES: u64 = 512 << 10;
-const MERGED_BYTES_MAX: u64 = 16 << 20;
+/// A merge holds about three times as much in memory.
+const MERGED_BYTES_MAX: u64 = 4 << 20;
 const MERGED_PIECES_MIN: usize = 16;
 /// So much log is replayed in some ten seconds.
 const CHAIN_BYTES: u64 = 128 << 20;
@@ -14,23 +15,26 @@ const CHAIN_MS: u64 = 6 * 60 * 60 * 1_000;
 /// Chains are deleted whole, so each is at most this share of what is kept.
 const CHAINS_KEPT: u64 = 4;
 
-/// Runs of small pieces that follow each other.
-pub(super) fn merges(timeline: &Timeline) -> Vec<Vec<&Object>> {
+/// Runs of small pieces that follow each other, and are no larger as stored than the store takes.
+pub(super) fn merges(timeline: &Timeline, stored_bytes_max: u64) -> Vec<Vec<&Object>> {
     let mut runs = Vec::new();
     for span in timeline.spans() {
-        let (mut run, mut bytes) = (Vec::new(), 0_u64);
+        let (mut run, mut bytes, mut stored_bytes) = (Vec::new(), 0_u64, 0_u64);
         for piece in timeline.path(span.from.index) {
             let is_small = piece.raw_bytes() < SMALL_BYTES;
             // A run that went on across snapshots could never be pruned.
             let begun = run.first().map_or(u64::MAX, |first: &&Object| first.after());
             let is_crossed = |it: &Object| begun < it.end.index && it.end.index <= piece.after();
             let begins_chain = timeline.snapshots.iter().any(is_crossed);
-            if !is_small || begins_chain || bytes + piece.raw_bytes() > MERGED_BYTES_MAX {
+            let is_full = bytes.saturating_add(piece.raw_bytes()) > MERGED_BYTES_MAX
+                || stored_bytes.saturating_add(piece.bytes) > stored_bytes_max;
+            if !is_small || begins_chain || is_full {
                 runs.extend(Some(std::mem::take(&mut run)).filter(|run| run.len() > 1));
-                bytes = 0;
+                (bytes, stored_bytes) = (0, 0);
             }
             if is_small {
                 bytes += piece.raw_bytes();
+                stored_bytes = stored_bytes.saturating_add(piece.bytes);
                 run.push(piece);
             }
         }

@@ -1,11 +1,19 @@
 //! How far an uploader has come. Only what could be restored counts: pieces whose snapshot is not
 //! stored yet do not.
 
-use tracing::info;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tracing::{info, warn};
 
 use super::Source;
+use crate::error::Error;
 use crate::object::Point;
+use crate::repository::EARLIER_MISSING;
 use crate::timeline::Timeline;
+
+/// A check goes on waiting for longer, but the warning must not.
+const ANSWER_OVERDUE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Status {
@@ -18,12 +26,28 @@ pub struct Status {
     pub error: Option<String>,
     /// The timelines of other copies of its group.
     pub forks: Vec<String>,
+    /// The timelines of unrelated groups in the same place.
+    pub strangers: Vec<String>,
+    /// Those of relatives that a restore would take in place of its own, or ask about.
+    pub rivals: Vec<String>,
+    /// Whether the place has the file [`EARLIER_MISSING`].
+    pub lacks_earlier: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     pub(super) timeline: String,
     forks: Vec<String>,
+    strangers: Vec<String>,
+    rivals: Vec<String>,
+    pub(super) lacks_earlier: bool,
+    /// Whether the store was seen to have objects of this group.
+    pub(super) has_stored: bool,
+    /// The index after which comes an entry that the store has just refused for its size.
+    pub(super) too_large_after: Option<u64>,
+    /// Set during a check: when it began, or last had an answer.
+    pub(super) waiting_since: Option<Instant>,
+    check_error: Option<String>,
     /// The last snapshot that was read back.
     pub(super) sound_snapshot: String,
     pub(super) uploaded: Point,
@@ -41,13 +65,51 @@ impl Progress {
     pub(super) fn status(&mut self, source: &dyn Source) -> Status {
         self.observe(source);
         let since_ms = self.adrift_since_ms.or(self.behind_since_ms);
+        let waited = self.waiting_since.map(|it| it.elapsed()).filter(|it| *it > ANSWER_OVERDUE);
+        let overdue = waited.map(|it| format!("the store has not answered for {} s", it.as_secs()));
+        let errors = [&self.error, &self.check_error, &overdue, &self.upkeep_error];
         Status {
             timeline: self.timeline.clone(),
             lag_ms: since_ms.map_or(0, |since| source.now_ms().saturating_sub(since).max(1)),
             forks: self.forks.clone(),
             through: self.restorable,
-            error: self.error.clone().or_else(|| self.upkeep_error.clone()),
+            error: errors.into_iter().find_map(Clone::clone),
+            strangers: self.strangers.clone(),
+            rivals: self.rivals.clone(),
+            lacks_earlier: self.lacks_earlier,
         }
+    }
+
+    /// True if it has failed, and the one before has not.
+    pub(super) fn end_check(&mut self, error: Option<&Error>) -> bool {
+        self.waiting_since = None;
+        let before = std::mem::replace(&mut self.check_error, error.map(Error::to_string));
+        before.is_none() && error.is_some()
+    }
+
+    pub(super) fn note_neighbours(&mut self, strangers: Vec<String>, rivals: Vec<String>) {
+        let is_new = |name: &&String| !self.strangers.contains(name) && !self.rivals.contains(name);
+        for (names, whose) in [(&strangers, "an unrelated"), (&rivals, "a related")] {
+            for timeline in names.iter().filter(is_new) {
+                warn!(
+                    timeline,
+                    "the continuous backup shares its place with that of {whose} group; a restore \
+                     needs `--timeline {}`",
+                    self.timeline
+                );
+            }
+        }
+        (self.strangers, self.rivals) = (strangers, rivals);
+    }
+
+    pub(super) fn note_lack(&mut self, lacks_earlier: bool) {
+        if lacks_earlier && !self.lacks_earlier {
+            warn!(
+                "all earlier backups are gone from `backup.to`: if it is on a share, mount that; \
+                 otherwise delete {EARLIER_MISSING} there"
+            );
+        }
+        self.lacks_earlier = lacks_earlier;
     }
 
     pub(super) fn note_timeline(&mut self, own: &Timeline, all: &[Timeline]) {

@@ -1,32 +1,35 @@
-//! Beside the upload of the log: checks that the newest chain is whole, prunes, merges and takes
-//! snapshots. Nothing is deleted before what replaces it was read back.
+//! Beside the upload of the log: prunes, merges and takes snapshots, after each check. Nothing is
+//! deleted before what replaces it was read back.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::TryStreamExt;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::joining::Owner;
-use super::{Policy, Uploader, plan};
-use crate::error::Error;
+use super::{Uploader, plan};
+use crate::error::{Error, Fault};
 use crate::object::Object;
 use crate::piece::Piece;
 use crate::timeline::Timeline;
 
-pub(super) fn period(policy: Policy) -> Duration {
-    (policy.interval * 64).min(Duration::from_secs(60))
-}
+/// How long a reading back counts. Otherwise a store that allows no deletes would have to send the
+/// newest snapshot in every round.
+const SOUND_FOR: Duration = Duration::from_secs(3_600);
 
 impl Uploader {
     /// Ends when the upload of the log has to begin again.
-    pub(super) async fn keep_up(&self, timeline: &Timeline) -> Result<Infallible, Error> {
+    pub(super) async fn keep_up(
+        &self,
+        mut listings: watch::Receiver<Timeline>,
+    ) -> Result<Infallible, Error> {
         loop {
-            let due = *self.next_upkeep.lock();
-            sleep_until(due).await;
-            *self.next_upkeep.lock() = Instant::now() + period(self.policy);
-            let mut timeline = self.check(timeline).await?;
+            // One from before the end of the last round lacks what that has done.
+            listings.mark_unchanged();
+            listings.changed().await.map_err(|error| Error::Member(error.to_string()))?;
+            let mut timeline = listings.borrow().clone();
             // A store that allows no deletes still gets its snapshots.
             let tidied = self.tidy(&mut timeline).await;
             let error = match self.renew(&timeline).await.and(tidied) {
@@ -42,25 +45,20 @@ impl Uploader {
         }
     }
 
-    async fn check(&self, timeline: &Timeline) -> Result<Timeline, Error> {
-        let uploaded = self.progress.lock().uploaded.index;
-        let all = self.repository.timelines().await?;
-        self.progress.lock().note_timeline(timeline, &all);
-        let timeline = all.into_iter().find(|it| it.name == timeline.name).unwrap_or_default();
-        if self.owner(&timeline).await? == Owner::Another {
-            return Err(Error::Damaged("another copy of this group writes to its timeline".into()));
+    async fn read_back(&self, timeline: &Timeline, object: &Object) -> Result<(), Error> {
+        self.sound.lock().retain(|_, read| read.elapsed() < SOUND_FOR);
+        if !self.sound.lock().contains_key(&object.name) {
+            self.repository.read_back(timeline, object).await?;
+            self.sound.lock().insert(object.name.clone(), Instant::now());
         }
-        if !timeline.has_origin || timeline.reach().is_none_or(|reach| reach.index < uploaded) {
-            return Err(Error::Damaged("objects that were uploaded are missing or damaged".into()));
-        }
-        Ok(timeline)
+        Ok(())
     }
 
     async fn tidy(&self, timeline: &mut Timeline) -> Result<(), Error> {
         self.repository.sweep(timeline).await?;
         let known = self.progress.lock().sound_snapshot.clone();
         if let Some(newest) = timeline.snapshots.last().filter(|it| it.name != known) {
-            self.repository.read(timeline, newest).await?;
+            self.read_back(timeline, newest).await?;
             self.progress.lock().sound_snapshot.clone_from(&newest.name);
         }
         if self.prune(timeline).await? {
@@ -71,7 +69,7 @@ impl Uploader {
             *timeline = self.repository.relist(timeline).await?;
         }
         let mut merged = Vec::new();
-        for run in plan::merges(timeline) {
+        for run in plan::merges(timeline, self.repository.piece_bytes_max()) {
             merged.extend(self.merge(timeline, &run).await?);
         }
         timeline.pieces.extend(merged);
@@ -85,14 +83,14 @@ impl Uploader {
         // An object that somebody has renamed stays, and would be due for ever.
         let is_due = expired.iter().any(|it| !timeline.unusable.contains(it));
         let Some(newest) = timeline.snapshots.last().filter(|_| is_due) else { return Ok(false) };
-        self.repository.read(timeline, newest).await?;
+        self.read_back(timeline, newest).await?;
         self.repository.delete(timeline, &expired).await.map(|()| true)
     }
 
     async fn delete_covered(&self, timeline: &Timeline) -> Result<bool, Error> {
         let covers = plan::covers(timeline);
         for (cover, covered) in &covers {
-            self.repository.read(timeline, cover).await?;
+            self.read_back(timeline, cover).await?;
             self.repository.delete(timeline, covered).await?;
         }
         Ok(!covers.is_empty())
@@ -109,7 +107,11 @@ impl Uploader {
             entries.extend_from_slice(piece.continuing(end).ok_or_else(foreign)?);
             end = object.end;
         }
-        self.repository.write_piece(timeline, Piece { after, entries }).await.map(Some)
+        match self.repository.write_piece(timeline, Piece { after, entries }).await {
+            // The next round plans with the limit that this has shown.
+            Err(Fault::TooLarge(_)) => Ok(None),
+            other => Ok(Some(other?)),
+        }
     }
 
     async fn renew(&self, timeline: &Timeline) -> Result<(), Error> {

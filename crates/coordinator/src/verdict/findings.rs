@@ -97,6 +97,8 @@ reasons! {
     BackupFailing "backup_failing" Warning keys::BACKUP_FAILING,
     BackupForked "backup_forked" Warning keys::BACKUP_FORKED,
     BackupLate "backup_late" Warning keys::BACKUP_LATE,
+    BackupVanished "backup_vanished" Warning keys::BACKUP_VANISHED,
+    BackupShared "backup_shared" Warning keys::BACKUP_SHARED,
     QuotaLow "quota_low" Warning keys::QUOTA_LOW,
     MemoryLow "memory_low" Warning keys::MEMORY_LOW,
     Importing "importing" Warning keys::IMPORTING,

@@ -134,7 +134,7 @@ pub struct Renewed {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetBackup {}
-/// The leader's continuous backup; the fields are those of quorate.v1.BackupStatus.
+/// The leader's continuous backup; the first six fields are those of quorate.v1.BackupStatus.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Backup {
     /// Empty: it makes none.
@@ -150,6 +150,15 @@ pub struct Backup {
     pub error: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "6")]
     pub forks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Timelines of unrelated groups in the same place.
+    #[prost(string, repeated, tag = "7")]
+    pub strangers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Timelines of relatives that a restore would take instead, or ask about.
+    #[prost(string, repeated, tag = "8")]
+    pub rivals: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// All that the group had uploaded was gone at some time, and nobody has confirmed that.
+    #[prost(bool, tag = "9")]
+    pub lacks_earlier: bool,
 }
 /// A client's read of the setting that pauses Milvus' garbage collection.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,6 +1,8 @@
 //! Decides whether this member uploads the continuous backup, and tells `health` how far that is.
 //! The leader uploads; a follower does so unless its leader says that it does.
 
+pub(crate) mod findings;
+mod note;
 pub(crate) mod source;
 
 use std::fmt;
@@ -12,7 +14,7 @@ use backup::{Repository, Status, Uploader};
 use coordinator::Core;
 use coordinator::door::{Door, Loads};
 use coordinator::forward::{self, Forwarded, Reply};
-use coordinator::verdict::findings::{Reason, Verdict};
+use coordinator::verdict::findings::Verdict;
 use futures::FutureExt;
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
@@ -24,21 +26,18 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 
-use crate::config::BackupConfig;
+use self::note::Note;
+use crate::config::{BackupConfig, Config};
 
 /// The level may have risen, or the leader may not have answered.
 const RECONSIDER: Duration = Duration::from_secs(1);
-/// Beyond the interval.
-const LATE: Duration = Duration::from_millis(4_250);
 const FLUSH_WAIT: Duration = Duration::from_secs(2);
 const FLUSH_LOOK: Duration = Duration::from_millis(10);
-const REMEDY: &str = "check that `backup.to` can be reached and written, and has room for \
-    `backup.keep_bytes`; the backup then catches up by itself";
-const FORK_REMEDY: &str = "if these disks are the old ones, stop Milvus now and restore the other \
-    timeline; otherwise stop the copy, and move that timeline's folder away";
 
 pub(crate) struct Continuous {
     config: BackupConfig,
+    /// None: it makes no backup.
+    note: Option<Arc<Note>>,
     /// Weak, since it holds the core, which holds this door.
     uploader: watch::Sender<Weak<Uploader>>,
 }
@@ -50,8 +49,9 @@ impl fmt::Debug for Continuous {
 }
 
 impl Continuous {
-    pub(crate) fn new(config: &BackupConfig) -> Self {
-        Self { config: config.clone(), uploader: watch::Sender::default() }
+    pub(crate) fn new(config: &Config) -> Self {
+        let note = config.backup.to.as_ref().map(|to| Arc::new(Note::read(&config.data_dir, to)));
+        Self { config: config.backup.clone(), note, uploader: watch::Sender::default() }
     }
 
     /// Returns only if there is no backup to make.
@@ -60,12 +60,31 @@ impl Continuous {
         core: Arc<Core>,
         rolled_back: Option<CancellationToken>,
     ) {
-        let Some(repository) = self.config.to.as_ref().map(Repository::open) else { return };
+        let (Some(to), Some(note)) = (&self.config.to, &self.note) else { return };
+        let noted = async {
+            // Followers too: the next leader may be the one whose share is not mounted.
+            let level = || core.views.now().state.level();
+            while !self.remember(self.status(&core, level()).await).await {
+                sleep(RECONSIDER).await;
+            }
+            note.warn_of_same_disk();
+        };
+        tokio::join!(noted, self.upload(&core, Repository::open(to), note, rolled_back));
+    }
+
+    async fn upload(
+        &self,
+        core: &Arc<Core>,
+        repository: Repository,
+        note: &Arc<Note>,
+        rolled_back: Option<CancellationToken>,
+    ) {
         loop {
-            wait_for_duty(&core, true).await;
+            wait_for_duty(core, true).await;
             let member = Arc::new(source::Member {
-                core: Arc::clone(&core),
+                core: Arc::clone(core),
                 rolled_back: rolled_back.clone(),
+                note: Arc::clone(note),
             });
             let uploader = Arc::new(Uploader::new(repository.clone(), member, self.config.policy));
             self.uploader.send_replace(Arc::downgrade(&uploader));
@@ -77,7 +96,7 @@ impl Continuous {
             };
             tokio::select! {
                 () = upload => {}
-                () = wait_for_duty(&core, false) => {}
+                () = wait_for_duty(core, false) => {}
             }
         }
     }
@@ -94,14 +113,46 @@ impl Continuous {
         if timeout(FLUSH_WAIT, flushed).await.is_err() || uploader.status().lag_ms > 0 {
             warn!("this member stops before its last writes are in the continuous backup");
         }
+        // A data disk that hangs must not hold up the stop.
+        drop(timeout(FLUSH_WAIT, self.remember(self.own())).await);
+    }
+
+    /// False: the group is not known to have a backup in this member's place yet.
+    async fn remember(&self, backup: Option<Backup>) -> bool {
+        let location = self.config.to.as_ref().map(ToString::to_string);
+        let stored =
+            backup.filter(|it| it.through_ms > 0 && Some(&it.location) == location.as_ref());
+        let Some((note, backup)) = self.note.as_ref().zip(stored) else { return false };
+        note.write(&backup.timeline).await;
+        true
+    }
+
+    /// Its own, or else the leader's.
+    async fn status(&self, core: &Core, level: u32) -> Option<Backup> {
+        match self.own() {
+            None if self.config.to.is_some() && level >= level::BACKUP_STATUS => {
+                ask_leader(core).await.filter(|it| !it.location.is_empty())
+            }
+            own => own,
+        }
     }
 
     /// None: this member does not upload.
     fn own(&self) -> Option<Backup> {
-        let Status { timeline, lag_ms, through, error, forks } =
+        let Status { timeline, lag_ms, through, error, forks, strangers, rivals, lacks_earlier } =
             self.uploader.borrow().upgrade()?.status();
         let (location, error) = (self.config.to.as_ref()?.to_string(), error.unwrap_or_default());
-        Some(Backup { location, timeline, lag_ms, through_ms: through.time_ms, error, forks })
+        Some(Backup {
+            location,
+            timeline,
+            lag_ms,
+            through_ms: through.time_ms,
+            error,
+            forks,
+            strangers,
+            rivals,
+            lacks_earlier,
+        })
     }
 }
 
@@ -115,32 +166,8 @@ impl Door for Continuous {
     }
 
     async fn judge(&self, core: &Core, state: &State, verdict: &mut Verdict) -> Loads {
-        let mut backup = self.own();
-        if backup.is_none() && self.config.to.is_some() && state.level() >= level::BACKUP_STATUS {
-            backup = ask_leader(core).await.filter(|it| !it.location.is_empty());
-        }
-        if let Some(Backup { location, lag_ms, through_ms, error, .. }) = &backup
-            && (!error.is_empty()
-                || Duration::from_millis(*lag_ms) > self.config.policy.interval + LATE)
-        {
-            // A new leader that cannot list the backup does not know where that ends.
-            let (least, seconds) =
-                (if *through_ms == 0 { "at least " } else { "" }, lag_ms / 1_000);
-            let behind =
-                format!("the continuous backup to {location} is {least}{seconds} s behind");
-            let text = if error.is_empty() { behind } else { format!("{behind}: {error}") };
-            verdict.add(Reason::BackupLate, || (text, REMEDY));
-        }
-        if let Some(Backup { timeline, forks, .. }) =
-            backup.as_ref().filter(|it| !it.forks.is_empty())
-        {
-            let text = format!(
-                "a copy of this group's disks has run, or it runs on an old copy: it backs up to \
-                 timeline {timeline}, and lacks writes that are in {}",
-                forks.join(", ")
-            );
-            verdict.add(Reason::BackupForked, || (text, FORK_REMEDY));
-        }
+        let backup = self.status(core, state.level()).await;
+        backup.iter().for_each(|it| findings::add(it, self.config.policy.interval, verdict));
         verdict.backup = backup;
         Loads::Ours
     }

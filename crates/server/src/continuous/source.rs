@@ -5,15 +5,18 @@ use std::sync::Arc;
 use backup::{Frozen, Group, Source};
 use coordinator::view::View;
 use coordinator::{Core, ancestry, limits};
-use futures::FutureExt;
+use futures::{StreamExt, TryStreamExt};
 use raft::{AppliedEntry, Export, PastError};
 use state::State;
 use tokio_util::sync::CancellationToken;
+
+use super::note::Note;
 
 pub(super) struct Member {
     pub(super) core: Arc<Core>,
     /// Of a `standalone`, which must not serve an old volume.
     pub(super) rolled_back: Option<CancellationToken>,
+    pub(super) note: Arc<Note>,
 }
 
 #[tonic::async_trait]
@@ -38,6 +41,10 @@ impl Source for Member {
 
     fn has_data(&self) -> bool {
         has_data(&self.core.views.now().state)
+    }
+
+    fn had_backup(&self) -> bool {
+        self.note.names(&self.group().cluster_id)
     }
 
     fn now_ms(&self) -> u64 {
@@ -68,12 +75,11 @@ impl Source for Member {
     }
 
     fn freeze(&self) -> Frozen {
-        let (core, view) = (Arc::clone(&self.core), self.core.views.now());
+        let view = self.core.views.now();
         let (index, time_ms, revision) = (view.index, view.state.now().0, view.state.revision().0);
-        let content = async move {
-            export(&core, &view).into_bytes().await.map_err(|error| error.to_string())
-        };
-        Frozen { index, time_ms, revision, content: content.boxed() }
+        let export = export(&self.core, &view);
+        let content = move || export.chunks().map_err(|error| error.to_string()).boxed();
+        Frozen { index, time_ms, revision, content: Arc::new(content) }
     }
 }
 
@@ -91,6 +97,7 @@ pub(crate) async fn confirmed_view(core: &Core) -> Result<View, String> {
 
 /// The same file that `snapshot save` writes.
 pub(crate) fn export(core: &Core, view: &View) -> Export {
-    let job = ancestry::backup(State::clone(&view.state), core.raft.lineage());
+    let (state, lineage) = (State::clone(&view.state), core.raft.lineage());
+    let job = move || ancestry::backup(state.clone(), lineage.clone());
     core.raft.export((view.index, view.term), job)
 }

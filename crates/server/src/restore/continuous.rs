@@ -1,9 +1,8 @@
 //! States out of a continuous backup, for a restore, a diff or an undo.
 
-use std::io::Cursor;
+use std::io::Read;
 
 use backup::{Error, Reader, Replay, Repository, Restored, Timeline, Until, Verified};
-use bytes::Bytes;
 use coordinator::{ancestry, replay};
 use raft::EntryMeta;
 use raft::offline::read_snapshot;
@@ -54,8 +53,8 @@ impl Backup {
 }
 
 impl Replay for Backup {
-    fn restore(snapshot: Bytes) -> Result<Self, String> {
-        let mut open = read_snapshot(Cursor::new(snapshot)).map_err(|error| error.to_string())?;
+    fn restore(snapshot: impl Read + Send + Sync + 'static) -> Result<Self, String> {
+        let mut open = read_snapshot(snapshot).map_err(|error| error.to_string())?;
         let (state, relatives) =
             ancestry::read_backup(&mut open).map_err(|error| error.to_string())?;
         if state.witness().0 != open.header.witness {

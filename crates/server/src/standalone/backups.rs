@@ -4,9 +4,10 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use backup::{EARLIER_MISSING, Location, Repository};
 use coordinator::Core;
 use coordinator::clock::wall_ms;
 use coordinator::door::{Door, Loads};
@@ -26,9 +27,11 @@ use super::Options;
 use super::evidence::LAST_BACKUP;
 use super::volume;
 use crate::backup_dir;
+use crate::continuous::findings::add_vanished;
 use crate::continuous::source::{confirmed_view, export, has_data};
 
 const LOOK: Duration = Duration::from_millis(250);
+const LOOK_FOR_NOTE: Duration = Duration::from_secs(1);
 const TRY_AGAIN: Duration = Duration::from_secs(60);
 /// A network mount can hang without an error.
 const OVERDUE: Duration = Duration::from_secs(300);
@@ -42,15 +45,21 @@ pub(super) struct Backups {
     own: PathBuf,
     /// Of the last attempt.
     failure: watch::Sender<Option<String>>,
+    place: Place,
 }
 
 impl Backups {
     pub(super) fn new(options: Options, own: PathBuf) -> Self {
-        Self { options, own, failure: watch::Sender::default() }
+        let place = Place::new(&options.backup_dir);
+        Self { options, own, failure: watch::Sender::default(), place }
     }
 
     /// Never returns.
     pub(super) async fn run(&self, core: &Core) {
+        tokio::join!(self.save(core), self.place.follow());
+    }
+
+    async fn save(&self, core: &Core) {
         let (mut since, mut pause, mut saved) = (Instant::now(), Duration::ZERO, None);
         let mut known_voters = None;
         loop {
@@ -98,8 +107,11 @@ impl Backups {
         let every = self.options.backup_every;
         let group = core.raft.place().cluster_id.map(|id| id.to_string()).unwrap_or_default();
         let shelf = Shelf { options: self.options.clone(), own: self.own.clone(), group };
-        let (age, shelf) = background::run("backup", move || (shelf.age(), shelf)).await?;
-        match age?.filter(|_| !is_urgent) {
+        let look = move || (shelf.age(), shelf.has_lost_all(), shelf);
+        let (age, has_lost_all, shelf) = background::run("backup", look).await?;
+        let age = age?;
+        self.place.look(has_lost_all).await?;
+        match age.filter(|_| !is_urgent) {
             Some(age) if age < every => return Ok(every - age),
             Some(_) if *saved == Some(core.views.now().state.revision()) => return Ok(every),
             Some(_) | None => {}
@@ -126,7 +138,55 @@ impl Door for Backups {
         if let Some(text) = &*self.failure.borrow() {
             verdict.add(Reason::BackupFailing, || (text, REMEDY));
         }
+        // The continuous backup is usually in the same directory, and has said so already.
+        if *self.place.lacks_earlier.borrow() && verdict.count(Reason::BackupVanished) == 0 {
+            add_vanished(&self.options.backup_dir.display().to_string(), verdict);
+        }
         Loads::Ours
+    }
+}
+
+/// The directory of the backups, as far as its note about missing ones goes.
+#[derive(Debug)]
+struct Place {
+    location: Location,
+    lacks_earlier: watch::Sender<bool>,
+}
+
+impl Place {
+    fn new(directory: &Path) -> Self {
+        let location = Location::Directory(directory.to_owned());
+        Self { location, lacks_earlier: watch::Sender::default() }
+    }
+
+    async fn look(&self, has_lost_all: bool) -> io::Result<()> {
+        let repository = Repository::open(&self.location);
+        if has_lost_all {
+            repository.note_earlier_missing().await.map_err(io::Error::other)?;
+        }
+        if let Some(lacks_earlier) = repository.lacks_earlier().await
+            && !self.lacks_earlier.send_replace(lacks_earlier)
+            && lacks_earlier
+        {
+            warn!(
+                "all earlier backups are gone from {}: if it is on a share, mount that; otherwise \
+                 delete {EARLIER_MISSING} there",
+                self.location
+            );
+        }
+        Ok(())
+    }
+
+    /// Ends the warning when the note is gone, without waiting for the next backup.
+    async fn follow(&self) {
+        let (repository, mut lacks) =
+            (Repository::open(&self.location), self.lacks_earlier.subscribe());
+        while lacks.wait_for(|lacks| *lacks).await.is_ok() {
+            sleep(LOOK_FOR_NOTE).await;
+            if repository.lacks_earlier().await == Some(false) {
+                self.lacks_earlier.send_replace(false);
+            }
+        }
     }
 }
 
@@ -149,6 +209,12 @@ impl Shelf {
         let now = UNIX_EPOCH + Duration::from_millis(wall_ms());
         let age = |file: &PathBuf| now.duration_since(file.metadata().ok()?.modified().ok()?).ok();
         Ok(files.iter().filter_map(age).min())
+    }
+
+    /// Whether the volume has saved a backup, and the directory has none.
+    fn has_lost_all(&self) -> bool {
+        fs::read(self.own.join(LAST_BACKUP)).is_ok_and(|name| !name.is_empty())
+            && backup_dir::list(&self.options.backup_dir, None).is_ok_and(|it| it.is_empty())
     }
 
     /// It gets its name once it is durable and was read back; only then does it push out another.
@@ -174,7 +240,7 @@ impl Shelf {
                 warn!(%error, "cannot note the backup on the volume");
             }
             fs::rename(&partial, &whole)?;
-            File::open(dir)?.sync_all()
+            backup::sync_folder(dir)
         };
         write().inspect_err(|_| _ = fs::remove_file(&partial))?;
         backup_dir::prune(dir, &whole, &self.group, self.options.backup_keep)

@@ -56,11 +56,32 @@ pub(crate) const BACKUP_FORKED: Explanation = Explanation {
 };
 
 pub(crate) const BACKUP_LATE: Explanation = Explanation {
-    meaning: "An upload of the continuous backup has failed, or the backup is behind: by more \
+    meaning: "The continuous backup cannot be written, read or pruned, or it is behind: by more \
         than 5 s, at the default interval. Writes go on, but those that are not backed up would \
         be lost with the members' disks.",
-    advice: "Check that the leader can reach and write `backup.to`, and that there is room for \
-        `backup.keep_bytes`. The finding quotes any error. The backup then catches up by itself.",
+    advice: "The finding quotes the error, and its remedy names the setting to change if the \
+        store's answer shows which. Otherwise check that the leader can reach and write \
+        `backup.to`, and that there is room for `backup.keep_bytes`. The backup then catches up \
+        by itself. See [stores for the backup](backup-stores.md).",
+};
+
+pub(crate) const BACKUP_VANISHED: Explanation = Explanation {
+    meaning: "The group had saved backups in this place, and then found none of them. It has \
+        begun anew there. If the place is the mount point of a share that is not mounted, the new \
+        backups are on the machine's own disk, and would be lost with it.",
+    advice: "Mount the share on every member's machine; the warning then ends within a minute. If \
+        you removed or moved the backups yourself, delete the file `earlier-backups-missing.txt` \
+        in that directory or below that prefix.",
+};
+
+pub(crate) const BACKUP_SHARED: Explanation = Explanation {
+    meaning: "`backup.to` also holds the backup of another group: an unrelated one, or one that \
+        was restored from the same data, as in a rehearsal. Neither backup is harmed, but a \
+        restore without `--timeline` refuses to choose, or takes the other group for the \
+        successor of this one.",
+    advice: "If this group was started empty in place of a lost one, stop Milvus and restore the \
+        other timeline. Otherwise give each group a `backup.to` of its own, and move the other \
+        timeline's folder out of `continuous`. `quorate backup list LOCATION` shows both.",
 };
 
 pub(crate) const QUOTA_LOW: Explanation = Explanation {

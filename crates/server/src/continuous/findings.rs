@@ -1,0 +1,64 @@
+//! What `health` says about the continuous backup. All of it is a warning: the group serves anyway.
+
+use std::time::Duration;
+
+use backup::{EARLIER_MISSING, split_remedy};
+use coordinator::verdict::findings::{Reason, Verdict};
+use proto::members::Backup;
+
+/// Beyond the interval.
+const LATE: Duration = Duration::from_millis(4_250);
+const REMEDY: &str =
+    "check that `backup.to` can be reached and written, and has room for `backup.keep_bytes`";
+const FORK_REMEDY: &str = "if these disks are the old ones, stop Milvus now and restore the other \
+    timeline; otherwise stop the copy, and move that timeline's folder away";
+
+pub(super) fn add(backup: &Backup, interval: Duration, verdict: &mut Verdict) {
+    let Backup { location, timeline, lag_ms, through_ms, error, forks, .. } = backup;
+    let is_late = Duration::from_millis(*lag_ms) > interval + LATE;
+    if is_late || !error.is_empty() {
+        // A new leader that cannot list the backup does not know where that ends.
+        let least = if *through_ms == 0 { "at least " } else { "" };
+        let how = match lag_ms / 1_000 {
+            0 => "is failing".to_owned(),
+            seconds => format!("is {least}{seconds} s behind"),
+        };
+        let ((cause, remedy), colon) =
+            (split_remedy(error), if error.is_empty() { "" } else { ": " });
+        let text = format!("the continuous backup to {location} {how}{colon}{cause}");
+        let remedy = format!("{}; the backup then catches up by itself", remedy.unwrap_or(REMEDY));
+        verdict.add(Reason::BackupLate, || (text, remedy));
+    }
+    if !forks.is_empty() {
+        let text = format!(
+            "a copy of this group's disks has run, or it runs on an old copy: it backs up to \
+             timeline {timeline}, and lacks writes that are in {}",
+            forks.join(", ")
+        );
+        verdict.add(Reason::BackupForked, || (text, FORK_REMEDY));
+    }
+    let related = "a group with the same ancestor, which a restore may take for the newer one";
+    for (names, whose) in [(&backup.strangers, "an unrelated group"), (&backup.rivals, related)] {
+        if !names.is_empty() {
+            let text = format!("{location} also holds {}, the backup of {whose}", names.join(", "));
+            let remedy = format!(
+                "if that group runs, give it a `backup.to` of its own; then move its folder out of \
+                 `continuous`. Until then, restore this group with `--timeline {timeline}`"
+            );
+            verdict.add(Reason::BackupShared, || (text, remedy));
+        }
+    }
+    if backup.lacks_earlier {
+        add_vanished(location, verdict);
+    }
+}
+
+pub(crate) fn add_vanished(location: &str, verdict: &mut Verdict) {
+    let text =
+        format!("all earlier backups were gone from {location}, and it has begun anew there");
+    let remedy = format!(
+        "if it is on a share, mount that on every member's machine; if you removed the backups \
+         yourself, delete {EARLIER_MISSING} there"
+    );
+    verdict.add(Reason::BackupVanished, || (text, remedy));
+}
