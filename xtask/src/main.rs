@@ -125,6 +125,12 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Backs up to a real MinIO and SeaweedFS, and to mocks of other stores
+    Stores {
+        /// For pytest, such as `-k seaweedfs`
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Tests the Python package and the example database under faults
     #[command(disable_help_flag = true)]
     Database {
@@ -227,6 +233,7 @@ fn run(command: &Command) -> anyhow::Result<()> {
         Command::Database { arguments } => database::run(&workspace, arguments),
         Command::Deploy { arguments } => deploy::run(&workspace, arguments),
         Command::Manual { arguments } => manual::run(&workspace, arguments),
+        Command::Stores { arguments } => python::run_suite(&workspace, "stores", arguments),
         Command::Page { part: None } => page::check(&workspace),
         Command::Page { part: Some(part) } if part == "scale" => page::scale(&workspace),
         Command::Page { part: Some(_) } => page::pictures(&workspace),

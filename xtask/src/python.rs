@@ -14,13 +14,14 @@ use crate::workspace::{Workspace, emptied, run};
 
 const REQUIREMENTS: &str = "examples/python/requirements.txt";
 const LINTS: &str = "xtask/python-lints.txt";
-const LINTED: [&str; 6] = [
+const LINTED: [&str; 7] = [
     "examples/python",
     "tests/milvus",
     "tests/deploy",
     "tests/etcd",
     "tests/installation",
     "tests/manual",
+    "tests/stores",
 ];
 /// These are checked against the types of the packages that they import.
 const TYPED: [&str; 4] = ["python", "examples/vectordb", "tests/database", "tests/e2e"];

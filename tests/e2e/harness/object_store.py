@@ -1,5 +1,7 @@
-"""MinIO as the bucket for backups. It needs the Python package `minio`."""
+"""MinIO and SeaweedFS as the bucket for backups. They need the Python package `minio`."""
 
+import io
+import json
 import secrets
 import shutil
 import socket
@@ -9,11 +11,12 @@ import urllib3
 from minio import Minio, MinioAdmin
 from minio.credentials import StaticProvider
 
-from harness.processes import Process, Processes
-from harness.programs import MINIO
+from harness.processes import Command, Process, Processes
+from harness.programs import MINIO, SEAWEEDFS
 from harness.waiting import wait_for
 
 PORT, BUCKET, ADMIN, USER = 9000, "backups", "admin", "quorate"
+DOMAIN = "store.test"  # of virtual hosts, which only a proxy of the test can reach
 RIGHTS = ("ListBucket", "GetObject", "PutObject", "DeleteObject", "AbortMultipartUpload")
 
 
@@ -48,7 +51,7 @@ class Store:
 
     def start(self) -> None:
         env = {"MINIO_ROOT_USER": ADMIN, "MINIO_ROOT_PASSWORD": self.secret, "HOME": str(self.data)}
-        env |= {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
+        env |= {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_DOMAIN": DOMAIN}
         flags = [f"--address={self.address}", f"--certs-dir={self.data}/certs"]
         self.process = self.processes.start(
             "minio", [MINIO, "server", *flags, self.data / "d"], env
@@ -64,3 +67,33 @@ class Store:
 
     def location(self, prefix: str, port: int = PORT) -> str:
         return f"s3://{BUCKET}/{prefix}?endpoint={self.scheme}://127.0.0.1:{port}&region=us-east-1"
+
+    def put(self, key: str, content: bytes) -> None:
+        self.client.put_object(BUCKET, key, io.BytesIO(content), len(content))
+
+
+class Seaweed:
+    """A SeaweedFS with one bucket: master, volume server, filer and S3 gateway in one process."""
+
+    port = 8333
+
+    def __init__(self, processes: Processes, data: Path) -> None:
+        self.address, self.secret = f"127.0.0.1:{self.port}", secrets.token_hex(16)
+        self.variables = {"AWS_ACCESS_KEY_ID": USER, "AWS_SECRET_ACCESS_KEY": self.secret}
+        keys = [{"accessKey": USER, "secretKey": self.secret}]
+        user = {"name": USER, "credentials": keys, "actions": ["Admin", "Read", "List", "Write"]}
+        data.mkdir(parents=True)
+        (data / "s3.json").write_text(json.dumps({"identities": [user]}))
+        flags = ["-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"-dir={data}", "-volume.max=30"]
+        flags += ["-master.volumeSizeLimitMB=64", "-s3", f"-s3.config={data}/s3.json"]
+        command: Command = [SEAWEEDFS, "server", *flags, f"-s3.port={self.port}"]
+        self.process = processes.start("seaweedfs", command, {"HOME": str(data)}, cwd=data)
+        wait_for("SeaweedFS to listen", 90, lambda: listens(self.process, self.port))
+        self.client = Minio(self.address, USER, self.secret, secure=False, region="us-east-1")
+        self.client.make_bucket(BUCKET)
+
+    def put(self, key: str, content: bytes) -> None:
+        self.client.put_object(BUCKET, key, io.BytesIO(content), len(content))
+
+    def location(self, prefix: str) -> str:
+        return f"s3://{BUCKET}/{prefix}?endpoint=http://{self.address}"

@@ -11,6 +11,7 @@ from harness.paths import TOOLS
 MINIO_PACKAGE = "minio-server=2025.01.20.14.49.07=hbcca054_1"
 MINIO_SHA256 = "4796c8444a65301727494bf2be4dadf18edaf5078e6018089bcf42cbbbfce6cf"  # of the program
 MINIO = Path(os.environ.get("LAB_MINIO", TOOLS / "minio/usr/bin/minio"))
+SEAWEEDFS = TOOLS / "seaweedfs/usr/bin/weed"
 
 
 def etcd(folder: Path, source: str = "", version: str = "") -> None:
@@ -33,6 +34,10 @@ def minio(folder: Path) -> None:
     found = hashlib.sha256((folder / "usr/bin/minio").read_bytes()).hexdigest()
     if found != MINIO_SHA256:
         raise Failed(f"{MINIO_PACKAGE} has the checksum {found}, not {MINIO_SHA256}")
+
+
+def seaweedfs(folder: Path) -> None:
+    conda_forge(folder, "seaweedfs==4.18")
 
 
 def install_minio() -> None:

@@ -13,7 +13,8 @@ use crate::workspace::{Workspace, run};
 use crate::{build, fuzz, released, tests};
 
 /// The folders of tests/ that have an `install.py`, and a command of xtask with their name.
-const PYTHON: [&str; 6] = ["milvus", "etcd", "deploy", "database", "installation", "manual"];
+const PYTHON: [&str; 7] =
+    ["milvus", "etcd", "deploy", "database", "installation", "manual", "stores"];
 
 pub(super) struct Commands<'a> {
     workspace: &'a Workspace,

@@ -28,6 +28,8 @@ pub(super) enum Load {
 #[rustfmt::skip]
 const TABLE: &[(&str, Load, &str)] = &[
     ("backup/seeds", Heavy, "BACKUP_SEEDS=200 test tests::seeds::whatever_goes_wrong"),
+    ("backup/store-seeds", Heavy, "STORE_SEEDS=300 test tests::store_seeds::in_a_shared_store"),
+    ("backup/stores", Light, "stores test_stores.py"),
     ("backup/times", Light, "BACKUP_TIMES=20 test continuous::restores_to_drawn"),
     // Each runs several groups side by side.
     ("database/seeds", Heavy, "database test_seeds.py -n 3"),
