@@ -15,10 +15,15 @@ pub(super) const FILES: [&str; 3] =
 pub(super) const COLLECTIONS: [&str; 2] =
     ["/root-coord/database/collection-info", "/root-coord/collection"];
 const DATABASES: &str = "/root-coord/database/db-info";
+const PARTITIONS: &str = "/root-coord/partitions";
 
 const SCHEMA_FIELD: u64 = 2;
 const NAME_FIELD: u64 = 1;
 const COLLECTION_STATE_FIELD: u64 = 13;
+const SHARDS_FIELD: u64 = 17;
+const TRUNCATED_AT_FIELD: u64 = 1;
+const PARTITION_NAME_FIELD: u64 = 2;
+const PARTITION_STATE_FIELD: u64 = 5;
 const ROWS_FIELD: u64 = 5;
 const SEGMENT_STATE_FIELD: u64 = 6;
 const IMPORTING_FIELD: u64 = 17;
@@ -110,7 +115,44 @@ pub fn segments_prefix(root: &[u8], collection: i64) -> Vec<u8> {
 pub fn has_rows(segment: &[u8]) -> bool {
     matches!(number(segment, SEGMENT_STATE_FIELD), Some(2..=5))
         && number(segment, ROWS_FIELD) > Some(0)
-        && [IMPORTING_FIELD, FAKE_FIELD].iter().all(|field| number(segment, *field) == Some(0))
+        && is_for_readers(segment)
+}
+
+/// Whether a segment is growing, or sealed for its flush. It may have rows that it does not count
+/// yet: from Milvus 2.6 on, it counts none before the flush.
+#[must_use]
+pub fn is_growing(segment: &[u8]) -> bool {
+    matches!(number(segment, SEGMENT_STATE_FIELD), Some(2 | 3)) && is_for_readers(segment)
+}
+
+fn is_for_readers(segment: &[u8]) -> bool {
+    [IMPORTING_FIELD, FAKE_FIELD].iter().all(|field| number(segment, *field) == Some(0))
+}
+
+/// The meta root and the collection, if this is the key of a partition.
+#[must_use]
+pub fn partition_key(key: &[u8]) -> Option<(&[u8], i64)> {
+    let (folder, collection) = numbered(numbered(key)?.0)?;
+    Some((folder.strip_suffix(PARTITIONS.as_bytes())?, collection))
+}
+
+/// The name of a partition, if it is created and not dropped.
+#[must_use]
+pub fn living_partition(partition: &[u8]) -> Option<&[u8]> {
+    let name = message(partition, PARTITION_NAME_FIELD)?;
+    (number(partition, PARTITION_STATE_FIELD)? == 0 && !name.is_empty())
+        .then(|| name.get(..NAME_BYTES_MAX).unwrap_or(name))
+}
+
+/// Or on its way there.
+pub(super) fn is_dropped_partition(partition: &[u8]) -> bool {
+    matches!(number(partition, PARTITION_STATE_FIELD), Some(2 | 3))
+}
+
+/// Milvus' timestamp of the last truncation of a collection, which is one of all shards; 0: none.
+pub(super) fn truncated_at(collection: &[u8]) -> u64 {
+    let last_shard = message(collection, SHARDS_FIELD);
+    last_shard.and_then(|shard| number(shard, TRUNCATED_AT_FIELD)).unwrap_or(0)
 }
 
 /// The name of a collection, if it is created and not dropped.

@@ -123,6 +123,16 @@ pub enum KeysEvent {
     MilvusLossAccepted { prefix: Octets },
     /// Milvus began to drop a collection.
     MilvusCollectionDropped { root: Octets, name: Octets },
+    /// A client has deleted keys that Woodpecker needs for the logs of this Milvus; level 9.
+    MilvusLogLost {
+        root: Octets,
+        /// As they are recorded; empty where the event is kept for readers.
+        keys: Vec<Octets>,
+        count: u64,
+        loss: Loss,
+    },
+    /// Milvus began to drop a partition or, without one, has truncated the collection; level 9.
+    MilvusRowsDropped { root: Octets, collection: Octets, partition: Option<Octets> },
 }
 
 impl KeysEvent {
@@ -152,6 +162,8 @@ impl KeysEvent {
             Self::MilvusKeysLost { .. } => "MilvusKeysLost",
             Self::MilvusLossAccepted { .. } => "MilvusLossAccepted",
             Self::MilvusCollectionDropped { .. } => "MilvusCollectionDropped",
+            Self::MilvusLogLost { .. } => "MilvusLogLost",
+            Self::MilvusRowsDropped { .. } => "MilvusRowsDropped",
         }
     }
 
@@ -187,12 +199,17 @@ impl KeysEvent {
             | Self::KeysReverted { .. }
             | Self::MilvusLossAccepted { .. }
             | Self::MilvusCollectionDropped { .. }
+            | Self::MilvusRowsDropped { .. }
             | Self::MilvusBegan { .. } => self.clone(),
             Self::UndoStaged { run, bytes, .. } => {
                 Self::UndoStaged { run: *run, changes: Vec::new(), bytes: *bytes }
             }
             Self::MilvusKeysLost { count, loss, .. } => {
                 Self::MilvusKeysLost { keys: Vec::new(), count: *count, loss: loss.clone() }
+            }
+            Self::MilvusLogLost { root, count, loss, .. } => {
+                let (root, loss) = (root.clone(), loss.clone());
+                Self::MilvusLogLost { root, keys: Vec::new(), count: *count, loss }
             }
             Self::KeysCopied { count, revision, .. } => {
                 Self::KeysCopied { changes: Vec::new(), count: *count, revision: *revision }
@@ -204,7 +221,9 @@ impl KeysEvent {
     pub(crate) fn held_about(&self) -> usize {
         match self {
             Self::KeyPut { key, value, .. } => key.len().saturating_add(value.len()),
-            Self::KeysDeleted { keys, .. } | Self::MilvusKeysLost { keys, .. } => {
+            Self::KeysDeleted { keys, .. }
+            | Self::MilvusKeysLost { keys, .. }
+            | Self::MilvusLogLost { keys, .. } => {
                 keys.iter().map(|key| key.len().saturating_add(16)).fold(0, usize::saturating_add)
             }
             Self::LeaseSilenceChanged { leases } => leases.len().saturating_mul(16),
@@ -228,6 +247,10 @@ impl KeysEvent {
             }
             Self::MilvusLossAccepted { prefix } => prefix.len(),
             Self::MilvusCollectionDropped { root, name } => root.len().saturating_add(name.len()),
+            Self::MilvusRowsDropped { root, collection, partition } => {
+                let names = partition.iter().chain([root, collection]);
+                names.map(|name| name.len()).fold(0, usize::saturating_add)
+            }
             Self::MilvusNoted(note) => {
                 let session = if let Happening::Ended { session, .. } = &note.what {
                     session.len()

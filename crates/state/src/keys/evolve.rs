@@ -74,11 +74,12 @@ impl Writer<'_> {
             KeysEvent::UndoStaged { run, changes, bytes } => self.stage(*run, changes, *bytes),
             KeysEvent::UndoDiscarded => self.discard_staged(),
             KeysEvent::KeysReverted { at, .. } => self.revert(*at),
-            KeysEvent::MilvusKeysLost { keys, loss, .. } => {
+            KeysEvent::MilvusKeysLost { keys, loss, .. }
+            | KeysEvent::MilvusLogLost { keys, loss, .. } => {
                 self.keys.put_lost(self.sum, keys, loss)
             }
             KeysEvent::MilvusLossAccepted { prefix } => self.keys.forget_lost(self.sum, prefix),
-            KeysEvent::MilvusCollectionDropped { .. } => {}
+            KeysEvent::MilvusCollectionDropped { .. } | KeysEvent::MilvusRowsDropped { .. } => {}
             KeysEvent::MilvusNoted(note) => self.keys.put_note(self.sum, note),
             KeysEvent::LeaseConnectionChanged { lease, disconnected_at } => {
                 self.set_time(Counter::Disconnected(*lease), *disconnected_at);

@@ -7,11 +7,14 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::catalogue::{self, COLLECTIONS, FILES, Path, SEGMENTS, Subject, has_rows, living};
+use super::catalogue::{
+    self, COLLECTIONS, FILES, Path, SEGMENTS, Subject, has_rows, is_growing, living,
+};
 use super::events::KeysEvent;
 use super::milvus::{meta_root, pause_cleanup};
 use super::tables::Keys;
 use super::undo::KEYS_MAX;
+use super::{drops, lost_logs};
 use crate::digest::{Sum, Table};
 use crate::epoch::{Revision, Timestamp};
 use crate::event::Event;
@@ -20,7 +23,7 @@ use crate::octets::Octets;
 use crate::tx::{ALREADY, Handled, Tx, Verdict};
 
 /// Lost keys do not count against the quota. Those of Milvus are far shorter.
-const KEY_BYTES_MAX: usize = 512;
+pub(super) const KEY_BYTES_MAX: usize = 512;
 
 /// How a key was lost.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +31,7 @@ pub struct Loss {
     /// Of the delete.
     pub revision: Revision,
     pub at: Timestamp,
-    /// The name that its collection had.
+    /// The name that its collection had; empty for a key of Woodpecker.
     pub collection: Octets,
 }
 
@@ -36,7 +39,8 @@ pub struct Loss {
 type Deleted<'a> = BTreeMap<&'a Octets, (Path<'a>, &'a [u8])>;
 
 impl Keys {
-    /// The lost keys that begin so, ascending. There are none below level 8.
+    /// The lost keys that begin so, ascending; for those of Woodpecker see [`lost_logs::recorded`].
+    /// There are none below level 8.
     pub fn lost<'a>(
         &'a self,
         prefix: &[u8],
@@ -49,6 +53,11 @@ impl Keys {
     #[must_use]
     pub fn has_lost_keys(&self, root: &[u8]) -> bool {
         self.lost(&[root, b"/"].concat()).next().is_some()
+    }
+
+    /// The meta roots that have any. Reads all lost keys.
+    pub(super) fn lost_roots(&self) -> BTreeSet<&[u8]> {
+        self.lost.keys().filter_map(|key| root_of(key)).collect()
     }
 
     /// Whether this key is lost, or may be because no more can be remembered.
@@ -72,7 +81,7 @@ impl Keys {
         }
     }
 
-    fn take_lost(&mut self, sum: &mut Sum, key: &Octets) {
+    pub(super) fn take_lost(&mut self, sum: &mut Sum, key: &Octets) {
         if let Some(loss) = self.lost.remove(key) {
             sum.take(Table::LostKeys, &(key, loss));
         }
@@ -89,10 +98,10 @@ impl Keys {
         if self.lost.is_empty() {
             return;
         }
+        self.take_lost(sum, key);
         let Some(Path { root, subject, collection, partition, segment }) = Path::of(key) else {
             return;
         };
-        self.take_lost(sum, key);
         let ids = match subject {
             Subject::Segment if !has_rows(value) => format!("/{collection}/{partition}/{segment}/"),
             Subject::Collection if catalogue::is_dropped(value) => format!("/{collection}/"),
@@ -104,10 +113,17 @@ impl Keys {
     }
 }
 
+/// The meta root of one of [`Keys::lost`].
+#[must_use]
+pub fn root_of(lost: &[u8]) -> Option<&[u8]> {
+    Path::of(lost).map(|path| path.root).or_else(|| Some(lost_logs::recorded(lost)?.0))
+}
+
 /// After a client's transaction, of which only the result counts: Milvus moves a collection to
 /// another database by a delete and a put.
 pub(super) fn note(tx: &mut Tx<'_>) {
-    if tx.state().level() < level::UNDO {
+    let level = tx.state().level();
+    if level < level::UNDO {
         return;
     }
     let (keys, mut events, mut endangered) = (tx.state().keys(), Vec::new(), BTreeSet::new());
@@ -119,19 +135,17 @@ pub(super) fn note(tx: &mut Tx<'_>) {
             endangered.extend(begun.map(Octets::from));
             continue;
         };
-        let Some(path) = Path::of(&change.key) else { continue };
-        if let Some(after) = &change.after {
-            if path.subject == Subject::Collection && catalogue::is_dropped(&after.value) {
-                events.extend(living(&before.value).map(|name| {
-                    KeysEvent::MilvusCollectionDropped { root: path.root.into(), name: name.into() }
-                }));
-            }
-        } else if change.key.len() <= KEY_BYTES_MAX && keys.get(&change.key).is_none() {
+        if change.after.is_some() {
+            events.extend(drops::event(keys, level, change));
+        } else if let Some(path) = Path::of(&change.key)
+            && change.key.len() <= KEY_BYTES_MAX
+            && keys.get(&change.key).is_none()
+        {
             deleted.entry(path.root).or_default().insert(&change.key, (path, &before.value));
         }
     }
     for (root, deleted) in &deleted {
-        for (collection, lost) in by_collection(keys, root, deleted) {
+        for (collection, lost) in by_collection(keys, level, root, deleted) {
             let loss = Loss { revision: tx.revision(), at: tx.now(), collection };
             let count = u64::try_from(lost.len()).unwrap_or(u64::MAX);
             events.push(KeysEvent::MilvusKeysLost { keys: lost, count, loss });
@@ -139,15 +153,26 @@ pub(super) fn note(tx: &mut Tx<'_>) {
         }
     }
     events.into_iter().for_each(|event| tx.emit(Event::Keys(event)));
+    if level >= level::MILVUS_LOSSES {
+        lost_logs::note(tx);
+    }
     endangered.iter().for_each(|root| pause_cleanup(tx, root));
 }
 
 /// Those of the deleted keys that a living collection needs, with its name.
-fn by_collection(keys: &Keys, root: &[u8], deleted: &Deleted<'_>) -> Vec<(Octets, Vec<Octets>)> {
+fn by_collection(
+    keys: &Keys,
+    level: u32,
+    root: &[u8],
+    deleted: &Deleted<'_>,
+) -> Vec<(Octets, Vec<Octets>)> {
+    let may_have_rows = |segment: &[u8]| {
+        has_rows(segment) || (level >= level::MILVUS_LOSSES && is_growing(segment))
+    };
     let is_needed = |path: &Path<'_>, value: &[u8]| match path.subject {
         Subject::Database => false,
         Subject::Collection => living(value).is_some(),
-        Subject::Segment => has_rows(value),
+        Subject::Segment => may_have_rows(value),
         Subject::Files => {
             let segment = Octets::from(path.segment_key());
             match (keys.get(&segment), deleted.get(&segment)) {
@@ -171,7 +196,7 @@ fn by_collection(keys: &Keys, root: &[u8], deleted: &Deleted<'_>) -> Vec<(Octets
             let prefix = catalogue::segments_prefix(root, path.collection);
             let has_data = lost.contains_key(&path.collection)
                 || keys.lost(&prefix).next().is_some()
-                || keys.with_prefix(&prefix).any(|(_, entry)| has_rows(&entry.value));
+                || keys.with_prefix(&prefix).any(|(_, entry)| may_have_rows(&entry.value));
             if !has_data || names.contains_key(&path.collection) {
                 continue;
             }
@@ -195,8 +220,7 @@ pub(super) fn accept(tx: &mut Tx<'_>, prefix: &Octets) -> Handled {
 /// Whoever deletes a whole Milvus and then allows a new one has meant it.
 pub(super) fn accept_deleted_roots(tx: &mut Tx<'_>) {
     let keys = tx.state().keys();
-    let roots = BTreeSet::from_iter(keys.lost(b"").filter_map(|it| Some(Path::of(it.0)?.root)));
-    let gone = roots.into_iter().filter(|root| !keys.is_milvus(root));
+    let gone = keys.lost_roots().into_iter().filter(|root| !keys.is_milvus(root));
     for prefix in Vec::from_iter(gone.map(|root| [root, b"/"].concat().into())) {
         tx.emit(Event::Keys(KeysEvent::MilvusLossAccepted { prefix }));
     }

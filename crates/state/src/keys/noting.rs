@@ -17,6 +17,7 @@ use crate::event::Event;
 use crate::level;
 use crate::octets::Octets;
 use crate::session::check_leader;
+use crate::state::State;
 use crate::tx::{ALREADY, Handled, Tx, Verdict};
 
 /// Notes do not count against the quota. Milvus' own keys and sessions are far shorter.
@@ -47,7 +48,7 @@ enum Kind {
 }
 
 impl Kind {
-    fn of(keys: &Keys, key: &[u8]) -> Option<Self> {
+    fn of(state: &State, key: &[u8]) -> Option<Self> {
         let (folder, _) = split(key).filter(|_| key.len() <= KEY_BYTES_MAX)?;
         let (root, kind) = match split(folder)? {
             (root, b"session") => (root, Self::Session),
@@ -59,7 +60,12 @@ impl Kind {
                 (root, Self::Watch(str::from_utf8(node).ok()?.parse().ok()?))
             }
         };
-        keys.get(&[root, b"/session/id"].concat()).map(|_| kind)
+        let keys = state.keys();
+        // Whoever deletes a root key by key reaches `session/id` before most sessions.
+        let is_known = keys.get(&[root, b"/session/id"].concat()).is_some()
+            || (state.level() >= level::MILVUS_LOSSES
+                && (keys.has_catalogue(root) || keys.has_lost_keys(root)));
+        is_known.then_some(kind)
     }
 
     fn watch(self, value: &[u8]) -> Option<ChannelWatch> {
@@ -74,7 +80,7 @@ impl Kind {
     }
 }
 
-fn split(path: &[u8]) -> Option<(&[u8], &[u8])> {
+pub(super) fn split(path: &[u8]) -> Option<(&[u8], &[u8])> {
     let mut parts = path.rsplitn(2, |byte| *byte == b'/');
     let last = parts.next()?;
     Some((parts.next()?, last))
@@ -82,7 +88,8 @@ fn split(path: &[u8]) -> Option<(&[u8], &[u8])> {
 
 fn is_on(tx: &Tx<'_>) -> bool {
     let keys = tx.state().keys();
-    !keys.derived.milvus_ids.is_empty()
+    // This spares the deletes of a group without Milvus a look at each key.
+    (keys.milvus_roots().next().is_some() || !keys.lost.is_empty())
         && tx.state().level() >= level::WHOLE_ETCD
         && !keys.is_importing()
 }
@@ -95,7 +102,7 @@ pub(super) fn note(tx: &mut Tx<'_>, what: Happening) {
 /// After a client has put this key.
 pub(super) fn put(tx: &mut Tx<'_>, key: &Octets, before: Option<&Entry>) {
     let keys = tx.state().keys();
-    let Some(kind) = Kind::of(keys, key).filter(|_| is_on(tx)) else { return };
+    let Some(kind) = Kind::of(tx.state(), key).filter(|_| is_on(tx)) else { return };
     let Some(after) = keys.get(key) else { return };
     let found = match kind {
         Kind::Session if before.is_some_and(|before| before.lease() == after.lease()) => return,
@@ -115,7 +122,7 @@ pub(super) fn put(tx: &mut Tx<'_>, key: &Octets, before: Option<&Entry>) {
 /// Before these keys are deleted: what is to be noted afterwards.
 pub(super) fn deleted(tx: &Tx<'_>, gone: &[Octets], cause: Option<LeaseEnd>) -> Vec<Happening> {
     let keys = tx.state().keys();
-    let found = gone.iter().filter_map(|key| match Kind::of(keys, key)? {
+    let found = gone.iter().filter_map(|key| match Kind::of(tx.state(), key)? {
         Kind::Session => ended(keys, key, keys.get(key)?, cause),
         Kind::Watch(_) | Kind::PhysicalChannel => {
             Some(Happening::ChannelRemoved { key: key.clone() })

@@ -6,9 +6,10 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use super::catalogue::Path;
 use super::events::KeysEvent;
 use super::evolve::Writer;
-use super::milvus::{pause_cleanup, root_path};
+use super::milvus::{meta_root, pause_cleanup, root_path};
 use super::record::{ChangeId, Entry, KeyRevision};
 use super::reject::{KeysRejection, UndoRejection};
 use super::tables::{Counter, Keys, size};
@@ -35,7 +36,8 @@ const ALLOCATORS: [&str; 4] = ["/session/id", "/idTimestamp", "/gid/timestamp", 
 /// What becomes of one key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reversal {
-    /// None: it is deleted.
+    /// None: it is deleted. From level 9 on, one that is absent already then no longer counts as
+    /// lost.
     pub value: Option<Octets>,
     /// Its last write when the undo was planned; none: it was absent.
     pub replaces: Option<KeyRevision>,
@@ -74,6 +76,14 @@ impl Reversal {
     fn fits(&self, present: Option<&Entry>) -> bool {
         present.map(|entry| entry.modified) == self.replaces
     }
+
+    /// The one change of an allocator that hands out nothing twice.
+    fn raises_server_ids(&self, key: &[u8], present: Option<&Entry>) -> bool {
+        meta_root(key).is_some()
+            && present.is_none_or(|entry| entry.lease().is_none() && !entry.is_held())
+            && self.value.as_deref().and_then(next_server_id)
+                > present.and_then(|entry| next_server_id(&entry.value))
+    }
 }
 
 /// Whether no undo may touch this key: a lease or the coordinators own it, or Milvus would hand out
@@ -82,6 +92,12 @@ impl Reversal {
 pub fn is_protected(key: &[u8], entry: Option<&Entry>) -> bool {
     entry.is_some_and(|entry| entry.lease().is_some() || entry.is_held())
         || ALLOCATORS.iter().any(|end| key.ends_with(end.as_bytes()))
+}
+
+/// The id that the next process of a Milvus gets, from the value of its `session/id`.
+#[must_use]
+pub fn next_server_id(value: &[u8]) -> Option<i64> {
+    str::from_utf8(value).ok()?.parse().ok()
 }
 
 impl Keys {
@@ -158,6 +174,7 @@ fn stage(tx: &mut Tx<'_>, run: u64, changes: &[(Octets, Reversal)]) -> Handled {
 
 fn commit(tx: &mut Tx<'_>, asked: &Commit) -> Handled {
     let (keys, max) = (tx.state().keys(), tx.state().key_quota());
+    let is_level_9 = tx.state().level() >= level::MILVUS_UNDO;
     let (staged, mut changes, mut bytes) = (keys.staged.clone(), 0_usize, keys.bytes());
     for (key, reversal) in &staged {
         let present = keys.get(key).map(|entry| &**entry);
@@ -166,7 +183,11 @@ fn commit(tx: &mut Tx<'_>, asked: &Commit) -> Handled {
             if asked.overwrites {
                 return Err(UndoRejection::Changed { key: key.clone() }.into());
             }
-        } else if !is_meant || is_protected(key, present) {
+        } else if is_level_9 && asked.overwrites && present.is_none() && reversal.value.is_none() {
+            // It only gives up a lost key.
+        } else if (!is_meant || is_protected(key, present))
+            && !(is_level_9 && reversal.raises_server_ids(key, present))
+        {
             return Err(UndoRejection::Protected { key: key.clone() }.into());
         } else {
             changes = changes.saturating_add(1);
@@ -177,20 +198,36 @@ fn commit(tx: &mut Tx<'_>, asked: &Commit) -> Handled {
     if bytes > max.max(keys.bytes()) {
         return Err(KeysRejection::NoSpace { bytes, max }.into());
     }
-    let overwritten = |keys: &Keys| {
+    let touched = |keys: &Keys| {
         let is_touched = |root: &&[u8]| {
             let first = staged.range(Octets::from(root_path(root))..).next();
-            asked.overwrites && first.is_some_and(|(key, _)| key.starts_with(root_path(root)))
+            first.is_some_and(|(key, _)| key.starts_with(root_path(root)))
         };
         BTreeSet::from_iter(keys.milvus_roots().filter(is_touched).map(Octets::from))
     };
-    if let Some(root) = overwritten(keys).into_iter().find(|root| keys.has_sessions(root)) {
-        return Err(UndoRejection::MilvusRunning { root }.into());
+    let (mut roots, mut unregistered) = (touched(keys), BTreeSet::new());
+    if is_level_9 {
+        // A root that was deleted whole is known only by the keys that come back.
+        let back =
+            staged.keys().filter_map(|key| meta_root(key).or(Path::of(key).map(|it| it.root)));
+        roots.extend(BTreeSet::from_iter(back).into_iter().map(Octets::from));
+        let running = keys.unregistered().filter(|it| keys.is_renewed(it.lease.lease));
+        unregistered.extend(running.map(|it| it.root));
     }
+    let runs = |root: &&Octets| keys.has_sessions(root) || unregistered.contains(&***root);
+    if let Some(root) = roots.iter().filter(|_| asked.overwrites).find(runs) {
+        return Err(UndoRejection::MilvusRunning { root: root.clone() }.into());
+    }
+    // Files that Milvus wrote during the loss may have no key.
+    roots.retain(|root| is_level_9 && keys.has_lost_keys(root));
     let done = Commit { count: u64::try_from(changes).unwrap_or(u64::MAX), ..asked.clone() };
     tx.emit(Event::Keys(KeysEvent::KeysReverted { at: next_change(keys), done }));
     tx.note_key_changes(changes);
-    overwritten(tx.state().keys()).iter().for_each(|root| pause_cleanup(tx, root));
+    for root in touched(tx.state().keys()) {
+        if asked.overwrites || roots.contains(&root) {
+            pause_cleanup(tx, &root);
+        }
+    }
     Ok(Verdict::Done)
 }
 
@@ -237,10 +274,15 @@ impl Writer<'_> {
                 continue;
             }
             let (key, value_bytes, lease, held) = (key.clone(), 0, None, false);
-            self.evolve(&match reversal.value.clone() {
+            let event = match reversal.value.clone() {
                 Some(value) => KeysEvent::KeyPut { at, key, value, value_bytes, lease, held },
+                None if reversal.replaces.is_none() => {
+                    self.keys.take_lost(self.sum, &key);
+                    continue;
+                }
                 None => KeysEvent::KeysDeleted { at, keys: [key].into(), count: 1 },
-            });
+            };
+            self.evolve(&event);
             at.order = at.order.saturating_add(1);
         }
     }

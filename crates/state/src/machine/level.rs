@@ -60,6 +60,14 @@ pub const HEARING: u32 = 8;
 pub const METRICS_ROLE: u32 = 8;
 /// From here on there are etcd's users, and roles with permissions on ranges of keys.
 pub const ETCD_AUTH: u32 = 8;
+/// From here on an undo can take a whole Milvus back: it raises the counter of server ids, gives up
+/// keys that are newer than its moment, and always pauses garbage collection after a loss.
+pub const MILVUS_UNDO: u32 = 9;
+/// From here on the deleted keys of Woodpecker and of growing segments are a loss, and the diary
+/// goes on after `session/id` was deleted.
+pub const MILVUS_LOSSES: u32 = 9;
+/// From here on the history has dropped partitions and truncated collections.
+pub(crate) const DROPPED_ROWS: u32 = 9;
 /// From here on an import replaces the setting that a Milvus wrote before it was refused.
 pub(crate) const LEFT_SETTING: u32 = 8;
 /// From here on witness and digest are computed with XXH3.
@@ -74,7 +82,7 @@ pub(crate) const RISING_PROGRESS: u32 = 2;
 pub(crate) const SHORT_COOLDOWN: u32 = 2;
 
 /// The highest level this program knows.
-pub const KNOWN: u32 = 8;
+pub const KNOWN: u32 = 9;
 
 impl State {
     /// Whether its first leader has yet to raise it to the level of its members.

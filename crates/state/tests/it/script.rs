@@ -201,8 +201,8 @@ fn run(script: &str, shown: &mut Shown) -> String {
         }
     }
     if let Some(changes) = run.changes {
-        // ReasonGiven and MilvusCollectionDropped are for the history alone.
-        assert_eq!(changes.len() + 2, changes::event_count(), "not every event changes something");
+        // ReasonGiven, MilvusCollectionDropped and MilvusRowsDropped are for the history alone.
+        assert_eq!(changes.len() + 3, changes::event_count(), "not every event changes something");
     }
     out
 }

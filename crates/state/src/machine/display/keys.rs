@@ -242,6 +242,10 @@ impl fmt::Display for KeysEvent {
             Self::MilvusKeysLost { count, loss, .. } => write!(f, "{count} of {}", loss.collection),
             Self::MilvusLossAccepted { prefix } => write!(f, "{prefix}*"),
             Self::MilvusCollectionDropped { root, name } => write!(f, "{name} of {root}"),
+            Self::MilvusLogLost { root, count, .. } => write!(f, "{count} of {root}"),
+            Self::MilvusRowsDropped { root, collection, partition } => {
+                write!(f, "{collection} of {root}{}", Tail(", partition ", partition.as_ref()))
+            }
             Self::MilvusNoted(note) => note.what.fmt(f),
             Self::LeaseConnectionChanged { lease, disconnected_at } => {
                 write!(

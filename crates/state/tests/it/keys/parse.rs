@@ -31,8 +31,9 @@ use state::octets::Octets;
 /// - `Undo RUN stage KEY VALUE [over REVISION]; ...`, where the value `-` deletes; `Undo RUN commit
 ///   COUNT [overwrite]`, `Undo RUN abort`; `AcceptLoss PREFIX`
 ///
-/// `@living` and `@dropping` are values of a Milvus collection, `@flushed` and `@dropped` of a
-/// segment.
+/// `@living`, `@dropping` and `@truncated` are values of a Milvus collection, `@partition` and
+/// `@dropping-partition` of a partition, and `@growing`, `@flushed` and `@dropped` of a segment.
+/// `@on-kafka` is a streaming node's checkpoint, and `@obsolete` a truncated segment of Woodpecker.
 pub(crate) fn command(
     kind: &str,
     words: &mut Words<'_>,
@@ -143,15 +144,21 @@ fn lease(words: &mut Words<'_>) -> LeaseRef {
 
 /// The word; `-` is nothing.
 fn octets(words: &mut Words<'_>) -> Octets {
-    let text = match words.next() {
-        "-" => "",
-        "@living" => "\x12\x07\x0a\x05books",
-        "@dropping" => "\x12\x07\x0a\x05books\x68\x02",
-        "@flushed" => "\x28\x09\x30\x04",
-        "@dropped" => "\x28\x09\x30\x06",
-        word => word,
+    let bytes: &[u8] = match words.next() {
+        "-" => b"",
+        "@living" => b"\x12\x07\x0a\x05books",
+        "@dropping" => b"\x12\x07\x0a\x05books\x68\x02",
+        "@truncated" => b"\x12\x07\x0a\x05books\x8a\x01\x02\x08\x09",
+        "@partition" => b"\x12\x02p1",
+        "@dropping-partition" => b"\x12\x02p1\x28\x02",
+        "@growing" => b"\x30\x02",
+        "@flushed" => b"\x28\x09\x30\x04",
+        "@dropped" => b"\x28\x09\x30\x06",
+        "@on-kafka" => b"\x0a\x02\x10\x03",
+        "@obsolete" => b"\x20\x04",
+        word => word.as_bytes(),
     };
-    Octets::from(text.as_bytes())
+    Octets::from(bytes)
 }
 
 /// `[if KEY version N and ...] then OPERATION and ... [else OPERATION and ...]`

@@ -25,8 +25,18 @@ const RECORDS: [(&str, &str); 7] = [
     ("m/config/dataCoord.enableGarbageCollection", "true"),
 ];
 
-fn command(dice: &mut Dice, keys: &Keys) -> Command {
-    let (key, value) = RECORDS[usize::try_from(dice.below(7)).unwrap()];
+const OF_LEVEL_9: [(&str, &str); 6] = [
+    ("m/meta/session/id", "2"),
+    ("m/meta/datacoord-meta/s/7/1/2", "\x30\x02"),
+    ("m/meta/root-coord/partitions/7/1", "\x12\x01p"),
+    ("m/meta/root-coord/partitions/7/1", "\x12\x01p\x28\x02"),
+    ("m/meta/streamingnode-meta/wal/c/consume-checkpoint", ""),
+    ("woodpecker/logs/c", ""),
+];
+
+fn command(dice: &mut Dice, keys: &Keys, records: &[(&str, &str)]) -> Command {
+    let drawn = dice.below(records.len().try_into().unwrap());
+    let (key, value) = records[usize::try_from(drawn).unwrap()];
     let (key, value) = (Octets::from(key.as_bytes()), Some(value.as_bytes().into()));
     let only = |operation| KeysCommand::Transact(Transaction::only(operation));
     let (run, overwrites) = (dice.below(5) / 4, dice.below(2) == 0);
@@ -54,12 +64,32 @@ fn command(dice: &mut Dice, keys: &Keys) -> Command {
 
 #[test]
 fn random_slips_and_undos_keep_the_state_sound_and_its_bytes() {
+    let kinds = play(level::UNDO, &RECORDS, "undo-level-8");
+    for kind in ["KeysReverted", "UndoDiscarded", "MilvusLossAccepted", "MilvusCollectionDropped"] {
+        assert!(kinds.contains(kind), "{kind}");
+    }
+}
+
+#[test]
+fn lost_logs_and_dropped_rows_wait_for_level_9() {
+    let records = [&RECORDS[..], &OF_LEVEL_9].concat();
+    for (level, name) in [(level::UNDO, "streaming-level-8"), (level::MILVUS_UNDO, "undo-level-9")]
+    {
+        let kinds = play(level, &records, name);
+        for kind in ["MilvusLogLost", "MilvusRowsDropped"] {
+            assert_eq!(kinds.contains(kind), level >= level::MILVUS_LOSSES, "{kind}");
+        }
+    }
+}
+
+/// Returns the kinds of events that occurred.
+fn play(level: u32, records: &[(&str, &str)], golden_name: &str) -> BTreeSet<&'static str> {
     let (mut state, mut dice) = (State::new(0), Dice::new(1));
     let (mut kinds, mut bytes) = (BTreeSet::new(), Vec::new());
-    accept(&mut state, 0, Command::SetLevel { level: level::UNDO });
+    accept(&mut state, 0, Command::SetLevel { level });
     let mut earlier = state.keys().clone();
     for minute in 0..2_000 {
-        let (before, command) = (state.keys().clone(), command(&mut dice, state.keys()));
+        let (before, command) = (state.keys().clone(), command(&mut dice, state.keys(), records));
         let outcome = apply(&mut state, minute * 60_000, command.clone());
         let Outcome::Accepted(receipt) = outcome else { continue };
         is_sound(&state);
@@ -75,8 +105,6 @@ fn random_slips_and_undos_keep_the_state_sound_and_its_bytes() {
             bytes.push(format!("{} {}", state.witness(), state.digest()).into_bytes());
         }
     }
-    for kind in ["KeysReverted", "UndoDiscarded", "MilvusLossAccepted", "MilvusCollectionDropped"] {
-        assert!(kinds.contains(kind), "{kind}");
-    }
-    assert_eq!(golden("undo-level-8", &bytes), bytes);
+    assert_eq!(golden(golden_name, &bytes), bytes);
+    kinds
 }
