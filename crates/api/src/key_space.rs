@@ -168,7 +168,7 @@ impl KeySpaceService for KeySpace {
         let (keys, paused) = (state.keys(), state.keys().paused_cleanups());
         if keys.milvus_roots().any(|root| is_cleanup_switch(root, &key) && keys.has_lost_keys(root))
         {
-            let why = "living collections have lost keys, and Milvus would delete their files: \
+            let why = "Milvus has lost keys, and would delete the files that they name: \
                 bring them back as `quorate health` advises, or run `quorate milvus accept-loss`";
             return Err(status::precondition("KEYS_LOST", why));
         }
@@ -206,6 +206,7 @@ fn described(state: &State, hash_keys: bool) -> v1::DescribeKeySpaceResponse {
         milvus_roots: keys.milvus_roots().take(PAGE_ROWS_MAX).map(bytes).collect(),
         paused_cleanups: paused.collect(),
         allows_new_milvus: keys.allows_new_milvus(),
+        losses: milvus_keys::losses::texts(keys).into_iter().take(PAGE_ROWS_MAX).collect(),
         ..Default::default()
     }
 }

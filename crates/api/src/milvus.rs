@@ -202,7 +202,7 @@ impl MilvusService for Inspector {
 }
 
 fn find<'a>(view: &'a View, now: Timestamp, root: &str) -> Result<Vec<Milvus<'a>>, Status> {
-    let found = Milvus::find(&view.state, now, root);
+    let found = Milvus::find_with_deleted(&view.state, now, root);
     if root.is_empty() || !found.is_empty() {
         return Ok(found);
     }

@@ -13,9 +13,12 @@ use crate::{member, milvus};
 /// The reason for a member that does not answer.
 pub(crate) const MEMBER_AWAY: &str = "member_away";
 const ROLE_MISSING: &str = "milvus_role_missing";
+const SEGMENTS_LOST: &str = "milvus_segments_lost";
 /// The notes that count with `--milvus`.
-const OF_MILVUS: [&str; 12] = [
-    "milvus_segments_lost",
+const OF_MILVUS: [&str; 14] = [
+    SEGMENTS_LOST,
+    "milvus_process_unregistered",
+    "milvus_channel_segment_stale",
     "milvus_process_down",
     "milvus_session_stale",
     "milvus_session_unheard",
@@ -122,15 +125,16 @@ pub(crate) async fn run(
     let mut blind_spots = BTreeSet::new();
     if arguments.milvus && verdict.verdict >= Grade::Warning {
         let described = milvus::describe(&operator, global).await.map_err(milvus::failure)?;
-        if described.clusters.is_empty() {
+        // A loss says why there is no Milvus, and has the remedy.
+        let is_lost = verdict.findings.iter().any(|it| it.reason == SEGMENTS_LOST);
+        if described.clusters.is_empty() && !is_lost {
             verdict.findings.push(Finding {
                 reason: ROLE_MISSING.into(),
                 severity: Grade::Note,
                 text: described.remarks.join("; "),
                 remedy: String::from(
-                    "if it had keys here, first restore a backup with `--at` a time before they \
-                     went (`quorate undo` is safe only before Milvus 2.6); otherwise start Milvus \
-                     with this group in its etcd.endpoints",
+                    "if it had keys here, first bring them back as docs/undo.md says; otherwise \
+                     start Milvus with this group in its etcd.endpoints",
                 ),
             });
         } else {

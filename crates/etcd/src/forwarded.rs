@@ -198,9 +198,9 @@ impl Door for EtcdDoor {
         Loads::Ours
     }
 
-    async fn judge_past(&self, _: &Core, view: &View, verdict: &mut Verdict) -> Loads {
+    async fn judge_past(&self, core: &Core, view: &View, verdict: &mut Verdict) -> Loads {
         space::judge(&view.state, None, verdict);
-        milvus::judge_losses(view.state.keys(), verdict).await;
+        milvus::judge_losses(core, &view.state, verdict).await;
         if view.state.keys().is_importing() {
             importing::judge(view.state.keys(), verdict);
         }

@@ -1,16 +1,19 @@
 //! Which Milvus may start, and what `health` says about Milvus' files.
 
-mod losses;
+mod coordinators;
 pub(crate) mod readers;
 
 use std::time::Duration;
 
 use coordinator::Core;
 use coordinator::verdict::findings::{Reason, Verdict};
+use milvus_keys::losses::{self, Finding};
 use milvus_keys::names;
+use milvus_keys::session::is_of_active_coordinator;
 use proto::etcdserverpb::RangeRequest;
 use state::keys::Keys;
 use state::keys::command::{Operand, Operation, Transaction};
+use state::keys::lost_logs::LogKey;
 use state::keys::milvus::{QUEUE_TYPE, collector_root, meta_root, queue_type_path, root_path};
 use state::octets::Octets;
 use state::{State, level};
@@ -21,9 +24,8 @@ use crate::Etcd;
 
 const DELETES: &str = "if it has data, it deletes those files: Milvus 2.3 within an hour of its \
     start, later versions within a week, and 3.0 those of TEXT fields after 30 minutes";
-const CHOICES: &str = "if its keys were deleted, restore a backup with `--at` a time before that \
-    (`quorate undo` is safe only before Milvus 2.6); for a Milvus that \
-    has data elsewhere run `quorate etcd import`, or restore a backup; \
+const CHOICES: &str = "if its keys were deleted, bring them back as docs/undo.md says; for a \
+    Milvus that has data elsewhere run `quorate etcd import`, or restore a backup; \
     for a new one run `quorate milvus new`";
 const LOST_FIRST: &str = "bring back the deleted keys, as the finding milvus_segments_lost says. \
     Do not allow a new Milvus: that gives them up, and Milvus would delete their files";
@@ -34,6 +36,7 @@ const REFUSED_READ_DELAY: Duration = Duration::from_secs(1);
 impl Etcd {
     /// Refuses the first writes of a Milvus that would delete files.
     pub(crate) async fn admit_milvus(&self, transaction: &Transaction) -> Result<(), Status> {
+        // Milvus and Woodpecker create these keys only by a compare, unlike a person who repairs.
         let compares = || transaction.parts.iter().flat_map(|part| &part.compares);
         for operation in transaction.operations() {
             let Operation::Put(put) = operation else { continue };
@@ -41,15 +44,18 @@ impl Etcd {
                 // Milvus ignores a failure to create this key, but exits if it cannot count it up.
                 let takes_id = compares().any(|it| matches!(it.with, Operand::Value(_)));
                 Box::pin(self.admit_start(root.into(), takes_id)).await?;
-            } else if let Some(root) = collector_root(&put.key)
-                && compares().next().is_some()
-            {
-                // A standby reads the segments only when it takes over.
-                Box::pin(self.admit_start(root.into(), true)).await?;
-            } else if let Some(path) = queue_type_path(&put.key)
-                && compares().next().is_some()
-            {
+            } else if compares().next().is_none() {
+                continue;
+            } else if is_of_active_coordinator(&put.key) {
+                if let Some(root) = collector_root(&put.key) {
+                    // A standby reads the segments only when it takes over.
+                    Box::pin(self.admit_start(root.into(), true)).await?;
+                }
+                Box::pin(self.admit_coordinator(put)).await?;
+            } else if let Some(path) = queue_type_path(&put.key) {
                 Box::pin(self.admit_queue_type(path)).await?;
+            } else if LogKey::of(&put.key).is_some() {
+                Box::pin(self.admit_log_key(&put.key)).await?;
             }
         }
         Ok(())
@@ -82,6 +88,25 @@ impl Etcd {
         self.check_start(&state, [path, b"meta"].concat().into(), false).await
     }
 
+    /// A running Milvus opens a log anew whenever its channel moves, and Woodpecker would then
+    /// begin it again over its files.
+    async fn admit_log_key(&self, key: &[u8]) -> Result<(), Status> {
+        let state = self.core.views.now().state;
+        match state.keys().lost_log_key_of(key) {
+            Some(root) => Err(self.held(&state, root, "this write of Woodpecker").await),
+            None => Ok(()),
+        }
+    }
+
+    async fn held(&self, state: &State, root: &[u8], what: &str) -> Status {
+        match findings(&self.core, state, names::key(root, "")).await.into_iter().next() {
+            Some(Finding { text, remedy }) => {
+                refusal(format!("Quorate holds {what}. {text}: {remedy}"))
+            }
+            None => crate::errors::stopped(),
+        }
+    }
+
     async fn admit_start(&self, root: Octets, is_decisive: bool) -> Result<(), Status> {
         self.check_start(&self.fresh().await?.state, root, is_decisive).await
     }
@@ -93,10 +118,10 @@ impl Etcd {
         is_decisive: bool,
     ) -> Result<(), Status> {
         let (keys, is_new) = (state.keys(), !state.keys().is_milvus(&root));
-        if self.requires_consent && (is_decisive || is_new) && keys.has_lost_keys(&root) {
-            let found = losses::findings(keys, &[&*root, b"/"].concat()).await.pop();
-            let (text, remedy) = found.ok_or_else(crate::errors::stopped)?;
-            return Err(refusal(format!("Quorate holds this start. {text}: {remedy}")));
+        // A pause of garbage collection saves the files of segments, but nothing saves a log.
+        let holds = self.requires_consent || keys.has_lost_log(&root);
+        if holds && (is_decisive || is_new) && keys.has_lost_keys(&root) {
+            return Err(self.held(state, &root, "this start").await);
         }
         if is_new && !keys.allows_new_milvus() {
             if self.needs_consent(keys) {
@@ -135,7 +160,7 @@ pub(crate) async fn judge(
     verdict: &mut Verdict,
 ) {
     let (keys, now) = (state.keys(), core.time(&core.views.now()));
-    judge_losses(keys, verdict).await;
+    judge_losses(core, state, verdict).await;
     let has_milvus = keys.milvus_roots().next().is_some();
     if (requires_consent || keys.expects_milvus()) && !has_milvus && !keys.allows_new_milvus() {
         let text = "there is no Milvus metadata, so no Milvus can start: it would delete its files";
@@ -183,10 +208,23 @@ pub(crate) async fn judge(
     }
 }
 
-pub(crate) async fn judge_losses(keys: &Keys, verdict: &mut Verdict) {
-    for words in losses::findings(keys, b"").await {
-        verdict.add(Reason::MilvusSegmentsLost, || words);
+pub(crate) async fn judge_losses(core: &Core, state: &State, verdict: &mut Verdict) {
+    for Finding { text, remedy } in findings(core, state, Vec::new()).await {
+        verdict.add(Reason::MilvusSegmentsLost, || (text, remedy));
     }
+}
+
+async fn findings(core: &Core, state: &State, prefix: Vec<u8>) -> Vec<Finding> {
+    if !losses::may_exist(state) {
+        return Vec::new();
+    }
+    let (state, seats) = (state.clone(), core.raft.status().members);
+    let members = seats.iter().map(|seat| &seat.member);
+    let members = Vec::from_iter(
+        members.map(|it| format!("{}={},{}", it.member, it.peer_address, it.client_address)),
+    );
+    let found = net::host::spawn_blocking(move || losses::find(&state, &prefix, &members));
+    found.await.unwrap_or_default()
 }
 
 /// Milvus normalises its root path in its meta root, but not in the key of a setting.

@@ -51,6 +51,7 @@ async fn allow_new(another: bool, operator: &Operator, output: &Output) -> Resul
         .allow_new_milvus(AllowNewMilvusRequest { write: None, another })
         .await
         .map_err(refused)?;
+    let accepted = accepted(before.losses, operator).await?;
     let roots = Vec::from_iter(before.milvus_roots.iter().map(|root| shown(root)));
     if another && woodpecker::has_keys(operator, &before.milvus_roots).await {
         output.note(woodpecker::SHARED);
@@ -61,7 +62,28 @@ async fn allow_new(another: bool, operator: &Operator, output: &Output) -> Resul
     } else {
         format!("The group has its Milvus: {}. One more needs --another.", roots.join(", "))
     };
-    output.show(&json!({ "allows_new_milvus": is_allowed, "milvus": roots }), |_| text)
+    let shown =
+        json!({ "allows_new_milvus": is_allowed, "milvus": roots, "accepted_losses": accepted });
+    output.show(&shown, |_| given_up(&accepted) + &text)
+}
+
+/// Those of the earlier losses that are no longer recorded.
+async fn accepted(mut losses: Vec<String>, operator: &Operator) -> Result<Vec<String>, Failure> {
+    if !losses.is_empty() {
+        let left = describe(operator).await?.losses;
+        losses.retain(|loss| !left.contains(loss));
+    }
+    Ok(losses)
+}
+
+fn given_up(losses: &[String]) -> String {
+    let mut text =
+        String::from_iter(losses.iter().map(|it| format!("Accepted this loss: {it}.\n")));
+    if !losses.is_empty() {
+        text += "If you did not mean that, do not start Milvus: docs/undo.md says how to go back \
+            to before that revision.\n";
+    }
+    text
 }
 
 async fn allow_cleanup(
@@ -92,6 +114,7 @@ async fn accept_loss(
     output: &Output,
 ) -> Result<(), Failure> {
     let prefix = root.map_or(String::new(), |it| format!("{}/", it.trim_end_matches('/'))).into();
+    let before = describe(operator).await?.losses;
     let answer = operator.accept_loss(AcceptLossRequest { write: None, prefix }).await;
     let is_accepted = answer.map_err(refused)?.receipt.is_some_and(|it| !it.events.is_empty());
     let text = if is_accepted {
@@ -99,5 +122,7 @@ async fn accept_loss(
     } else {
         "No keys are recorded as lost there."
     };
-    output.show(&json!({ "accepted": is_accepted }), |_| text.into())
+    let accepted = accepted(before, operator).await?;
+    let shown = json!({ "accepted": is_accepted, "accepted_losses": accepted });
+    output.show(&shown, |_| given_up(&accepted) + text)
 }

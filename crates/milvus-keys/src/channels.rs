@@ -17,7 +17,7 @@ use crate::values::{
     CollectionChannels, PhysicalChannel, Position, WatchInfo, channel_parts, milliseconds, number,
     read, split_last,
 };
-use crate::words::{shown, span};
+use crate::words::{counted, shown, span};
 use crate::{Milvus, Placed};
 
 /// A healthy checkpoint waits for `dataNode.segment.syncPeriod`, by default a third of this.
@@ -97,7 +97,7 @@ impl Milvus<'_> {
         let channels = Channels::of(self, &roster);
         let steps = self.keys.notes(Topic::Channels).rev().filter_map(|note| {
             let step = Step::of(&note.what).filter(|step| step.concerns(name))?;
-            (self.prefix.strip_suffix(b"/") == Some(step.root)).then_some((note, step))
+            (self.meta_root() == step.root).then_some((note, step))
         });
         let steps = Vec::from_iter(steps.take(HISTORY_MAX));
         let row = match channels.by_name.iter().find(|it| shown(it.0) == name) {
@@ -236,7 +236,8 @@ impl<'a> Channels<'a> {
     }
 
     /// Channels of dropped collections that nodes still recover from an old position, each after
-    /// its age. A checkpoint alone is often left behind, and holds nothing.
+    /// its age. A checkpoint alone is often left behind, and holds nothing. Without one there is no
+    /// age to go by: the position of a physical channel stands still whenever that is idle.
     pub(crate) fn leftovers(&self) -> Vec<(u64, &[u8])> {
         let is_dropped =
             |name| channel_parts(name).is_some_and(|it| self.catalogue.is_dropped(it.1));
@@ -251,8 +252,7 @@ impl<'a> Channels<'a> {
             {
                 let own = self.milvus.keys.get(&[&self.milvus.key(CHECKPOINTS), name].concat());
                 let own = Channel { checkpoint: own.map(|it| &*it.value), ..Channel::default() };
-                let age_ms = self.age_ms(&own).or_else(|| self.milvus.replay_age_ms(physical));
-                found.extend(age_ms.zip(Some(name)));
+                found.extend(self.age_ms(&own).zip(Some(name)));
             }
         }
         found.retain(|(age_ms, _)| *age_ms > STALLED_AFTER_MS);
@@ -271,10 +271,18 @@ impl<'a> Channels<'a> {
     pub(crate) fn trouble(&self, channel: &Channel<'_>) -> String {
         let holder = self.holder(channel.owner);
         match channel.stuck {
-            Some(Stuck::Unopened { for_ms, attempts }) => {
+            Some(Stuck::Unopened { for_ms, attempts, reserved }) => {
                 let tried = if attempts > 1 { &format!(" in {attempts} attempts") } else { "" };
                 let state = self.state(channel);
-                format!("has not opened for {}{tried}: it is {state} on {holder}", span(for_ms))
+                let cause = match reserved {
+                    0 => String::new(),
+                    count => format!(
+                        ", where Woodpecker has yet to close {} that a restore reserved",
+                        counted(count, "segment")
+                    ),
+                };
+                let time = span(for_ms);
+                format!("has not opened for {time}{tried}: it is {state} on {holder}{cause}")
             }
             Some(Stuck::Flapping { for_ms, times }) => {
                 format!("was reopened {times} times in {}, last on {holder}", span(for_ms))
@@ -286,6 +294,23 @@ impl<'a> Channels<'a> {
                 self.catalogue.row(channel.collection.unwrap_or_default()).name
             ),
             None => String::new(),
+        }
+    }
+
+    /// What mends one that is stuck, if its cause is known.
+    pub(crate) fn remedy(&self, channel: &Channel<'_>) -> Option<String> {
+        match channel.stuck? {
+            Stuck::Unopened { reserved: 1.., .. } => Some(String::from(
+                "wait while that number falls, which can take minutes on a busy machine. If it \
+                 does not, read that node's log; docs/woodpecker.md explains `invalid footer \
+                 record`",
+            )),
+            Stuck::Removed { .. } => Some(format!(
+                "if collection {} was dropped after the moment that you went back to, drop it \
+                 again in Milvus: it is empty, and refuses inserts",
+                self.catalogue.row(channel.collection?).name
+            )),
+            Stuck::Unopened { .. } | Stuck::Flapping { .. } => None,
         }
     }
 

@@ -1,16 +1,17 @@
 //! A Milvus in numbers, and what is wrong with it: for `health`, `status` and the metrics. Reads
-//! sessions, channels and collections, but never the keys of segments, which are most.
+//! sessions, channels and collections, but not the keys of flushed segments, which are most.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::{MilvusIncident, MilvusOverview, MilvusRole};
 use state::level;
+use state::settings::Setting;
 
 use crate::channels::{Channels, Condition};
 use crate::incidents::{self, Incident};
-use crate::processes::Process;
+use crate::processes::{Process, UNREGISTERED};
 use crate::roles::{self, Roles};
-use crate::words::{counted, shown, span};
+use crate::words::{counted, listed, shell_word, shown, span};
 use crate::{Milvus, names};
 
 /// A broadcast takes a round trip to each of its channels.
@@ -24,6 +25,8 @@ const UNSEEN: &str = "whether a process that renews its lease answers calls, wha
 /// A kind of [`Problem`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Concern {
+    ProcessUnregistered,
+    SegmentStale,
     ProcessDown,
     SessionStale,
     SessionUnheard,
@@ -42,6 +45,8 @@ pub enum Concern {
 pub struct Problem {
     pub concern: Concern,
     pub text: String,
+    /// The next step.
+    pub remedy: String,
 }
 
 /// See the head of the file.
@@ -52,10 +57,14 @@ pub struct Checkup {
 }
 
 impl Concern {
-    /// The next step.
-    #[must_use]
-    pub const fn remedy(self) -> &'static str {
+    /// Unless more is known of the cause.
+    const fn remedy(self) -> &'static str {
         match self {
+            Self::ProcessUnregistered => {
+                "stop every process of this Milvus before you start any: the others do not see \
+                these, and would take over their work. `quorate milvus processes` lists them"
+            }
+            Self::SegmentStale => "stop Milvus, delete that key, and start Milvus again",
             Self::ProcessDown => {
                 "unless you stopped it, read its log and restart it; see \
                 `quorate milvus processes --ended`"
@@ -110,6 +119,8 @@ impl Milvus<'_> {
         let (roles, channels) = (Roles::of(self, &roster), Channels::of(self, &roster));
         let incidents = incidents::find(&roster, &roles, self.now.0);
         checkup.count(&roster, &roles, &incidents);
+        checkup.unregistered(&roster);
+        checkup.stale_assignments(self);
         checkup.losses(&incidents, self.now.0);
         checkup.unheard(&roster);
         checkup.vacancies(&roles, self.now.0, is_running);
@@ -127,6 +138,7 @@ impl Milvus<'_> {
         }
         checkup.overview.blind_spots = self.blind_spots(&checkup.overview.incidents);
         checkup.overview.summary = summary(&checkup.overview);
+        checkup.put_first_things_first(self.keys.has_lost_keys(self.meta_root()));
         if self.keys.is_importing() {
             // It still runs on its etcd, and not all of its keys may be here.
             checkup.problems.clear();
@@ -148,7 +160,7 @@ impl Milvus<'_> {
         if self.state.level() < level::HEARING {
             spots.push("below level 8, whether a process was heard since Quorate started".into());
         }
-        if self.written_by_ms(self.keys.revision()).is_none()
+        if self.state.number(Setting::EtcdHistoryMinAgeMs) == 0
             && self.under(names::BROADCASTS).next().is_some()
         {
             spots.push(
@@ -161,8 +173,51 @@ impl Milvus<'_> {
 
 impl Checkup {
     fn add(&mut self, concern: Concern, text: &str) {
+        self.add_with(concern, text, None);
+    }
+
+    fn add_with(&mut self, concern: Concern, text: &str, remedy: Option<String>) {
         let text = format!("Milvus {}: {text}", self.overview.root);
-        self.problems.push(Problem { concern, text });
+        let remedy = remedy.unwrap_or_else(|| concern.remedy().into());
+        self.problems.push(Problem { concern, text, remedy });
+    }
+
+    /// Most remedies start a process, which does harm while keys are lost or others run unseen.
+    fn put_first_things_first(&mut self, has_lost_keys: bool) {
+        let is_unregistered = |it: &Problem| it.concern == Concern::ProcessUnregistered;
+        let first = if has_lost_keys {
+            "first bring back the deleted keys, as the finding milvus_segments_lost says"
+        } else if self.problems.iter().any(is_unregistered) {
+            "first stop every process, as the finding milvus_process_unregistered says"
+        } else {
+            return;
+        };
+        for problem in self.problems.iter_mut().filter(|it| !is_unregistered(it)) {
+            problem.remedy = first.into();
+        }
+    }
+
+    fn unregistered(&mut self, roster: &[Process<'_>]) {
+        let all = roster.iter().filter(|it| it.is_counted() && it.row.state == UNREGISTERED);
+        let names = listed(all.map(Process::name), NAMED_MAX);
+        if !names.is_empty() {
+            let text = format!("a client deleted the session keys of running processes: {names}");
+            self.add(Concern::ProcessUnregistered, &text);
+        }
+    }
+
+    /// One problem for each key, so that each has its command.
+    fn stale_assignments(&mut self, milvus: &Milvus<'_>) {
+        for key in milvus.stale_assignments() {
+            let text = format!(
+                "{} assigns a segment that is already flushed; once the streaming node has \
+                 restarted, it acknowledges rows for that segment and discards them",
+                shown(key)
+            );
+            let remedy = shell_word(key)
+                .map(|key| format!("stop Milvus, run `etcdctl del {key}`, and start Milvus again"));
+            self.add_with(Concern::SegmentStale, &text, remedy);
+        }
     }
 
     fn count(&mut self, roster: &[Process<'_>], roles: &Roles<'_>, incidents: &[Incident<'_>]) {
@@ -280,7 +335,8 @@ impl Checkup {
                 (Concern::CheckpointStalled, text)
             };
             let alike = all.iter().filter(|it| it.1.is_physical == channel.is_physical);
-            self.add(concern, &(text + &like_more(alike.count())));
+            let remedy = channels.remedy(channel).filter(|_| concern == Concern::ChannelStuck);
+            self.add_with(concern, &(text + &like_more(alike.count())), remedy);
         }
     }
 

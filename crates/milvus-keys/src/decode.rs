@@ -10,6 +10,7 @@ use self::kinds::{Field, KINDS, OPERATIONS};
 use crate::names::{ROOT_COORDINATOR, SESSIONS};
 use crate::session::Session;
 use crate::values::{TOMBSTONE, milliseconds, number};
+use crate::woodpecker::FOLDER;
 use crate::words::shown;
 
 const KEY_BYTES_MAX: usize = 1_024;
@@ -25,7 +26,9 @@ pub fn value(key: &[u8], value: &[u8]) -> Option<DecodedValue> {
         return None;
     }
     // Any beginning may be the root: a history is most wanted when its Milvus has been deleted.
-    let paths = (1..key.len()).filter(|at| key[at - 1] == b'/').map(|at| &key[at..]);
+    // Up to Milvus 2.6, Woodpecker has its keys below no root.
+    let begins = |at: usize| if at == 0 { key.starts_with(FOLDER) } else { key[at - 1] == b'/' };
+    let paths = (0..key.len()).filter(|at| begins(*at)).map(|at| &key[at..]);
     let mut paths = paths.take_while(|path| !path.starts_with(b"root-coord/credential/"));
     let (kind, fields) = paths.find_map(|path| below_root(path, value))?;
     let filled = fields.into_iter().filter(|it| !it.1.is_empty());
@@ -61,6 +64,7 @@ enum Form {
     /// A timestamp of Milvus.
     Hybrid,
     Seconds,
+    Millis,
     Nanos,
 }
 
@@ -77,9 +81,18 @@ fn below_root(path: &[u8], value: &[u8]) -> Option<(&'static str, Fields)> {
         let nanos = u64::from_be_bytes(value.try_into().ok()?);
         return Some(("timestamp", vec![("reserved_until", time(nanos / NANOS_PER_MS))]));
     }
-    let (_, kind, fields) = KINDS.iter().find(|it| path.starts_with(it.0.as_bytes()))?;
+    let (_, kind, fields) = KINDS.iter().find(|it| is_below(path, it.0))?;
     let read = |(name, path, form): &Field| Some((*name, form.read(&found(value, path)?)?));
     Some((kind, fields.iter().map(read).collect::<Option<_>>()?))
+}
+
+/// A `*` in the folder stands for any one name.
+fn is_below(path: &[u8], folder: &str) -> bool {
+    let Some((start, rest)) = folder.split_once('*') else {
+        return path.starts_with(folder.as_bytes());
+    };
+    let path = path.strip_prefix(start.as_bytes()).unwrap_or_default();
+    path.iter().position(|byte| *byte == b'/').is_some_and(|end| is_below(&path[end..], rest))
 }
 
 fn session(session: &Session) -> Fields {
@@ -117,6 +130,7 @@ impl Form {
             Self::Hybrid if last()? == u64::MAX => String::from("the end"),
             Self::Hybrid => time(milliseconds(last()?).unwrap_or_default()),
             Self::Seconds => time(last()?.saturating_mul(1_000)),
+            Self::Millis => time(last()?),
             Self::Nanos => time(last()? / NANOS_PER_MS),
         })
     }

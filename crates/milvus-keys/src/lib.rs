@@ -7,12 +7,14 @@ mod checkup;
 mod collections;
 pub mod decode;
 mod incidents;
+pub mod losses;
 pub mod names;
 pub mod notes;
 mod processes;
 pub mod records;
 mod recovery;
 mod roles;
+pub mod routine;
 pub mod session;
 pub mod since;
 mod space;
@@ -24,7 +26,7 @@ mod values;
 pub mod woodpecker;
 mod words;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use state::epoch::Timestamp;
 use state::keys::Keys;
@@ -61,10 +63,28 @@ impl<'a> Milvus<'a> {
     /// Those with this meta root or root path, ascending; empty: all.
     #[must_use]
     pub fn find(state: &'a State, now: Timestamp, wanted: &str) -> Vec<Self> {
+        Self::among(state.keys().milvus_roots(), state, now, wanted)
+    }
+
+    /// The same, and those that have no keys any more although their processes have leases.
+    #[must_use]
+    pub fn find_with_deleted(state: &'a State, now: Timestamp, wanted: &str) -> Vec<Self> {
+        let keys = state.keys();
+        let running = keys.unregistered().filter(|it| keys.is_renewed(it.lease.lease));
+        let deleted =
+            BTreeSet::from_iter(running.map(|it| it.root).filter(|it| !keys.is_milvus(it)));
+        Self::among(keys.milvus_roots().chain(deleted), state, now, wanted)
+    }
+
+    fn among(
+        roots: impl Iterator<Item = &'a [u8]>,
+        state: &'a State,
+        now: Timestamp,
+        wanted: &str,
+    ) -> Vec<Self> {
         let keys = state.keys();
         let is = |path| shown(path).trim_end_matches('/') == wanted.trim_end_matches('/');
-        let roots =
-            keys.milvus_roots().filter(|it| wanted.is_empty() || is(*it) || is(root_path(it)));
+        let roots = roots.filter(|it| wanted.is_empty() || is(*it) || is(root_path(it)));
         let one = |root: &[u8]| Self {
             state,
             hearing: BTreeMap::new(),
@@ -76,6 +96,10 @@ impl<'a> Milvus<'a> {
         let mut found = Vec::from_iter(roots.take(ROOTS_MAX).map(one));
         found.sort_by(|one, other| one.root.cmp(&other.root));
         found
+    }
+
+    fn meta_root(&self) -> &[u8] {
+        self.prefix.strip_suffix(b"/").unwrap_or_default()
     }
 
     fn written_by_ms(&self, revision: KeyRevision) -> Option<u64> {

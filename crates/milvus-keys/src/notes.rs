@@ -1,9 +1,11 @@
 //! The notes of the diary in plain words: for `events`, a channel's history and a process's end.
 
-use state::keys::LeaseEnd;
-use state::keys::diary::{ChannelWatch, Happening};
+use state::keys::diary::{ChannelWatch, Happening, Topic};
+use state::keys::record::LeaseId;
+use state::keys::{Keys, LeaseEnd};
 
-use crate::session::Session;
+use crate::roles::{COORDINATORS, MIXED};
+use crate::session::{Session, is_of_active_coordinator, name_parts};
 use crate::values::{channel_parts, number, split_last};
 use crate::words::{shown, span};
 
@@ -35,8 +37,49 @@ pub fn text(what: &Happening) -> String {
         return what.to_string();
     };
     let root = shown(folder.strip_suffix(b"/session").unwrap_or(folder));
-    let change = end(what).map_or(String::from("started"), |(_, why)| format!("ended: {why}"));
+    let change = end(what, "").map_or(String::from("started"), |(_, why)| format!("ended: {why}"));
     format!("Milvus {root}: {} {change}", shown(name))
+}
+
+/// The line among the notable events; none: another note of the same `write` tells it. A
+/// coordinator has a key as a standby and one while it is active, and a MixCoord three more.
+#[must_use]
+pub fn notable<'a>(
+    what: &Happening,
+    write: impl Iterator<Item = &'a Happening>,
+    keys: &Keys,
+) -> Option<String> {
+    let is_active = what.key().is_some_and(|key| is_of_active_coordinator(key));
+    let Some(own) = SessionKey::of(what).filter(|_| is_active) else { return Some(text(what)) };
+    let same_lease = |it: &SessionKey<'_>| it.lease == own.lease && it.folder == own.folder;
+    let is_numbered = |it: &SessionKey<'_>| it.role == own.role && it.name != it.role;
+    let is_alias = COORDINATORS.iter().any(|role| role.as_bytes() == own.role);
+    let mut others = write.filter_map(SessionKey::of).filter(same_lease);
+    if others.any(|it| is_numbered(&it) || (is_alias && it.role == MIXED.as_bytes())) {
+        return None;
+    }
+    let noted = keys.notes(Topic::Processes).filter_map(|note| SessionKey::of(&note.what));
+    let present = keys.keys_of(own.lease).filter_map(|key| SessionKey::new(key, own.lease));
+    let standby = present.chain(noted).find(|it| same_lease(it) && is_numbered(it));
+    Some(match standby.filter(|_| matches!(what, Happening::Started { .. })) {
+        Some(standby) => {
+            let root = shown(own.folder.strip_suffix(b"/session").unwrap_or_default());
+            format!("Milvus {root}: {} became the active {}", shown(standby.name), shown(own.role))
+        }
+        None => text(what),
+    })
+}
+
+/// Notes of one sort may be told as one. A take-over must not vanish among the ends before it.
+#[must_use]
+pub fn sort(what: &Happening) -> &'static str {
+    match what {
+        Happening::Started { key, .. } if is_of_active_coordinator(key) => "active",
+        Happening::Started { .. } => "started",
+        Happening::Ended { .. } => "ended",
+        Happening::ChannelChanged { .. } | Happening::ChannelRemoved { .. } => "channel",
+        Happening::Trouble(_) => "trouble",
+    }
 }
 
 /// The data channel that a note names.
@@ -54,11 +97,11 @@ pub fn concerns(what: &Happening, channel: &str) -> bool {
 /// Whether a process has ended without stopping properly.
 #[must_use]
 pub fn is_loss(what: &Happening) -> bool {
-    end(what).is_some_and(|(cause, _)| cause != STOPPED)
+    end(what, "").is_some_and(|(cause, _)| cause != STOPPED)
 }
 
-/// Cause and sentence, if a process has ended.
-pub(crate) fn end(what: &Happening) -> Option<(&'static str, String)> {
+/// Cause and sentence, if a process has ended. `guess`: why it fell silent, if it did.
+pub(crate) fn end(what: &Happening, guess: &str) -> Option<(&'static str, String)> {
     let Happening::Ended { key, cause, disconnected_at, silent_ms, session, .. } = what else {
         return None;
     };
@@ -75,7 +118,7 @@ pub(crate) fn end(what: &Happening) -> Option<(&'static str, String)> {
         (CLOSED, format!("its connection closed ({how}); {then}"))
     } else if *silent_ms > 0 {
         let silence = span(*silent_ms);
-        ("fell_silent", format!("it fell silent for {silence}, as if frozen or cut off; {then}"))
+        ("fell_silent", format!("it fell silent for {silence}{guess}; {then}"))
     } else if cause.is_none() && key.ends_with(b"coord") {
         let how = "as a restarted coordinator does with that of its dead predecessor";
         (STOPPED, format!("a client deleted its session, {how}"))
@@ -93,6 +136,31 @@ pub(crate) fn state_name(is_physical: bool, state: u64) -> String {
 /// Milvus keeps channels without a node under a negative id, or under none.
 pub(crate) fn owner(node: i64) -> Option<i64> {
     (node > 0).then_some(node)
+}
+
+struct SessionKey<'a> {
+    folder: &'a [u8],
+    name: &'a [u8],
+    role: &'a [u8],
+    lease: LeaseId,
+}
+
+impl<'a> SessionKey<'a> {
+    fn new(key: &'a [u8], lease: LeaseId) -> Option<Self> {
+        let (folder, name) = split_last(key, b'/')?;
+        Some(Self { folder, name, role: name_parts(name).0, lease })
+    }
+
+    fn of(what: &'a Happening) -> Option<Self> {
+        match what {
+            Happening::Started { key, lease } | Happening::Ended { key, lease, .. } => {
+                Self::new(key, *lease)
+            }
+            Happening::ChannelChanged { .. }
+            | Happening::ChannelRemoved { .. }
+            | Happening::Trouble(_) => None,
+        }
+    }
 }
 
 /// A note about a channel.

@@ -12,7 +12,7 @@ use state::keys::record::{Entry, Hearing, Lease, LeaseId, LeaseRef};
 use self::identity::{mark_processes, mark_replaced};
 use crate::notes::{self, ANNOUNCED, STOPPED, UNREADABLE};
 use crate::roles::{COORDINATORS, INDEX_COORDINATOR, MIXED};
-use crate::session::{Session, name_parts};
+use crate::session::{Session, name_parts, still_runs};
 use crate::words::{shown, span};
 use crate::{Milvus, Placed, names};
 
@@ -23,12 +23,15 @@ const TROUBLES_MAX: usize = 10;
 const STOPPING: &str = "stopping";
 const DISCONNECTED: &str = "disconnected";
 pub(crate) const UNHEARD: &str = "unheard";
+pub(crate) const UNREGISTERED: &str = "unregistered";
 /// Clients renew after a third of the lease, and may be this much later.
 const LATE_MS: u64 = 2_000;
 /// The leader has begun to measure a new lease within this time.
 const MEASURED_WITHIN_MS: u64 = 10_000;
 /// A new leader counts every lease from its own start, within this time, if nobody knows better.
 const TAKE_OVER_MS: u64 = 2_000;
+/// Silence is accounted from the start of a group, and its first note is written within this time.
+const FIRST_NOTE_MS: u64 = 5_000;
 
 /// One role of a process.
 pub(crate) struct Process<'a> {
@@ -85,6 +88,7 @@ impl<'a> Milvus<'a> {
     pub fn heard(mut self, hearing: Option<impl Fn(LeaseRef) -> Hearing>) -> Self {
         let keys = self.keys;
         let leases = self.under(names::SESSIONS).take(SESSIONS_MAX).filter_map(|it| it.1.lease());
+        let leases = leases.chain(keys.unregistered().map(|it| it.lease.lease));
         self.hearing.extend(leases.filter_map(|lease| {
             Some((
                 lease,
@@ -134,6 +138,11 @@ impl<'a> Milvus<'a> {
         let mut add = |mut process: Process<'a>, start: Option<&(u64, u64)>| {
             let row = &mut process.row;
             let identity = (row.role.clone(), row.embedded, row.server_id, process.lease);
+            let is_unregistered = |it: &Process| it.row.state == UNREGISTERED && !it.row.standby;
+            if row.standby && found.get(&identity).is_some_and(is_unregistered) {
+                // It has kept its key as a standby, but acts as the active one.
+                return;
+            }
             row.standby &= found.get(&identity).is_none_or(|it: &Process| {
                 // Without its active key it serves nothing, although its other key is left.
                 it.row.standby || (it.end.is_some() && process.end.is_none())
@@ -141,14 +150,21 @@ impl<'a> Milvus<'a> {
             (row.started_at_ms, process.active_at_ms) = start.copied().unzip();
             found.insert(identity, process);
         };
+        let (running, firsts_ms) = (self.running_unregistered(), self.first_notes_ms());
         for note in self.keys.notes(Topic::Processes) {
             let name = note.what.key().and_then(|key| key.strip_prefix(&*folder));
             let Some(name) = name else { continue };
             if let Happening::Started { lease, .. } = note.what {
                 starts.entry(Some(lease)).or_insert((note.at.0, 0)).1 = note.at.0;
-            } else if let Some(process) = self.ended(name, note) {
-                let start = starts.get(&process.lease);
-                add(process, start);
+            } else if let Happening::Ended { key, lease, session, .. } = &note.what {
+                let start = starts.get(&Some(*lease));
+                let process = if running.contains(&(&**key, *lease)) {
+                    Some(self.unregistered(name, session, *lease))
+                } else {
+                    let first_ms = firsts_ms.get(&note.revision.generation()).copied();
+                    self.ended(name, note, first_ms.filter(|at| start.is_none_or(|it| it.0 < *at)))
+                };
+                process.into_iter().for_each(|process| add(process, start));
             }
         }
         // `id` and `version` are in the same folder, without a lease.
@@ -166,6 +182,30 @@ impl<'a> Milvus<'a> {
             .for_each(mark_replaced);
         mark_processes(&mut all);
         all
+    }
+
+    /// Key and lease of the sessions whose processes run without their key.
+    fn running_unregistered(&self) -> BTreeSet<(&'a [u8], LeaseId)> {
+        let own = self.keys.unregistered().filter(|it| it.root == self.meta_root());
+        let running =
+            own.filter(|it| still_runs(self.keys, it, self.hearing.get(&it.lease.lease), self.now));
+        running.map(|it| (&**it.key, it.lease.lease)).collect()
+    }
+
+    /// When each generation of the group wrote its first note that is still kept.
+    fn first_notes_ms(&self) -> BTreeMap<u16, u64> {
+        let mut firsts = BTreeMap::new();
+        for note in self.keys.notes(Topic::Processes).chain(self.keys.notes(Topic::Troubles)) {
+            let first_ms = firsts.entry(note.revision.generation()).or_insert(note.at.0);
+            *first_ms = note.at.0.min(*first_ms);
+        }
+        firsts
+    }
+
+    fn unregistered(&self, name: &[u8], value: &[u8], lease: LeaseId) -> Process<'a> {
+        let why = String::from("a client deleted its session key, but its lease goes on");
+        let row = MilvusProcess { state: UNREGISTERED.into(), why, ..self.session(name, value) };
+        Process::new(row, Some(lease))
     }
 
     fn session(&self, name: &[u8], value: &[u8]) -> MilvusProcess {
@@ -235,13 +275,19 @@ impl<'a> Milvus<'a> {
         process
     }
 
-    fn ended(&self, name: &[u8], note: &'a Note) -> Option<Process<'a>> {
+    /// `inherited_ms`: when the diary began, if the session is older than that.
+    fn ended(&self, name: &[u8], note: &'a Note, inherited_ms: Option<u64>) -> Option<Process<'a>> {
         let Happening::Ended { lease, session, disconnected_at, silent_ms, .. } = &note.what else {
             return None;
         };
         let last = self.session(name, session);
-        let (cause, why) = notes::end(&note.what)?;
         let heard_ms = disconnected_at.map_or(note.at.0.saturating_sub(*silent_ms), |at| at.0);
+        let guess = if inherited_ms.is_some_and(|at| heard_ms <= at.saturating_add(FIRST_NOTE_MS)) {
+            ", and may have ended before its keys were moved or restored here"
+        } else {
+            ", as if frozen or cut off"
+        };
+        let (cause, why) = notes::end(&note.what, guess)?;
         let row = MilvusProcess {
             state: "ended".into(),
             ended_at_ms: Some(note.at.0),

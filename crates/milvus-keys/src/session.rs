@@ -1,12 +1,17 @@
 //! What each role of a Milvus process says of itself, under a key that lives as long as its lease.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
+use state::epoch::Timestamp;
 use state::keys::diary::{Happening, Topic};
-use state::keys::record::{Entry, LeaseRef};
+use state::keys::record::{Entry, Hearing, LeaseRef};
+use state::keys::unregistered::Unregistered;
 use state::keys::{Keys, LeaseEnd};
 
 use crate::names;
 use crate::values::{number, split_last};
+use crate::words::shown;
 
 const BYTES_MAX: usize = 16 * 1_024;
 /// The second is its name before 2.6.8.
@@ -65,6 +70,53 @@ pub fn leased(keys: &Keys, most: usize) -> impl Iterator<Item = Leased<'_>> {
         let lease = LeaseRef { lease, granted: keys.lease(lease)?.granted };
         Some(Leased { root, role: name_parts(name).0, lease, entry })
     })
+}
+
+/// Whether the process of a session without a key is running. `hearing`: what this member knows of
+/// its renewals.
+///
+/// A restarted coordinator deletes the session of its dead predecessor. If Quorate has restarted
+/// too, nobody saw that one hang up; but neither has it renewed since.
+#[must_use]
+pub fn still_runs(
+    keys: &Keys,
+    session: &Unregistered<'_>,
+    hearing: Option<&Hearing>,
+    now: Timestamp,
+) -> bool {
+    let deleted_ago_ms = now.0.saturating_sub(session.note.at.0);
+    let was_unheard = hearing.and_then(|it| it.unheard_ms).is_some_and(|ms| ms > deleted_ago_ms);
+    keys.is_renewed(session.lease.lease) && !was_unheard
+}
+
+/// A name such as `proxy-7` for each lease of this Milvus that is renewed without a session key.
+pub(crate) fn unregistered_names(keys: &Keys, root: &[u8]) -> Vec<String> {
+    let mut names = BTreeMap::new();
+    for it in keys.unregistered().filter(|it| it.root == root && keys.is_renewed(it.lease.lease)) {
+        let name = split_last(it.key, b'/').unwrap_or_default().1;
+        if name_parts(name).1.is_some() || !names.contains_key(&it.lease) {
+            names.insert(it.lease, shown(name));
+        }
+    }
+    names.into_values().collect()
+}
+
+/// Whether a coordinator writes this key when it becomes active. A standby has its id in its key.
+#[must_use]
+pub fn is_of_active_coordinator(key: &[u8]) -> bool {
+    key.ends_with(b"coord") && split_last(key, b'/').is_some_and(|it| it.0.ends_with(b"/session"))
+}
+
+/// The highest server id that the diary has for this Milvus.
+pub(crate) fn highest_server_id(keys: &Keys, root: &[u8]) -> Option<i64> {
+    let folder = names::key(root, names::SESSIONS);
+    let ids = keys.notes(Topic::Processes).filter_map(|note| {
+        name_parts(note.what.key()?.strip_prefix(&*folder)?).1.or_else(|| {
+            let Happening::Ended { session, .. } = &note.what else { return None };
+            Session::read(session)?.server_id
+        })
+    });
+    ids.max()
 }
 
 /// What the log says of the process behind a session key.

@@ -4,18 +4,70 @@
 use std::collections::BTreeSet;
 
 use state::keys::Keys;
-use state::keys::catalogue::{has_rows, segments_prefix};
+use state::keys::catalogue::{has_rows, living_partition, partition_key, segments_prefix};
 
-use crate::words::shown;
+use crate::names;
+use crate::values::{DatabaseInfo, TOMBSTONE, read};
+use crate::words::{listed, shown};
 
 const NAMED_MAX: usize = 20;
 const ROOTS_MAX: usize = 10;
+const DATABASES: &str = "root-coord/database/db-info/";
+const PARTITIONS: &str = "root-coord/partitions/";
+const USERS: &str = "root-coord/credential/users/";
+
+struct Record<'a> {
+    key: &'a [u8],
+    /// The key without its folder.
+    name: &'a [u8],
+    value: &'a [u8],
+}
 
 /// A sentence on the dropped collections of each Milvus, and one on the compacted ones.
 #[must_use]
 pub fn warnings(then: &Keys, later: &Keys) -> Vec<String> {
     let of_root = |root| [dropped(then, later, root), compacted(then, later, root)];
     then.milvus_roots().flat_map(of_root).flatten().take(2 * ROOTS_MAX).collect()
+}
+
+/// A sentence on what the Milvus with this meta root has created since, which vanishes.
+#[must_use]
+pub fn created(then: &Keys, later: &Keys, root: &[u8]) -> Option<String> {
+    let mut known = then.living_collections(root);
+    known.extend(then.lost_collections(root));
+    let mut collections = later.living_collections(root);
+    collections.extend(later.lost_collections(root));
+    collections.retain(|id, _| !known.contains_key(id));
+    let new = |folder| records(later, root, folder).filter(|it| then.get(it.key).is_none());
+    let databases = new(DATABASES).filter_map(|it| read::<DatabaseInfo>(it.value));
+    let partitions = new(PARTITIONS).filter_map(|it| {
+        let collection = known.get(&partition_key(it.key)?.1)?;
+        Some(format!("{}/{}", shown(collection), shown(living_partition(it.value)?)))
+    });
+    let kinds = [
+        named("database", databases.map(|it| shown(&it.name))),
+        named("collection", collections.into_values().map(shown)),
+        named("partition", partitions),
+        named("user", new(USERS).map(|it| shown(it.name))),
+    ];
+    let kinds = Vec::from_iter(kinds.into_iter().flatten()).join("; ");
+    (!kinds.is_empty()).then(|| {
+        format!("what Milvus {} created later vanishes, with its rows: {kinds}", shown(root))
+    })
+}
+
+/// A sentence on the users of that Milvus that were changed or removed since.
+#[must_use]
+pub fn changed_users(then: &Keys, later: &Keys, root: &[u8]) -> Option<String> {
+    // Milvus never removes its user `root`.
+    records(later, root, USERS).next()?;
+    let changed = records(then, root, USERS)
+        .filter(|it| later.get(it.key).is_none_or(|entry| *entry.value != *it.value));
+    Some(format!(
+        "Milvus {} later changed or removed {}: the earlier password is valid again",
+        shown(root),
+        named("user", changed.map(|it| shown(it.name)))?
+    ))
 }
 
 pub(crate) fn dropped(then: &Keys, later: &Keys, root: &[u8]) -> Option<String> {
@@ -31,7 +83,7 @@ pub(crate) fn dropped(then: &Keys, later: &Keys, root: &[u8]) -> Option<String> 
          its own log. A dropped collection may be listed and even answer at first, but then is \
          empty or does not load; copy its files from the object store before Milvus starts",
         shown(root),
-        named(gone.map(|(_, name)| name))?
+        named("collection", gone.map(|(_, name)| shown(name)))?
     ))
 }
 
@@ -48,16 +100,24 @@ pub(crate) fn compacted(then: &Keys, later: &Keys, root: &[u8]) -> Option<String
         "Milvus {} later compacted or removed segments of {}. If it has deleted their files since, \
          such a collection does not load: choose a later moment if you can",
         shown(root),
-        named(changed.map(|(_, name)| name))?
+        named("collection", changed.map(|(_, name)| shown(name)))?
     ))
 }
 
-fn named<'a>(mut names: impl Iterator<Item = &'a [u8]>) -> Option<String> {
-    let first = Vec::from_iter(names.by_ref().take(NAMED_MAX).map(shown));
-    match (first.len(), names.count()) {
-        (0, _) => None,
-        (1, _) => Some(format!("collection {}", first.concat())),
-        (_, 0) => Some(format!("collections {}", first.join(", "))),
-        (_, more) => Some(format!("collections {} and {more} more", first.join(", "))),
-    }
+fn records<'a>(
+    keys: &'a Keys,
+    root: &[u8],
+    folder: &str,
+) -> impl Iterator<Item = Record<'a>> + use<'a> {
+    let folder = names::key(root, folder);
+    let found = keys.starting_at(&folder).map_while(move |(key, entry)| {
+        Some(Record { key, name: key.strip_prefix(&*folder)?, value: &entry.value })
+    });
+    found.filter(|it| it.value != TOMBSTONE)
+}
+
+fn named(noun: &str, names: impl Iterator<Item = String>) -> Option<String> {
+    let names = Vec::from_iter(names);
+    let plural = if names.len() > 1 { "s" } else { "" };
+    (!names.is_empty()).then(|| format!("{noun}{plural} {}", listed(names.into_iter(), NAMED_MAX)))
 }

@@ -62,7 +62,8 @@ impl Play {
     }
 
     fn apply(&mut self, command: Command) {
-        let context = state::Context { term: Term(1), now: Timestamp(self.now) };
+        let term = self.state.leader().term.max(Term(1));
+        let context = state::Context { term, now: Timestamp(self.now) };
         self.state.apply(&context, &Request { actor: Text::default(), retry: None, command });
     }
 
@@ -238,6 +239,24 @@ fn a_restart_of_the_group_is_no_renewal_and_is_named_when_the_lease_expires() {
     assert_eq!((soon.renewed_ago_ms, &*late.state), (None, "silent"));
     play.silence(2, 30_000);
     assert!(play.process(2).troubles.concat().contains("40.0 s without one"));
+}
+
+#[test]
+fn a_session_that_is_never_renewed_after_a_restore_is_not_called_frozen() {
+    let mut play = Play::healthy();
+    play.now += MINUTE;
+    play.state = play.state.clone().in_generation(1, Timestamp(play.now)).unwrap();
+    let expire = |play: &mut Play, id| {
+        let (leader_term, lease) = (play.state.leader().term, play.lease(id));
+        let (silent, renewed, seq) = (vec![(lease, 30_000)], Vec::new(), play.now);
+        play.now += 30_000;
+        play.keys(KeysCommand::LeasesObserved { leader_term, seq, silent, renewed });
+        play.keys(KeysCommand::ExpireLeases { leader_term, leases: vec![lease] });
+        play.process(id).why
+    };
+    assert!(expire(&mut play, 2).contains("may have ended before its keys were moved"));
+    play.now += MINUTE;
+    assert!(expire(&mut play, 3).contains("as if frozen"));
 }
 
 #[test]

@@ -1,11 +1,14 @@
 //! Plans an undo from the keys as they were and as they are. Called by `api`, and by `server` where
 //! the past comes from a backup.
 
+mod whole;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use proto::v1::stage_undo_request::{Changes, Commit, Step};
 use proto::v1::{UndoChange, UndoPlan, UndoRow, UndoScope};
+use state::epoch::Revision;
 use state::keys::Keys;
 use state::keys::catalogue::{Path, has_rows};
 use state::keys::milvus::{is_cleanup_switch, root_path};
@@ -15,7 +18,10 @@ use state::keys::undo::{BYTES_MAX, KEYS_MAX, Reversal, STEP_KEYS_MAX, is_protect
 use state::octets::Octets;
 use state::{State, level};
 
-use crate::words::{counted, shown};
+pub(crate) use self::whole::of_whole_root;
+use crate::session::unregistered_names;
+use crate::streaming::flushed_segment;
+use crate::words::{counted, listed, shown};
 use crate::{names, since};
 
 const ROWS_MAX: usize = 20;
@@ -33,6 +39,8 @@ pub struct Plan {
 
 /// The two moments, and what is looked up in them for every key.
 struct Sides<'a> {
+    scope: &'a UndoScope,
+    present: &'a State,
     then: &'a Keys,
     now: &'a Keys,
     /// The meta roots that the scope concerns, with the collections that live there now.
@@ -47,13 +55,16 @@ impl Plan {
     #[must_use]
     pub fn new(scope: &UndoScope, then: &Keys, after: &Keys, present: &State) -> Self {
         let (now, touched) = (present.keys(), differing(then, after, &scope.prefix));
-        let sides = Sides::new(then, now, &touched);
+        let sides = Sides::new(scope, then, present, &touched);
+        let counters = sides.counters(&touched);
         let mut plan = Self { overwrites: scope.overwrite, ..Self::default() };
         let (mut of_logs, mut newer, mut deferred) = (0, 0, 0_u64);
         let first = scope.revision.saturating_add(scope.back_to.into());
         for key in touched {
             let [was, is] = [then, now].map(|keys| keys.get(key).map(Arc::as_ref));
-            if was.map(|it| &it.value) == is.map(|it| &it.value) {
+            if counters.contains_key(key) {
+                // It gets a value of its own below.
+            } else if was.map(|it| &it.value) == is.map(|it| &it.value) {
                 plan.summary.unchanged += 1;
             } else if sides.logs.iter().any(|prefix| key.starts_with(prefix)) {
                 plan.summary.protected += 1;
@@ -62,22 +73,27 @@ impl Plan {
                 plan.summary.protected += 1;
             } else if !scope.overwrite && is.is_some() {
                 plan.summary.existing += 1;
-            } else if !scope.overwrite && sides.is_retired(key) {
+            } else if !scope.overwrite && (sides.is_retired(key) || sides.is_flushed(key, was)) {
                 plan.summary.retired += 1;
             } else if !scope.overwrite && sides.is_lost_after(key, first) {
                 // Milvus may have added files to it before that delete.
                 match now.history_of(key).next_back().and_then(|(_, last)| last.before.as_deref()) {
                     None => deferred += 1,
-                    last => plan.add(key, last, is),
+                    last => plan.add(key, last.map(|it| it.value.to_octets()), is),
                 }
             } else {
                 newer += u64::from(is != after.get(key).map(Arc::as_ref));
-                plan.add(key, was, is);
+                plan.add(key, was.map(|it| it.value.to_octets()), is);
             }
         }
+        let written = sides.roots.keys().filter(|root| plan.writes_under(&names::key(root, "")));
+        let dangers = Vec::from_iter(written.filter_map(|root| sides.danger(root)));
+        plan.complete(&sides, counters);
         plan.summary.subject = subject(scope);
-        plan.summary.obstacle = plan.obstacle(present).unwrap_or_default();
-        plan.warn(&sides, of_logs, newer);
+        let danger = dangers.first().filter(|_| !scope.force);
+        plan.summary.obstacle = plan.obstacle(&sides, danger).unwrap_or_default();
+        plan.warn(&sides, after, of_logs, newer);
+        plan.summary.warnings.extend(dangers.into_iter().filter(|_| scope.force).take(ROWS_MAX));
         if deferred > 0 {
             plan.summary.warnings.push(format!(
                 "this leaves out {} that Milvus lost to a later delete: `quorate health` then \
@@ -115,9 +131,20 @@ impl Plan {
         stages.chain(commit.map(Step::Commit))
     }
 
-    fn add(&mut self, key: &Octets, was: Option<&Entry>, is: Option<&Entry>) {
+    /// Adds the changes that are no return to an earlier value.
+    fn complete(&mut self, sides: &Sides<'_>, counters: BTreeMap<Octets, i64>) {
+        for (key, next) in counters {
+            let is = sides.now.get(&key).map(Arc::as_ref);
+            self.add(&key, Some(next.to_string().as_bytes().into()), is);
+        }
+        let given_up = sides.lost_but_newer().map(Octets::clone);
+        self.changes.extend(given_up.map(|key| (key, Reversal { value: None, replaces: None })));
+        self.changes.sort_by(|one, other| one.0.cmp(&other.0));
+    }
+
+    fn add(&mut self, key: &Octets, value: Option<Octets>, is: Option<&Entry>) {
         let summary = &mut self.summary;
-        let (count, action) = match (was, is) {
+        let (count, action) = match (&value, is) {
             (_, None) => (&mut summary.put_back, "put back"),
             (Some(_), Some(_)) => (&mut summary.overwritten, "overwrite"),
             (None, Some(_)) => (&mut summary.deleted, "delete"),
@@ -126,7 +153,6 @@ impl Plan {
         if summary.rows.len() < ROWS_MAX {
             summary.rows.push(UndoRow { key: shown(key), action: action.into() });
         }
-        let value = was.map(|entry| entry.value.to_octets());
         let reversal = Reversal { value, replaces: is.map(|entry| entry.modified) };
         summary.bytes += reversal.bytes(key);
         if self.changes.len() <= KEYS_MAX && summary.bytes <= BYTES_MAX {
@@ -134,14 +160,17 @@ impl Plan {
         }
     }
 
-    fn writes_under(&self, root: &[u8]) -> bool {
-        let first = self.changes.partition_point(|(key, _)| **key < *root_path(root));
-        self.changes.get(first).is_some_and(|(key, _)| key.starts_with(root_path(root)))
+    fn writes_under(&self, prefix: &[u8]) -> bool {
+        let first = self.changes.partition_point(|(key, _)| **key < *prefix);
+        self.changes.get(first).is_some_and(|(key, _)| key.starts_with(prefix))
     }
 
-    fn obstacle(&self, present: &State) -> Option<String> {
-        if let Err(too_low) = level::need(present, "an undo", level::UNDO) {
+    fn obstacle(&self, sides: &Sides<'_>, danger: Option<&String>) -> Option<String> {
+        if let Err(too_low) = level::need(sides.present, "an undo", level::UNDO) {
             return Some(format!("{too_low}; run `quorate member raise-level`"));
+        }
+        if let Some(danger) = danger {
+            return Some(format!("{danger}. --force writes this undo anyway"));
         }
         if self.changes.len() > KEYS_MAX || self.summary.bytes > BYTES_MAX {
             return Some(format!(
@@ -149,14 +178,15 @@ impl Plan {
                 BYTES_MAX >> 20
             ));
         }
-        let keys = present.keys();
-        let mut roots = keys.milvus_roots().filter(|it| self.overwrites && self.writes_under(it));
-        let root = roots.find(|root| keys.has_sessions(root))?.into();
-        Some(UndoRejection::MilvusRunning { root }.to_string())
+        let roots = sides.roots.keys();
+        roots.filter(|it| self.overwrites && self.writes_under(root_path(it))).find_map(|root| {
+            let running = || UndoRejection::MilvusRunning { root: (*root).into() }.to_string();
+            unregistered(sides.now, root).or_else(|| sides.now.has_sessions(root).then(running))
+        })
     }
 
-    fn warn(&mut self, Sides { then, now, roots, .. }: &Sides<'_>, of_logs: u64, newer: u64) {
-        let mut warnings = Vec::new();
+    fn warn(&mut self, sides: &Sides<'_>, after: &Keys, of_logs: u64, newer: u64) {
+        let (Sides { then, now, roots, .. }, mut warnings) = (sides, Vec::new());
         if of_logs > 0 {
             warnings.push(format!(
                 "Woodpecker stays without {}. Unless it deleted them itself, stop Milvus and \
@@ -169,28 +199,25 @@ impl Plan {
         }
         for root in roots.keys().take(ROWS_MAX) {
             warnings.extend(since::dropped(then, now, root));
-            if !self.writes_under(root) {
+            if !self.writes_under(root_path(root)) {
                 continue;
             }
             let name = shown(root);
-            let folders = [names::PHYSICAL, names::LOGS].map(|folder| names::key(root, folder));
-            let streams =
-                |keys: &Keys| folders.iter().any(|it| keys.with_prefix(it).next().is_some());
-            if streams(then) || streams(now) {
-                warnings.push(format!(
-                    "Milvus {name} has a streaming node, and after this undo it can lose rows that \
-                     it acknowledges. Restore the state from before the mistake instead, as \
-                     docs/undo.md says"
-                ));
-            }
             if self.overwrites {
+                if names::key(root, names::ROOT_COORDINATOR).starts_with(&sides.scope.prefix) {
+                    warnings.extend(since::created(then, after, root));
+                    warnings.extend(since::changed_users(then, after, root));
+                }
                 warnings.extend(since::compacted(then, now, root));
+            } else if let Some(running) = unregistered(now, root) {
+                warnings.push(running);
             } else if now.collector_since(root) > Some(then.revision()) {
                 warnings.push(format!(
                     "Milvus {name} has started without these keys: restart it right after the undo"
                 ));
             }
-            if self.overwrites || now.cleanup_paused_at(root_path(root)).is_some() {
+            let pauses = now.has_lost_keys(root) && sides.present.level() >= level::MILVUS_UNDO;
+            if self.overwrites || pauses || now.cleanup_paused_at(root_path(root)).is_some() {
                 warnings.push(format!(
                     "Milvus {name} starts without garbage collection until you have checked its \
                      collections and run `quorate milvus allow-cleanup`"
@@ -202,7 +229,8 @@ impl Plan {
 }
 
 impl<'a> Sides<'a> {
-    fn new(then: &'a Keys, now: &'a Keys, touched: &[&Octets]) -> Self {
+    fn new(scope: &'a UndoScope, then: &'a Keys, present: &'a State, touched: &[&Octets]) -> Self {
+        let now = present.keys();
         let roots = then.milvus_roots().chain(now.milvus_roots()).filter(|root| {
             let first = touched.partition_point(|key| ***key < *root_path(root));
             touched.get(first).is_some_and(|key| key.starts_with(root_path(root)))
@@ -211,7 +239,7 @@ impl<'a> Sides<'a> {
         let all = then.with_prefix(b"").chain(now.with_prefix(b""));
         let logs = all.filter_map(|(key, _)| key.strip_suffix(b"logidgen"));
         let logs = logs.filter(|prefix| prefix.ends_with(b"/")).collect();
-        Self { then, now, roots: roots.collect(), logs }
+        Self { scope, present, then, now, roots: roots.collect(), logs }
     }
 
     fn protects(&self, key: &[u8], was: Option<&Entry>, is: Option<&Entry>) -> bool {
@@ -220,6 +248,45 @@ impl<'a> Sides<'a> {
                 || (is.is_some() && is_cleanup_switch(root, key))
         };
         is_protected(key, was) || is_protected(key, is) || self.roots.keys().any(is_of_milvus)
+    }
+
+    /// Each `session/id` that has to be raised, with its value.
+    fn counters(&self, touched: &[&Octets]) -> BTreeMap<Octets, i64> {
+        if self.present.level() < level::MILVUS_UNDO {
+            return BTreeMap::new();
+        }
+        let back = touched.iter().filter(|key| self.then.get(key).is_some());
+        let back = back.filter_map(|key| Path::of(key).filter(Path::is_in_catalogue));
+        let back = BTreeSet::from_iter(back.map(|path| path.root));
+        // That key alone would make a deleted Milvus pass for one that needs no consent.
+        let roots = self.roots.keys().filter(|it| self.now.is_milvus(it) || back.contains(*it));
+        let counters = roots.filter_map(|root| {
+            let key = Some(names::key(root, names::SESSION_ID));
+            Some((
+                key.filter(|it| it.starts_with(&self.scope.prefix))?.into(),
+                self.server_ids(root)?,
+            ))
+        });
+        counters.collect()
+    }
+
+    /// Lost keys that did not exist yet at the moment that all keys return to. They would hold
+    /// Milvus' start for ever.
+    fn lost_but_newer(&self) -> impl Iterator<Item = &'a Octets> {
+        let UndoScope { revision, back_to, overwrite, prefix, .. } = self.scope;
+        let applies = *back_to && *overwrite && self.present.level() >= level::MILVUS_UNDO;
+        let lost = self.now.lost(prefix).take_while(move |_| applies);
+        let later =
+            lost.filter(|(key, loss)| loss.revision.0 > *revision && Path::of(key).is_some());
+        later.map(|(key, _)| key).filter(|key| self.then.get(key).is_none())
+    }
+
+    /// Whether the key assigns a segment that Milvus has flushed since.
+    fn is_flushed(&self, key: &[u8], was: Option<&Entry>) -> bool {
+        let mut roots = self.roots.keys();
+        was.is_some_and(|was| {
+            roots.any(|root| flushed_segment(self.now, root, (key, &was.value)).is_some())
+        })
     }
 
     fn is_lost_after(&self, key: &Octets, revision: u64) -> bool {
@@ -238,6 +305,17 @@ impl<'a> Sides<'a> {
     }
 }
 
+/// A sentence on the processes of a Milvus that run without their session keys.
+fn unregistered(keys: &Keys, root: &[u8]) -> Option<String> {
+    let names = Some(unregistered_names(keys, root)).filter(|names| !names.is_empty())?;
+    Some(format!(
+        "Milvus {} has processes that run without their session keys ({}): stop them all before \
+         you start any, and wait until `quorate milvus processes` lists none",
+        shown(root),
+        listed(names.into_iter(), ROWS_MAX)
+    ))
+}
+
 /// Ascending.
 fn differing<'a>(one: &'a Keys, other: &'a Keys, prefix: &'a [u8]) -> Vec<&'a Octets> {
     let (mut found, mut others) = (Vec::new(), other.with_prefix(prefix).peekable());
@@ -254,5 +332,5 @@ fn differing<'a>(one: &'a Keys, other: &'a Keys, prefix: &'a [u8]) -> Vec<&'a Oc
 fn subject(UndoScope { revision, back_to, prefix, .. }: &UndoScope) -> String {
     let what = if *back_to { "the changes after revision" } else { "revision" };
     let under = if prefix.is_empty() { "" } else { " under " };
-    format!("{what} {revision}{under}{}", shown(prefix))
+    format!("{what} {}{under}{}", Revision(*revision), shown(prefix))
 }

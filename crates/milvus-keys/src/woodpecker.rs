@@ -1,9 +1,13 @@
 //! Where Woodpecker has its keys, and what a restore says about it. What a restore does is in
 //! `state::keys::woodpecker`.
 
+use prost::Message;
 use state::keys::Keys;
+use state::keys::lost_logs::LogKey;
+use state::keys::record::Entry;
 use state::keys::woodpecker::{Lag, Log, Logs};
 
+use crate::values::read;
 use crate::words::{counted, span};
 
 /// Up to Milvus 2.6 at the top, whatever the root path. 3.0 has it below its root path, unless
@@ -15,6 +19,12 @@ pub const LOGS: &[u8] = b"woodpecker/logs/";
 /// How long Woodpecker keeps the files of a truncated segment, by default.
 const RETENTION_MS: u64 = 72 * 3_600_000;
 const LISTED_MAX: usize = 64;
+
+#[derive(Message)]
+struct Truncation {
+    #[prost(int64, tag = "8")]
+    segment: i64,
+}
 
 /// Whether this value of `config/mqtype` chooses Woodpecker; none: it leaves that open.
 #[must_use]
@@ -72,6 +82,26 @@ pub fn advice_on(logs: &Logs, lag: Lag) -> Vec<String> {
         ));
     }
     advice
+}
+
+/// Key, channel and entry of each log under a prefix.
+pub(crate) fn logs<'a>(
+    keys: &'a Keys,
+    prefix: &'a [u8],
+) -> impl Iterator<Item = (&'a [u8], &'a [u8], &'a Entry)> {
+    keys.with_prefix(prefix).filter_map(|(key, entry)| {
+        Some((&**key, LogKey::of(key).filter(|it| !it.is_segment)?.channel, &**entry))
+    })
+}
+
+/// Whether a log has lost whole segments to a truncation since its key had the earlier entry.
+///
+/// 1. Milvus flushes rows from segment 4 of its log, and then truncates the log to segment 5.
+/// 2. An undo takes Milvus' keys back to before that flush, and leaves Woodpecker's as they are.
+/// 3. Milvus replays from segment 4. Woodpecker skips it without an error, and the rows are lost.
+pub(crate) fn was_truncated(earlier: Option<&Entry>, log: &Entry) -> bool {
+    let first = |it: &Entry| read::<Truncation>(&it.value).map_or(0, |it| it.segment.max(0));
+    first(log) > earlier.map_or(0, first)
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ mod answers;
 mod dead_nodes;
 mod dead_processes;
 mod inspection;
+mod milvus_26;
 mod new_group;
 mod newcomers;
 mod snapshots;

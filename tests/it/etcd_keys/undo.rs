@@ -1,6 +1,7 @@
 //! Undo, and the guards of a Milvus that is played through the etcd port. A real one is in
 //! `tests/milvus/lab/moving/slips.py`.
 
+use console::render;
 use pb::compare::{CompareTarget, TargetUnion};
 use proto::etcdserverpb::lease_client::LeaseClient;
 use tests::members::others;
@@ -15,11 +16,23 @@ const FLUSHED: &str = "\x28\x09\x30\x04";
 const DROPPED: &str = "\x28\x09\x30\x06";
 
 /// A group, and the member that etcd's calls go to.
-struct Play(Group, u8);
+pub(super) struct Play(pub(super) Group, pub(super) u8);
 
 fn under(prefix: &str) -> pb::RangeRequest {
     let (key, range_end) = (prefix.to_owned().into(), format!("{prefix}~").into());
     pb::RangeRequest { key, range_end, ..all() }
+}
+
+/// A new group begins at the newest level, so this one is restored from a backup of level 7.
+pub(super) fn at_level_8() -> Group {
+    let mut group = Group::default();
+    let backup = concat!(env!("CARGO_MANIFEST_DIR"), "/manual/level-7.snap");
+    std::fs::copy(backup, group.folder.path().join("old.snap")).unwrap();
+    group.start(&[1]);
+    group.must(&format!("snapshot restore old.snap {}", group.listed(&[1])));
+    group.agreed();
+    group.must("member raise-level 8");
+    group
 }
 
 impl Play {
@@ -33,27 +46,50 @@ impl Play {
         play
     }
 
-    fn txn(&mut self, asked: pb::TxnRequest) -> Result<(), String> {
+    pub(super) fn txn(&mut self, asked: pb::TxnRequest) -> Result<(), String> {
         let mut kv = kv(&connect(&mut self.0, self.1));
         self.0.runtime.block_on(kv.txn(asked)).map(drop).map_err(|it| it.message().into())
     }
 
-    fn put(&mut self, key: &str, value: &str, lease: i64) {
+    pub(super) fn put(&mut self, key: &str, value: &str, lease: i64) {
         let asked = pb::PutRequest { value: value.to_owned().into(), lease, ..put(key, 0) };
         self.txn(txn([Op::RequestPut(asked)])).unwrap();
     }
 
     /// Its revision in the group.
-    fn delete(&mut self, prefix: &str) -> u64 {
+    pub(super) fn delete(&mut self, prefix: &str) -> u64 {
         let pb::RangeRequest { key, range_end, .. } = under(prefix);
         let asked = pb::DeleteRangeRequest { key, range_end, prev_kv: false };
         self.txn(txn([Op::RequestDeleteRange(asked)])).unwrap();
         self.0.status(self.1).unwrap().header.unwrap().revision
     }
 
-    fn read(&mut self, prefix: &str) -> pb::RangeResponse {
+    pub(super) fn read(&mut self, prefix: &str) -> pb::RangeResponse {
         let mut kv = kv(&connect(&mut self.0, self.1));
         self.0.runtime.block_on(kv.range(under(prefix))).unwrap().into_inner()
+    }
+
+    /// Runs the commands of a printed restore, and what it says between them.
+    pub(super) fn restore_as_printed(mut self, advice: &str, is_standalone: bool) -> Self {
+        let commands = advice.split('`').skip(1).step_by(2).map(|it| it.replace("quorate ", ""));
+        let commands = Vec::from_iter(commands);
+        assert!(self.0.run(&commands[0]).status.success(), "{advice}");
+        self.0.member(1).stop();
+        self.0.member(1).wipe();
+        if !is_standalone {
+            self.0.start(&[1]);
+            self.0.must(&commands[1]);
+            self.0.agreed();
+            return self;
+        }
+        let addresses = &self.0.member(1).addresses;
+        let usual =
+            format!("--client-listen {} --peer-listen {}", addresses.client, addresses.peer);
+        let restore = format!("{} --data-dir 1 --backup-dir backups {usual}", commands[2]);
+        assert!(self.0.run(&restore).status.success(), "{restore}");
+        let mut machine = super::standalone::Machine::new(self.0);
+        machine.start();
+        Self(machine.0, 1)
     }
 
     /// Takes a server id, as every process of Milvus does first.
@@ -68,19 +104,23 @@ impl Play {
     }
 
     /// The first command that `health` prints.
-    fn remedy(&self) -> Option<String> {
+    pub(super) fn remedy(&self) -> Option<String> {
         Some(self.advice()?.split('`').nth(1).unwrap().replace("quorate ", ""))
     }
 
-    fn advice(&self) -> Option<String> {
+    pub(super) fn advice(&self) -> Option<String> {
+        self.remedy_of("milvus_segments_lost")
+    }
+
+    pub(super) fn remedy_of(&self, reason: &str) -> Option<String> {
         let health = self.0.must("health");
         let mut findings = health["findings"].as_array().unwrap().iter();
-        let remedy = findings.find(|it| it["reason"] == "milvus_segments_lost")?["remedy"].as_str();
+        let remedy = findings.find(|it| it["reason"] == reason)?["remedy"].as_str();
         remedy.map(str::to_owned)
     }
 
     /// Forgets the history of the keys.
-    fn compact(&mut self) {
+    pub(super) fn compact(&mut self) {
         self.put("other", "", 0);
         let revision = self.read("m").header.unwrap().revision;
         let mut keys = kv(&connect(&mut self.0, self.1));
@@ -89,7 +129,7 @@ impl Play {
     }
 
     #[track_caller]
-    fn prints(&self, line: &str, text: &str) {
+    pub(super) fn prints(&self, line: &str, text: &str) {
         let printed = String::from_utf8(self.0.run(line).stdout).unwrap();
         assert!(printed.contains(text), "{printed}");
     }
@@ -131,43 +171,28 @@ fn lost_segments_hold_milvus_across_restarts_until_the_printed_undo_and_a_read_o
 }
 
 #[test]
-fn a_milvus_with_a_streaming_node_is_never_told_to_undo_and_its_restore_works_as_printed() {
+fn below_level_9_a_milvus_with_a_streaming_node_is_told_to_restore_which_works_as_printed() {
     let checkpoint = "m/meta/streamingnode-meta/wal/dml_0/consume-checkpoint";
     for (deleted, compacts, is_standalone) in
         [(SEGMENTS, true, false), ("m/", false, true), ("m/", true, false)]
     {
-        let mut play = Play::new(Group::alone(), 1);
+        let mut play = Play::new(at_level_8(), 1);
         play.put(checkpoint, "", 0);
-        let revision = play.delete(deleted);
-        play.prints(&format!("undo {revision}"), "has a streaming node");
+        let number = play.delete(deleted);
+        let (revision, before) = (render::revision(number), render::revision(number - 1));
+        for undo in [revision.clone(), format!("--prefix m/ --to {before} --overwrite")] {
+            play.0.says(&format!("undo {undo} --yes"), 4, "Instead, restore the state");
+        }
         if compacts {
             play.compact();
         }
         let advice = play.advice().unwrap();
-        assert!(advice.contains(&format!("before-{revision}.snap")), "{advice}");
+        assert!(advice.contains(&format!("before-{revision}.snap --at {before}")), "{advice}");
         assert!(!play.0.must("health").to_string().contains("quorate milvus new"));
         let is_unknown = compacts && deleted == "m/";
         assert_eq!(advice.contains("quorate undo"), is_unknown, "{advice}");
         assert_eq!(advice.contains("From Milvus 2.6 on an undo would lose"), is_unknown);
-        let commands = advice.split('`').skip(1).step_by(2).map(|it| it.replace("quorate ", ""));
-        let commands = Vec::from_iter(commands);
-        assert!(play.0.run(&commands[0]).status.success(), "{advice}");
-        play.0.member(1).stop();
-        play.0.member(1).wipe();
-        if is_standalone {
-            let addresses = &play.0.member(1).addresses;
-            let usual =
-                format!("--client-listen {} --peer-listen {}", addresses.client, addresses.peer);
-            let restore = format!("{} --data-dir 1 --backup-dir backups {usual}", commands[2]);
-            assert!(play.0.run(&restore).status.success(), "{restore}");
-            let mut machine = super::standalone::Machine::new(play.0);
-            machine.start();
-            play = Play(machine.0, 1);
-        } else {
-            play.0.start(&[1]);
-            play.0.must(&commands[1].replace("MEMBERS", &play.0.listed(&[1])));
-            play.0.agreed();
-        }
+        let mut play = play.restore_as_printed(&advice, is_standalone);
         assert_eq!((play.read(SEGMENTS).count, play.read(checkpoint).count), (2, 1));
         assert_eq!(play.advice(), None);
     }
@@ -179,6 +204,22 @@ fn a_milvus_without_a_streaming_node_is_told_to_undo_the_delete_of_its_whole_roo
     play.delete("m/");
     play.0.must(&play.remedy().filter(|it| it.starts_with("undo ")).unwrap());
     assert_eq!((play.read(SEGMENTS).count, play.remedy()), (2, None));
+    assert_eq!(play.read(ID).kvs[0].value, "1");
+    play.prints("health", "milvus_cleanup_off");
+}
+
+#[test]
+fn whoever_gives_up_a_loss_is_told_which() {
+    for (deleted, command) in [("m/", "milvus new"), (SEGMENTS, "milvus accept-loss")] {
+        let mut play = Play::new(Group::alone(), 1);
+        let revision = play.delete(deleted);
+        let told = play.0.must(command)["accepted_losses"].to_string();
+        assert!(
+            told.contains("(books)") && told.contains(&format!("revision {revision}")),
+            "{told}"
+        );
+        assert_eq!(play.0.must(command)["accepted_losses"].to_string(), "[]");
+    }
 }
 
 #[test]
@@ -256,17 +297,19 @@ fn overwriting_needs_a_stopped_milvus_and_spares_sessions_ids_and_woodpecker() {
     let mut leases = LeaseClient::new(connect(&mut play.0, 1));
     play.0.runtime.block_on(leases.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 5 })).unwrap();
     let spared = [ID, "m/kv/gid/idTimestamp", "m/kv/gid/timestamp", "m/wp/logidgen", "m/wp/logs/a"];
-    spared.iter().chain(&["m/changed", "x"]).for_each(|key| play.put(key, "old", 0));
+    spared.iter().chain(&["m/changed", "x"]).for_each(|key| play.put(key, "2", 0));
     play.put("m/meta/session/proxy-1", "{}", 5);
     let back = format!("undo --prefix m/ --to {} --yes", play.delete("x"));
-    spared.iter().chain(&["m/changed", "m/added", "x"]).for_each(|key| play.put(key, "new", 0));
+    spared.iter().chain(&["m/changed", "m/added", "x"]).for_each(|key| play.put(key, "3", 0));
     assert_eq!(play.0.must(&back)["existing"], 2);
     play.0.says(&format!("{back} --overwrite"), 4, "stop it");
     play.delete("m/meta/session/proxy-1");
+    play.0.says(&format!("{back} --overwrite"), 4, "without their session keys (proxy-1)");
+    play.0.runtime.block_on(leases.lease_revoke(pb::LeaseRevokeRequest { id: 5 })).unwrap();
     let done = play.0.must(&format!("{back} --overwrite"));
     assert!(done["overwritten"] == 1 && done["deleted"] == 1 && done["protected"] == 6, "{done}");
-    assert!(spared.iter().chain(&["x"]).all(|key| play.read(key).kvs[0].value == "new"));
-    assert_eq!(play.read("m/changed").kvs[0].value, "old");
+    assert!(spared.iter().chain(&["x"]).all(|key| play.read(key).kvs[0].value == "3"));
+    assert_eq!(play.read("m/changed").kvs[0].value, "2");
     play.0.must(&format!("undo {} --overwrite --yes", done["revision"]));
     assert_eq!(play.read("m/added").count, 1);
     play.prints("health", "milvus_cleanup_off");

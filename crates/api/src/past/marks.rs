@@ -14,6 +14,7 @@ use state::epoch::Revision;
 use state::event::{Event, EventRecord};
 use state::ids::NodeId;
 use state::keys::KeysEvent;
+use state::keys::diary::Happening;
 use state::node::Registration;
 
 pub(super) use self::outages::outages;
@@ -45,7 +46,7 @@ enum Rank {
 
 #[derive(Debug)]
 struct Mark {
-    /// The kind of its event.
+    /// The kind of its event, or of its note.
     sort: &'static str,
     is_about_users: bool,
     shown: v1::TimelineMark,
@@ -65,7 +66,7 @@ impl Marks {
     pub(super) fn take(&mut self, record: &EventRecord, present: &State, ended: &EndedSessions) {
         let is_asked = audit::is_asked(record);
         let names = Names { sessions: &self.sessions, present, ended };
-        let told = record.events.iter().filter_map(|event| Some((event, names.tell(event)?)));
+        let told = record.events.iter().filter_map(|it| Some((it, names.tell(record, it)?)));
         let mut told = Vec::from_iter(told);
         if is_asked && let Some(first) = record.events.first() {
             // One mark for what a person did; its other events are consequences.
@@ -96,7 +97,8 @@ impl Marks {
         event: &Event,
         Sentence { kind, rank, text }: Sentence,
     ) {
-        let (marks, sort) = (self.ranks.entry(rank).or_default(), event.kind());
+        let marks = self.ranks.entry(rank).or_default();
+        let sort = noted(event).map_or(event.kind(), milvus_keys::notes::sort);
         let is_recent = |it: &&mut Mark| record.at.0.saturating_sub(it.shown.at_ms) < BURST_MS;
         let mut burst = marks.iter_mut().rev().take_while(is_recent).filter(|it| it.sort == sort);
         if let Some(newest) = burst.next()
@@ -182,17 +184,23 @@ impl Marks {
     }
 }
 
+fn noted(event: &Event) -> Option<&Happening> {
+    if let Event::Keys(KeysEvent::MilvusNoted(note)) = event { Some(&note.what) } else { None }
+}
+
 const fn deleted_keys(event: &Event) -> u64 {
     if let Event::Keys(KeysEvent::KeysDeleted { count, .. }) = event { *count } else { 0 }
 }
 
 const fn is_of_etcd_write(event: &Event) -> bool {
     use KeysEvent::{
-        HistoryCompacted, KeyPut, KeysDeleted, MilvusCollectionDropped, MilvusKeysLost, MilvusNoted,
+        HistoryCompacted, KeyPut, KeysDeleted, MilvusCollectionDropped, MilvusKeysLost,
+        MilvusLogLost, MilvusNoted, MilvusRowsDropped,
     };
     matches!(
         event,
         Event::Keys(KeyPut { .. } | KeysDeleted { .. } | MilvusNoted(_) | HistoryCompacted { .. })
             | Event::Keys(MilvusKeysLost { .. } | MilvusCollectionDropped { .. })
+            | Event::Keys(MilvusLogLost { .. } | MilvusRowsDropped { .. })
     )
 }

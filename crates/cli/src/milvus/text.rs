@@ -51,7 +51,7 @@ pub(super) fn histories(rows: &[MilvusChannel]) -> String {
         ]);
         let mut steps = table(["revision", "at", "node", "state"]);
         for step in &row.history {
-            let (revision, at) = (step.revision.to_string(), render::time(step.at_ms));
+            let (revision, at) = (render::revision(step.revision), render::time(step.at_ms));
             steps.add_row([revision, at, id(step.node), step.state.clone()]);
         }
         let steps =

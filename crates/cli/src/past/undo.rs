@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use client::Operator;
 use client::proto::{
-    StageUndoRequest, UndoPlan, UndoRequest, UndoResponse, UndoScope, WriteOptions,
+    self, StageUndoRequest, UndoPlan, UndoRequest, UndoResponse, UndoScope, WriteOptions,
 };
 use console::{Code, Failure, Global, Moment, Output, connect, render, table};
 use serde_json::json;
@@ -20,6 +20,9 @@ use crate::health::is_unimplemented;
 
 /// The leader may have to replay its log first.
 const PATIENCE: Duration = Duration::from_secs(300);
+
+/// With the state that `--to` goes back to.
+type Answer = (UndoResponse, Option<proto::Moment>);
 
 /// Arguments of `undo`.
 #[derive(Debug, Args)]
@@ -37,6 +40,9 @@ pub(crate) struct Undo {
     /// Also overwrite and delete keys. A Milvus that owns them must be stopped.
     #[arg(long)]
     overwrite: bool,
+    /// Write it even if a Milvus with a streaming node may lose rows by it.
+    #[arg(long)]
+    force: bool,
     /// Write it; without this, only show what would change.
     #[arg(long)]
     yes: bool,
@@ -55,7 +61,7 @@ pub(crate) async fn run(asked: Undo, global: &Global, output: &Output) -> Result
     // A group that is away is reported within the usual time.
     operator.describe_key_space(Default::default()).await.map_err(failure)?;
     let operator = operator.for_long_calls(global.timeout.max(PATIENCE));
-    let answer = if asked.stored.is_given() {
+    let (answer, to) = if asked.stored.is_given() {
         asked.with_backup(&operator, global, output).await?
     } else {
         asked.in_group(&operator).await.map_err(failure)?
@@ -64,6 +70,7 @@ pub(crate) async fn run(asked: Undo, global: &Global, output: &Output) -> Result
     let rows = plan.rows.iter().map(|row| json!({ "key": row.key, "action": row.action }));
     let shown = json!({
         "subject": plan.subject,
+        "to": to.map(super::shown),
         "revision": revision,
         "put_back": plan.put_back,
         "overwritten": plan.overwritten,
@@ -76,24 +83,26 @@ pub(crate) async fn run(asked: Undo, global: &Global, output: &Output) -> Result
         "rows": Vec::from_iter(rows),
         "warnings": plan.warnings,
     });
-    output.show(&shown, |_| text(&plan, revision))?;
+    output.show(&shown, |_| text(&plan, to, revision))?;
     if plan.obstacle.is_empty() { Ok(()) } else { Err(Failure::new(Code::Conflict, plan.obstacle)) }
 }
 
 impl Undo {
     fn scope(&self, revision: u64) -> UndoScope {
         let prefix = self.prefix.clone().unwrap_or_default().into();
-        UndoScope { revision, back_to: self.to.is_some(), prefix, overwrite: self.overwrite }
+        let (back_to, overwrite, force) = (self.to.is_some(), self.overwrite, self.force);
+        UndoScope { revision, back_to, prefix, overwrite, force }
     }
 
-    async fn in_group(&self, operator: &Operator) -> Result<UndoResponse, client::Error> {
-        let revision = match self.to {
-            Some(to) => super::look_up(operator, to).await?.revision,
-            None => self.revision.unwrap_or_default(),
+    async fn in_group(&self, operator: &Operator) -> Result<Answer, client::Error> {
+        let to = match self.to {
+            Some(to) => Some(super::look_up(operator, to).await?),
+            None => None,
         };
+        let revision = to.map(|it| it.revision).or(self.revision).unwrap_or_default();
         let write = Some(WriteOptions { validate_only: !self.yes, ..Default::default() });
         let (scope, reason) = (Some(self.scope(revision)), self.reason.clone());
-        operator.undo(UndoRequest { write, scope, reason }).await
+        Ok((operator.undo(UndoRequest { write, scope, reason }).await?, to))
     }
 
     async fn with_backup(
@@ -101,7 +110,7 @@ impl Undo {
         operator: &Operator,
         global: &Global,
         output: &Output,
-    ) -> Result<UndoResponse, Failure> {
+    ) -> Result<Answer, Failure> {
         let named = self.to.or(self.revision.map(Moment::Revision));
         let named = self.stored.read(named, output).await?;
         let before = match self.revision {
@@ -126,7 +135,8 @@ impl Undo {
                 receipt = operator.stage_undo(asked).await.map_err(failure)?.receipt;
             }
         }
-        Ok(UndoResponse { plan: Some(plan.summary), receipt })
+        let to = self.to.map(|_| proto::Moment { revision: theirs.revision, at_ms: theirs.now_ms });
+        Ok((UndoResponse { plan: Some(plan.summary), receipt }, to))
     }
 }
 
@@ -148,12 +158,13 @@ fn failure(error: client::Error) -> Failure {
     Failure::new(Code::Conflict, format!("{error}; {advice}"))
 }
 
-fn text(plan: &UndoPlan, written: Option<u64>) -> String {
+fn text(plan: &UndoPlan, to: Option<proto::Moment>, written: Option<u64>) -> String {
     let UndoPlan { subject, put_back, overwritten, deleted, .. } = plan;
     let total = put_back.saturating_add(*overwritten).saturating_add(*deleted);
     let mut lines = vec![format!(
         "undo of {subject}: {put_back} to put back, {overwritten} to overwrite, {deleted} to delete"
     )];
+    lines.extend(to.map(|to| format!("back to {}", super::words(to))));
     if total > 0 {
         let mut table = table(["action", "key"]);
         for row in &plan.rows {
@@ -163,7 +174,10 @@ fn text(plan: &UndoPlan, written: Option<u64>) -> String {
     }
     let left = [
         (plan.existing, "changed or new, which needs --overwrite"),
-        (plan.retired, "of segments that Milvus may have compacted, which needs --overwrite"),
+        (
+            plan.retired,
+            "of segments that Milvus may have compacted or flushed, which needs --overwrite",
+        ),
         (plan.protected, "protected, such as sessions, ids and the switch of garbage collection"),
         (plan.unchanged, "already as before"),
     ];
@@ -171,7 +185,7 @@ fn text(plan: &UndoPlan, written: Option<u64>) -> String {
     lines.extend(left.iter().map(|(count, why)| format!("left alone: {count} {why}")));
     lines.extend(plan.warnings.iter().map(|warning| format!("warning: {warning}")));
     lines.push(match written {
-        Some(revision) => format!("Written as revision {revision}."),
+        Some(revision) => format!("Written as revision {}.", render::revision(revision)),
         None if total > 0 && plan.obstacle.is_empty() => {
             "Nothing was changed: repeat with --yes to write this.".into()
         }

@@ -118,6 +118,8 @@ reasons! {
     CertificateEnds "certificate_ends" Warning members::CERTIFICATE_ENDS,
     CertificateUnusable "certificate_unusable" Warning members::CERTIFICATE_UNUSABLE,
     Insecure "insecure" Warning members::INSECURE,
+    MilvusProcessUnregistered "milvus_process_unregistered" Note milvus::MILVUS_UNREGISTERED,
+    MilvusChannelSegmentStale "milvus_channel_segment_stale" Note milvus::MILVUS_SEGMENT_STALE,
     MilvusProcessDown "milvus_process_down" Note milvus::MILVUS_PROCESS_DOWN,
     MilvusSessionStale "milvus_session_stale" Note milvus::MILVUS_SESSION_STALE,
     MilvusSessionUnheard "milvus_session_unheard" Note milvus::MILVUS_SESSION_UNHEARD,

@@ -32,9 +32,19 @@ const QUIET_MS: u64 = 60_000;
 /// Why a channel does not work, whoever owns it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stuck {
-    Unopened { for_ms: u64, attempts: u64 },
-    Flapping { for_ms: u64, times: u64 },
-    Removed { for_ms: u64 },
+    /// `reserved`: segments of its log that Woodpecker has to close first.
+    Unopened {
+        for_ms: u64,
+        attempts: u64,
+        reserved: u64,
+    },
+    Flapping {
+        for_ms: u64,
+        times: u64,
+    },
+    Removed {
+        for_ms: u64,
+    },
 }
 
 #[derive(Message)]
@@ -119,7 +129,11 @@ impl<'a> Progress<'a> {
         let is_new = state == OPENING && course.is_some_and(|it| !it.was_open);
         let is_slow = (self.is_streaming || is_new) && attempts < FAILING_ATTEMPTS;
         let patience_ms = if is_slow { SLOW_OPENS_WITHIN_MS } else { OPENS_WITHIN_MS };
-        (for_ms >= patience_ms).then_some(Stuck::Unopened { for_ms, attempts })
+        (for_ms >= patience_ms).then(|| Stuck::Unopened {
+            for_ms,
+            attempts,
+            reserved: self.milvus.reserved_segments(name),
+        })
     }
 
     /// Each attempt to open a physical channel raises its term, which the diary does not keep.

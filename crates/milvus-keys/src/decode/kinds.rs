@@ -2,7 +2,7 @@
 //! functions and the payload of a broadcast are left out: they can hold keys and password hashes.
 
 use super::Form::{
-    self, Count, Flag, Hybrid, Id, Named, Nanos, Operation, Pair, Seconds, Sum, Text,
+    self, Count, Flag, Hybrid, Id, Millis, Named, Nanos, Operation, Pair, Seconds, Sum, Text,
 };
 use crate::collections::{IN_DATABASE, WITHOUT_DATABASE};
 use crate::names;
@@ -10,11 +10,13 @@ use crate::names;
 /// Its name, the field numbers that lead to it, and how to read it.
 pub(super) type Field = (&'static str, &'static [u32], Form);
 
-/// Folder below the meta root, kind, fields.
+/// Folder below the meta root, kind, fields. The first that fits counts.
 pub(super) const KINDS: &[(&str, &str, &[Field])] = &[
     ("root-coord/database/db-info/", "database", DATABASE),
     (IN_DATABASE, "collection", COLLECTION),
     (WITHOUT_DATABASE, "collection", COLLECTION),
+    ("root-coord/database/aliases/", "alias", ALIAS),
+    ("root-coord/aliases/", "alias", ALIAS),
     ("root-coord/partitions/", "partition", PARTITION),
     ("root-coord/fields/", "field", FIELD),
     (names::SEGMENTS, "segment", SEGMENT),
@@ -23,9 +25,16 @@ pub(super) const KINDS: &[(&str, &str, &[Field])] = &[
     ("datacoord-meta/statslog/", "statistics logs", LOGS),
     ("datacoord-meta/bm25log/", "BM25 logs", LOGS),
     (names::CHECKPOINTS, "checkpoint", CHECKPOINT),
+    ("datacoord-meta/compaction-task/", "compaction", COMPACTION),
     (names::WATCHES, "channel assignment", WATCH),
     (names::PHYSICAL, "physical channel", PHYSICAL_CHANNEL),
     (names::BROADCASTS, "broadcast", BROADCAST),
+    ("streamingnode-meta/wal/*/consume-checkpoint", "log checkpoint", LOG_CHECKPOINT),
+    ("streamingnode-meta/wal/*/segment-assign/", "segment assignment", SEGMENT_ASSIGNMENT),
+    ("streamingnode-meta/wal/*/vchannel/*/schema/", "channel schema", CHANNEL_SCHEMA),
+    ("streamingnode-meta/wal/*/vchannel/", "channel", CHANNEL),
+    ("woodpecker/logs/*/segments/", "Woodpecker segment", WOODPECKER_SEGMENT),
+    ("woodpecker/logs/", "Woodpecker log", WOODPECKER_LOG),
     ("querycoord-collection-loadinfo/", "collection load", COLLECTION_LOAD),
     ("querycoord-partition-loadinfo/", "partition load", PARTITION_LOAD),
     ("querycoord-replica/", "replica", REPLICA),
@@ -45,6 +54,8 @@ pub(super) const OPERATIONS: &str = "5 CreateCollection DropCollection CreatePar
 const TYPES: &str = "None Bool Int8 Int16 Int32 Int64 10 Float Double 20 String VarChar Array \
     JSON Geometry Text Timestamptz Mol 100 BinaryVector FloatVector Float16Vector BFloat16Vector \
     SparseFloatVector Int8Vector ArrayOfVector 200 ArrayOfStruct Struct";
+const COMPACTION_STATES: &str = "Unknown Executing Pipelining Completed Failed Timeout Analyzing \
+    Indexing Cleaned MetaSaved Statistic";
 const LIFE: Form = Named("Created Creating Dropping Dropped");
 const LOAD: Form = Named("Invalid Loading Loaded");
 
@@ -123,6 +134,57 @@ const PHYSICAL_CHANNEL: &[Field] = &[
 const BROADCAST: &[Field] = &[
     ("operation", &[1, 2], Operation),
     ("state", &[2], Named("Unknown Pending Done WaitAck Replicated Tombstone")),
+];
+const ALIAS: &[Field] = &[
+    ("name", &[1], Text),
+    ("collection", &[2], Id),
+    ("state", &[4], LIFE),
+    ("database", &[5], Id),
+    ("created", &[3], Hybrid),
+];
+const COMPACTION: &[Field] = &[
+    ("type", &[6], Named("2 Merge Mix Single Minor Major Level0Delete Clustering Sort")),
+    ("state", &[7], Named(COMPACTION_STATES)),
+    ("rows", &[14], Sum),
+    ("id", &[1], Id),
+    ("collection", &[3], Id),
+    ("partition", &[4], Id),
+    ("channel", &[5], Text),
+    ("from_segments", &[15], Id),
+    ("to_segments", &[16], Id),
+    ("node", &[18], Id),
+    ("started", &[9], Seconds),
+    ("ended", &[10], Seconds),
+    ("failure", &[8], Text),
+];
+const LOG_CHECKPOINT: &[Field] =
+    &[("time", &[2], Hybrid), ("queue", &[1, 2], Named("Unknown RocksMQ Pulsar Kafka Woodpecker"))];
+const SEGMENT_ASSIGNMENT: &[Field] = &[
+    ("state", &[5], Named("Unknown Growing Flushed")),
+    ("rows", &[6, 2], Sum),
+    ("segment", &[3], Id),
+    ("collection", &[1], Id),
+    ("partition", &[2], Id),
+    ("channel", &[4], Text),
+    ("until", &[8], Hybrid),
+];
+const CHANNEL: &[Field] = &[
+    ("state", &[2], Named("Unknown Normal Dropped")),
+    ("collection", &[3, 1], Id),
+    ("partitions", &[3, 2, 1], Id),
+    ("channel", &[1], Text),
+    ("until", &[4], Hybrid),
+];
+const CHANNEL_SCHEMA: &[Field] = &[("collection", &[1, 1], Text), ("fields", &[1, 4, 2], Text)];
+const WOODPECKER_LOG: &[Field] =
+    &[("id", &[1], Id), ("truncated_segment", &[8], Id), ("truncated_entry", &[9], Id)];
+const WOODPECKER_SEGMENT: &[Field] = &[
+    ("state", &[4], Named("Active InRecovery Completed Sealed Truncated")),
+    ("number", &[1], Sum),
+    ("last_entry", &[6], Sum),
+    ("bytes", &[7], Sum),
+    ("created", &[2], Millis),
+    ("completed", &[5], Millis),
 ];
 const COLLECTION_LOAD: &[Field] = &[
     ("state", &[4], LOAD),

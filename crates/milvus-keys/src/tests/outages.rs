@@ -211,6 +211,18 @@ fn a_removed_channel_of_a_living_collection_is_wrong_unless_a_drop_is_under_way(
 }
 
 #[test]
+fn the_age_of_broadcasts_is_a_blind_spot_only_if_no_times_are_kept() {
+    let mut play = Play::new(6, "mixcoord");
+    play.put("streamingcoord-meta/broadcast-task/42", number(2, 5));
+    let is_blind =
+        |play: &Play| play.milvus().checkup().overview.blind_spots.concat().contains("broadcast");
+    assert!(is_blind(&play));
+    // As after a take-over, no write has a time yet.
+    play.apply(Command::SetLevel { level: level::KNOWN });
+    assert!(!is_blind(&play));
+}
+
+#[test]
 fn a_channel_without_a_checkpoint_is_listed_and_in_time_stalled() {
     let mut play = Play::streaming();
     play.delete("datacoord-meta/channel-cp/dml_0_77v0");
@@ -233,7 +245,26 @@ fn an_old_checkpoint_of_a_dropped_collection_counts_while_a_node_recovers_from_i
     play.delete(own);
     assert_eq!(play.concerns(), []);
     play.put("streamingnode-meta/wal/dml_0/consume-checkpoint", number(2, old));
-    play.says(&[CheckpointHeld], "40 min old");
+    assert_eq!(play.concerns(), []);
+}
+
+#[test]
+fn a_process_without_its_key_runs_until_it_hangs_up_or_falls_silent() {
+    let mut play = Play::streaming();
+    ["mixcoord", "proxy-12"].into_iter().for_each(|name| play.delete(&format!("session/{name}")));
+    play.says(&[ProcessUnregistered], "mixcoord 11 at h:11, proxy 12 at h:12");
+    assert!(!play.process(11).standby);
+    // They were not heard between the start of this member and the delete.
+    let unheard = Hearing { unheard_ms: Some(1_000), ..Hearing::default() };
+    let states = play.milvus().heard(Some(|_| unheard)).processes(false);
+    assert!(states.iter().all(|it| it.1.state != "unregistered"), "{states:?}");
+    play.silence(12, 14_999);
+    assert_eq!(play.process(12).state, "unregistered");
+    play.silence(12, 1);
+    play.says(&[ProcessUnregistered, RoleMissing], "no proxy is running");
+    assert!(play.milvus().checkup().problems[1].remedy.starts_with("first stop every process"));
+    play.kill(11);
+    assert!(!play.concerns().contains(&ProcessUnregistered));
 }
 
 #[test]

@@ -77,16 +77,19 @@ pub(super) async fn judge_every_milvus(
     present: Option<&Core>,
     verdict: &mut Verdict,
 ) {
-    if state.keys().milvus_roots().next().is_none() {
+    let keys = state.keys();
+    if keys.milvus_roots().next().is_none() && keys.unregistered().next().is_none() {
         return;
     }
     let (state, hearing) = (state.clone(), present.map(Core::hearing));
     let problems = net::host::spawn_blocking(move || {
-        let all = Milvus::find(&state, now, "").into_iter().map(|it| it.heard(hearing.as_ref()));
-        Vec::from_iter(all.flat_map(|it| it.checkup().problems))
+        let all = Milvus::find_with_deleted(&state, now, "").into_iter();
+        Vec::from_iter(all.flat_map(|it| it.heard(hearing.as_ref()).checkup().problems))
     });
-    for Problem { concern, text } in problems.await.unwrap_or_default() {
+    for Problem { concern, text, remedy } in problems.await.unwrap_or_default() {
         let reason = match concern {
+            Concern::ProcessUnregistered => Reason::MilvusProcessUnregistered,
+            Concern::SegmentStale => Reason::MilvusChannelSegmentStale,
             Concern::ProcessDown => Reason::MilvusProcessDown,
             Concern::SessionStale => Reason::MilvusSessionStale,
             Concern::SessionUnheard => Reason::MilvusSessionUnheard,
@@ -99,7 +102,7 @@ pub(super) async fn judge_every_milvus(
             Concern::ChannelOrphaned => Reason::MilvusChannelOrphaned,
             Concern::CheckpointStalled => Reason::MilvusCheckpointStalled,
         };
-        verdict.add(reason, || (text, concern.remedy()));
+        verdict.add(reason, || (text, remedy));
     }
 }
 

@@ -6,7 +6,7 @@ mod query_nodes;
 mod signs;
 mod tether;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -75,13 +75,13 @@ pub(super) async fn keep(core: Arc<Core>, term: Arc<LeaderTerm>, revoking: Revok
             Revoking::QueryNodes => query_nodes.follow(&sessions),
             Revoking::Processes => processes.follow(&sessions),
         }
-        if sessions.is_empty() {
+        let leases = leases_to_call(&vigil.core.views.now().state, &sessions);
+        if leases.is_empty() {
             elected_at = None;
         } else {
-            let census =
-                vigil.term.leases.roll_call(&Vec::from_iter(sessions.keys().copied())).await;
+            let census = vigil.term.leases.roll_call(&leases).await;
             let (view, now) = (vigil.core.views.now(), vigil.now());
-            let mut found = connections(view.state.keys(), &sessions, &census, now);
+            let mut found = connections(view.state.keys(), &leases, &census, now);
             found.extend(stalls(view.state.keys(), &census, now).map(Observation::Trouble));
             drop(view);
             if let Some(lasted_ms) = vigil.term.leases.outage_ms()
@@ -135,13 +135,19 @@ fn read_sessions(state: &State, mut known: Sessions) -> Sessions {
     all.into_iter().map(read).collect()
 }
 
+/// Also those whose session key was deleted: their processes count as running until they hang up.
+fn leases_to_call(state: &State, sessions: &Sessions) -> Vec<LeaseRef> {
+    let unregistered = state.keys().unregistered().map(|it| it.lease);
+    BTreeSet::from_iter(unregistered.chain(sessions.keys().copied())).into_iter().collect()
+}
+
 fn connections(
     keys: &Keys,
-    sessions: &Sessions,
+    leases: &[LeaseRef],
     census: &Census,
     now: Timestamp,
 ) -> Vec<Observation> {
-    let changed = sessions.keys().filter_map(|it| match keys.disconnected_at(it.lease) {
+    let changed = leases.iter().filter_map(|it| match keys.disconnected_at(it.lease) {
         Some(_) => census.connected.contains(&it.lease).then_some(Observation::Reconnected(*it)),
         None => {
             let at = now.0.saturating_sub(*census.hung_up.get(&it.lease)?);

@@ -10707,6 +10707,9 @@ pub struct DescribeKeySpaceResponse {
     /// Whether `etcd_listen` is set on the member that answers.
     #[prost(bool, tag = "18")]
     pub serves_etcd: bool,
+    /// For each Milvus that has lost keys, the sentence that `health` has about it.
+    #[prost(string, repeated, tag = "19")]
+    pub losses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A setting of Milvus' garbage collection that a restore has switched off.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10845,6 +10848,9 @@ pub struct UndoScope {
     /// False: only absent keys are put back.
     #[prost(bool, tag = "4")]
     pub overwrite: bool,
+    /// Also if a Milvus with a streaming node may lose rows by it.
+    #[prost(bool, tag = "5")]
+    pub force: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UndoRequest {
@@ -10946,7 +10952,7 @@ pub mod stage_undo_request {
 pub struct UndoChange {
     #[prost(bytes = "bytes", tag = "1")]
     pub key: ::prost::bytes::Bytes,
-    /// Absent: the key is deleted.
+    /// Absent: the key is deleted. From behaviour level 9 on, one that is absent then no longer counts as lost.
     #[prost(bytes = "bytes", optional, tag = "2")]
     pub value: ::core::option::Option<::prost::bytes::Bytes>,
     /// Its present mod revision; absent if the key is.
@@ -12741,7 +12747,7 @@ pub struct MilvusProcess {
     pub host: ::prost::alloc::string::String,
     #[prost(string, tag = "6")]
     pub version: ::prost::alloc::string::String,
-    /// running, stopping, disconnected, silent, unheard, ended or unreadable.
+    /// running, stopping, disconnected, silent, unheard, unregistered, ended or unreadable.
     #[prost(string, tag = "7")]
     pub state: ::prost::alloc::string::String,
     #[prost(bool, tag = "8")]

@@ -12,7 +12,8 @@ use super::table::clients;
 pub(super) fn render(page: &mut Page, api: &ApiContext) {
     let view = api.core.views.now();
     let found = Milvus::find(&view.state, api.core.time(&view), "");
-    let mut all = Vec::from_iter(found.iter().map(|milvus| milvus.checkup().overview));
+    let heard = found.into_iter().map(|milvus| milvus.heard(Some(api.core.hearing())));
+    let mut all = Vec::from_iter(heard.map(|milvus| milvus.checkup().overview));
     // Two roots may be shown alike, and a series must not appear twice.
     all.dedup_by(|one, other| one.root == other.root);
     let mut processes = Vec::new();

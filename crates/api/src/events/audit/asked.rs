@@ -2,6 +2,7 @@
 //! without a decision. Changes of the catalogue are judged by what they change, in `catalog.rs`.
 
 use coordinator::access::caller::PROGRAMS;
+use milvus_keys::routine::is_collected_segment;
 use state::channel::ReleaseCause;
 use state::decision::Cause;
 use state::event::{Event, EventRecord};
@@ -35,13 +36,15 @@ pub(crate) fn is_asked(record: &EventRecord) -> bool {
         // Single keys and leases come and go in the daily work of etcd clients.
         Event::Keys(KeysEvent::KeysDeleted { count: 2.., .. }) => {
             let ends_lease = |it: &Event| matches!(it, Event::Keys(KeysEvent::LeaseEnded { .. }));
-            person && !record.events.iter().any(ends_lease)
+            person && !record.events.iter().any(ends_lease) && !is_garbage_collection(record)
         }
         Event::Keys(
             KeysEvent::AlarmChanged { .. }
             | KeysEvent::KeySpaceEmptied
             | KeysEvent::KeysReverted { .. }
             | KeysEvent::MilvusKeysLost { .. }
+            | KeysEvent::MilvusLogLost { .. }
+            | KeysEvent::MilvusRowsDropped { .. }
             | KeysEvent::MilvusLossAccepted { .. }
             | KeysEvent::MilvusCollectionDropped { .. }
             | KeysEvent::ImportOpened { .. }
@@ -68,6 +71,21 @@ pub(crate) fn is_asked(record: &EventRecord) -> bool {
         | Event::RequestRemembered { .. }
         | Event::CooldownCleared { .. } => false,
     })
+}
+
+/// Milvus removes a segment after every flush and compaction, by the same call as a person.
+fn is_garbage_collection(record: &EventRecord) -> bool {
+    let mut deleted = Vec::new();
+    for event in &record.events {
+        if let Event::Keys(KeysEvent::KeysDeleted { keys, count, .. }) = event {
+            // Of a large delete, a record has only the first keys.
+            if u64::try_from(keys.len()) != Ok(*count) {
+                return false;
+            }
+            deleted.extend(keys);
+        }
+    }
+    is_collected_segment(&deleted)
 }
 
 fn query(event: &QueryEvent, person: bool) -> bool {

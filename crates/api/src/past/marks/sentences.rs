@@ -15,7 +15,7 @@ use state::node::{DownCause, Registration};
 use state::overrides::event::BalanceEvent;
 use state::serving::event::{PlacedItem, QueryEvent};
 
-use super::Rank;
+use super::{Rank, noted};
 use crate::past::diff::{counted, item_name};
 
 pub(super) struct Sentence {
@@ -33,20 +33,13 @@ pub(super) struct Names<'a> {
 
 impl Names<'_> {
     /// What happened, if it is notable whoever caused it.
-    pub(super) fn tell(&self, event: &Event) -> Option<Sentence> {
+    pub(super) fn tell(&self, record: &EventRecord, event: &Event) -> Option<Sentence> {
         let (kind, rank, text) = match event {
             Event::Keys(KeysEvent::MilvusNoted(note)) => {
-                ("milvus", rank_of(&note.what)?, notes::text(&note.what))
+                let (rank, write) = (rank_of(&note.what)?, record.events.iter().filter_map(noted));
+                ("milvus", rank, notes::notable(&note.what, write, self.present.keys())?)
             }
-            Event::Keys(KeysEvent::MilvusKeysLost { count, loss, .. }) => {
-                let (name, keys) = (&loss.collection, counted(*count, "key"));
-                ("keys", Rank::Error, format!("Milvus collection {name} lost {keys} to a delete"))
-            }
-            Event::Keys(KeysEvent::MilvusCollectionDropped { root, name }) => {
-                let advice = "if by mistake, stop Milvus now and copy its files";
-                let text = format!("Milvus {root}: collection {name} was dropped ({advice})");
-                ("keys", Rank::Warning, text)
-            }
+            Event::Keys(event) => return of_lost_rows(event),
             Event::Query(event) => return self.of_serving(event),
             Event::LeaderStarted { member, .. } => {
                 ("leader", Rank::Warning, format!("member {} became the leader", member.0))
@@ -186,6 +179,34 @@ impl Names<'_> {
         let name = self.present.collection(id).map(|collection| collection.name.to_string());
         format!("collection {}", name.unwrap_or_else(|| id.0.to_string()))
     }
+}
+
+fn of_lost_rows(event: &KeysEvent) -> Option<Sentence> {
+    let on_request = |root, what: String| {
+        let advice = "if by mistake, stop Milvus now and copy its files";
+        (Rank::Warning, format!("Milvus {root}: {what} ({advice})"))
+    };
+    let (rank, text) = match event {
+        KeysEvent::MilvusKeysLost { count, loss, .. } => {
+            let (name, keys) = (&loss.collection, counted(*count, "key"));
+            (Rank::Error, format!("Milvus collection {name} lost {keys} to a delete"))
+        }
+        KeysEvent::MilvusLogLost { root, count, .. } => {
+            let keys = counted(*count, "key");
+            (Rank::Error, format!("Milvus {root}: Woodpecker's logs lost {keys} to a delete"))
+        }
+        KeysEvent::MilvusCollectionDropped { root, name } => {
+            on_request(root, format!("collection {name} was dropped"))
+        }
+        KeysEvent::MilvusRowsDropped { root, collection, partition: Some(name) } => {
+            on_request(root, format!("partition {name} of collection {collection} was dropped"))
+        }
+        KeysEvent::MilvusRowsDropped { root, collection, partition: None } => {
+            on_request(root, format!("collection {collection} was truncated"))
+        }
+        _ => return None,
+    };
+    Some(Sentence { kind: "keys", rank, text })
 }
 
 fn rank_of(what: &Happening) -> Option<Rank> {

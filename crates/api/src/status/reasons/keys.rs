@@ -32,19 +32,17 @@ errors! {
 
     "UNDO_REFUSED" FailedPrecondition:
         "The undo was not written, not even in part. For example, a key changed after the undo \
-         was planned, or it would overwrite the keys of a running Milvus.",
-        "The message says why. If something changed meanwhile, repeat the command. For \
-         `--overwrite`, stop Milvus and wait until its sessions have ended. See [undo a \
-         mistake](undo.md).";
+         was planned, it would overwrite the keys of a running Milvus, or it would take back only \
+         a part of a Milvus that has a streaming node.",
+        "The message says why, and what to do instead. If something changed meanwhile, repeat the \
+         command. For `--overwrite`, stop Milvus and wait until its sessions have ended. See \
+         [undo a mistake](undo.md).";
 
     "KEYS_LOST" FailedPrecondition:
-        "Milvus' garbage collection cannot be turned on, because keys of collections that still \
-         exist were deleted. Milvus would delete their files.",
-        "Bring the keys back as `quorate health` advises. If Milvus has a streaming node, as from \
-         2.6 on, that takes a [restore](undo.md#milvus-26-and-later-restore-instead) \
-         to a time before the delete, \
-         since an undo loses rows there. Only if you meant to lose the data, run `quorate milvus \
-         accept-loss`.";
+        "Milvus' garbage collection cannot be turned on, because keys that it needs were deleted. \
+         Milvus would delete the files that they name.",
+        "[Bring the keys back](undo.md#under-a-milvus) with the command that `quorate health` \
+         prints. Only if you meant to lose the data, run `quorate milvus accept-loss`.";
 
     "UNKNOWN_ROOT" NotFound:
         "No Milvus has its keys under the root path that you gave.",

@@ -3,15 +3,31 @@
 use crate::manual::Explanation;
 
 pub(crate) const MILVUS_SEGMENTS_LOST: Explanation = Explanation {
-    meaning: "A client has deleted keys of a collection that was not dropped. Milvus lacks those \
-        rows from its next start on. Quorate has switched Milvus' garbage collection off, so that \
-        the files stay.",
-    advice: "Follow the remedy in the finding, which has the revision filled in. If Milvus has a \
-        streaming node, as from 2.6 on, stop Milvus and, before you stop the group, follow [the \
-        steps for a restore](undo.md#milvus-26-and-later-restore-instead). \
-        Do not undo the delete there: that loses rows. With \
-        an older Milvus, leave it running and [undo](undo.md) the delete. Only if you meant to \
+    meaning: "A client has deleted keys of a collection that was not dropped, or keys of \
+        Woodpecker, Milvus' write-ahead log. From its next start on, Milvus lacks those rows, or \
+        overwrites its log. Quorate [guards the files](milvus-files.md#after-a-delete) meanwhile.",
+    advice: "Follow the remedy in the finding, which has the whole command. Before Milvus 2.6 \
+        that is an [undo](undo.md#under-a-milvus) of the delete. With a streaming node, as from \
+        2.6 on, you stop Milvus and take its whole root back. For Woodpecker's keys, after a \
+        truncation of its log, or below level 9, it is a restore. Only if you meant to \
         lose those rows, run `quorate milvus accept-loss`.",
+};
+
+pub(crate) const MILVUS_UNREGISTERED: Explanation = Explanation {
+    meaning: "A client has deleted the session keys of Milvus processes that still renew their \
+        leases. From Milvus 2.6 on they go on serving and never register again, so new processes \
+        do not see them. No other coordinator can become active meanwhile.",
+    advice: "Stop every process of that Milvus before you start any. `quorate milvus processes` \
+        lists these as `unregistered`. If other keys were deleted too, bring them back while \
+        Milvus is stopped.",
+};
+
+pub(crate) const MILVUS_SEGMENT_STALE: Explanation = Explanation {
+    meaning: "A streaming node has a key by which it takes a flushed segment for a growing one, \
+        usually because an undo brought that key back. After its next restart it acknowledges \
+        rows for that segment, and discards them.",
+    advice: "Stop Milvus, delete the key with the command in the finding, and start Milvus \
+        again. If the node has restarted since the undo, check the rows that were inserted since.",
 };
 
 pub(crate) const MILVUS_CLEANUP_OFF: Explanation = Explanation {
@@ -71,8 +87,9 @@ pub(crate) const MILVUS_CHANNEL_STUCK: Explanation = Explanation {
     meaning: "A channel of Milvus does not open on its node. It has taken over 12 s (a minute for \
         a new channel, and from Milvus 2.6 on), keeps failing, or was removed although its \
         collection exists. Flushes wait meanwhile.",
-    advice: "Read the log of that node, and check the message queue and the object store. \
-        `quorate milvus channels NAME` shows what has happened to the channel.",
+    advice: "After a restore, the finding says whether to wait for Woodpecker, or to drop a \
+        collection again. Otherwise read the log of that node, and check the message queue and \
+        the object store. `quorate milvus channels NAME` shows what has happened to the channel.",
 };
 
 pub(crate) const MILVUS_BROADCAST_STUCK: Explanation = Explanation {

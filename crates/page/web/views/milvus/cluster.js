@@ -16,6 +16,8 @@ export const ROWS_NOTE =
 /** The notes on which `quorate health --milvus` fails, and whether calls are sure to fail too. */
 export const OF_MILVUS = new Map([
   ["milvus_segments_lost", true],
+  ["milvus_process_unregistered", true],
+  ["milvus_channel_segment_stale", true],
   ["milvus_role_missing", true],
   ["milvus_only_standby", true],
   ["milvus_session_stale", true],
@@ -39,6 +41,7 @@ const TONES = {
   stalled: "warning",
   unheard: "warning",
   unreadable: "warning",
+  unregistered: "error",
   disconnected: "error",
   silent: "error",
   gone: "error",

@@ -1,0 +1,243 @@
+//! What each Milvus has lost to a delete, and the one remedy for it: for `health`, for a refused
+//! Milvus, and for whoever gives a loss up. The losses are recorded in `state::keys::loss`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use state::epoch::Revision;
+use state::keys::Keys;
+use state::keys::catalogue::Path;
+use state::keys::command::KeyRange;
+use state::keys::loss::root_of;
+use state::keys::lost_logs::{LogKey, recorded};
+use state::keys::milvus::root_path;
+use state::keys::record::KeyRevision;
+use state::{State, level};
+
+use crate::streaming::has_streaming_node;
+use crate::words::{counted, listed, shell_word, shown};
+use crate::{names, undo, woodpecker};
+
+const NAMED_MAX: usize = 5;
+/// For a loss that is not recorded, which is looked up for each.
+const ROOTS_MAX: usize = 64;
+const EARLIER: &str = "Go further back if `quorate events --notable` shows an earlier mistake";
+
+/// The loss of one Milvus.
+#[derive(Debug)]
+pub struct Finding {
+    pub text: String,
+    pub remedy: String,
+}
+
+/// The recorded keys of one Milvus.
+struct Lost<'a> {
+    /// Of the first delete.
+    revision: Revision,
+    /// One of its keys.
+    first_key: &'a [u8],
+    has_later: bool,
+    keys: u64,
+    collections: BTreeSet<&'a [u8]>,
+    has_catalogue: bool,
+    log_keys: u64,
+    logs: BTreeSet<&'a [u8]>,
+}
+
+/// Whether [`find`] can have any; that may read half a million keys, and this reads few.
+#[must_use]
+pub fn may_exist(state: &State) -> bool {
+    state.keys().lost(b"").next().is_some() || !unrecorded_logs(state).is_empty()
+}
+
+/// One for each Milvus whose meta root and a slash begin with `prefix`. `members`: those of this
+/// group, as a restore names them.
+#[must_use]
+pub fn find(state: &State, prefix: &[u8], members: &[String]) -> Vec<Finding> {
+    let finding = |(root, lost): (&[u8], Lost<'_>)| {
+        let mend = lost.remedy(state, root, members);
+        let remedy = format!("{mend}; if the delete was meant, run `quorate milvus accept-loss`");
+        Finding { text: lost.text(root), remedy }
+    };
+    let mut found = Vec::from_iter(by_root(state.keys(), prefix).into_iter().map(finding));
+    for (root, logs) in unrecorded_logs(state).into_iter().filter(|_| prefix.is_empty()) {
+        found.push(Finding {
+            text: format!(
+                "Milvus {}: Woodpecker's logs ({}) lost their keys to a delete, and Milvus can \
+                 overwrite them at its next start, which is not held below level 9",
+                shown(root),
+                listed(logs.into_iter().map(shown), NAMED_MAX)
+            ),
+            remedy: String::from(
+                "stop Milvus. Unless the delete was meant, find it with `quorate events \
+                 --notable` while the group still runs, and restore the revision before it, as \
+                 docs/undo.md says",
+            ),
+        });
+    }
+    found
+}
+
+/// Only the texts of those that are recorded.
+#[must_use]
+pub fn texts(keys: &Keys) -> Vec<String> {
+    by_root(keys, b"").into_iter().map(|(root, lost)| lost.text(root)).collect()
+}
+
+fn by_root<'a>(keys: &'a Keys, prefix: &[u8]) -> BTreeMap<&'a [u8], Lost<'a>> {
+    let mut roots = BTreeMap::new();
+    for (key, loss) in keys.lost(prefix) {
+        let Some(root) = root_of(key) else { continue };
+        let lost = roots.entry(root).or_insert_with(|| Lost {
+            revision: loss.revision,
+            first_key: key,
+            has_later: false,
+            keys: 0,
+            collections: BTreeSet::new(),
+            has_catalogue: false,
+            log_keys: 0,
+            logs: BTreeSet::new(),
+        });
+        lost.has_later |= loss.revision != lost.revision;
+        if loss.revision < lost.revision {
+            (lost.revision, lost.first_key) = (loss.revision, key);
+        }
+        if let Some(path) = Path::of(key) {
+            lost.keys += 1;
+            lost.collections.insert(&*loss.collection);
+            lost.has_catalogue |= path.is_in_catalogue();
+        } else {
+            lost.log_keys += 1;
+            lost.logs.extend(recorded(key).and_then(|it| Some(LogKey::of(it.1)?.channel)));
+        }
+    }
+    roots
+}
+
+/// Below level 9 only the history shows that Woodpecker's logs were deleted, as long as it lasts.
+fn unrecorded_logs(state: &State) -> BTreeMap<&[u8], BTreeSet<&[u8]>> {
+    let (keys, mut found) = (state.keys(), BTreeMap::<_, BTreeSet<_>>::new());
+    let most = if state.level() < level::MILVUS_LOSSES { ROOTS_MAX } else { 0 };
+    for root in keys.milvus_roots().take(most) {
+        let folder = names::key(root, names::PHYSICAL);
+        let channels = keys.starting_at(&folder).map_while(|it| it.0.strip_prefix(&*folder));
+        for channel in channels.filter(|it| keys.writes_to_log(root, it)) {
+            let is_deleted = |place: &[u8]| {
+                let key = [place, woodpecker::LOGS, channel].concat();
+                keys.get(&key).is_none()
+                    && keys.changes_of(&KeyRange::one(&key), KeyRevision(0), 0).is_none()
+            };
+            if is_deleted(b"") || is_deleted(root_path(root)) {
+                found.entry(root).or_default().insert(channel);
+            }
+        }
+    }
+    found
+}
+
+impl Lost<'_> {
+    fn text(&self, root: &[u8]) -> String {
+        let named = |names: &BTreeSet<&[u8]>| listed(names.iter().map(|it| shown(it)), NAMED_MAX);
+        let later = if self.has_later { " and later ones" } else { "" };
+        let delete = format!("to a delete at revision {}{later}", self.revision);
+        let (collections, logs) = (named(&self.collections), named(&self.logs));
+        let log_keys = counted(self.log_keys, "key");
+        let what = match (self.keys, self.log_keys) {
+            (keys, 0) => format!(
+                "collections that were not dropped ({collections}) lost {keys} of their keys \
+                 {delete}, and lack those rows from Milvus' next start"
+            ),
+            (0, _) => format!(
+                "Woodpecker's logs ({logs}) lost {log_keys} {delete}, and without them Milvus \
+                 would overwrite rows that it has not flushed"
+            ),
+            (keys, _) => format!(
+                "collections that were not dropped ({collections}) lost {keys} of their keys, and \
+                 Woodpecker's logs ({logs}) lost {log_keys}, {delete}"
+            ),
+        };
+        format!("Milvus {}: {what}", shown(root))
+    }
+
+    fn remedy(&self, state: &State, root: &[u8], members: &[String]) -> String {
+        let before = Revision(self.revision.0.saturating_sub(1));
+        let restore = || self.restore(before, members);
+        if self.log_keys > 0 {
+            return format!("{}. An undo does not bring back Woodpecker's keys", restore());
+        }
+        match (has_streaming_node(state.keys(), root), undo::of_whole_root(state, root, before)) {
+            (Some(false), _) => self.undo(root, before),
+            _ if self.is_log_truncated(state.keys(), root) => format!(
+                "{}. Do not undo the delete: Milvus may have truncated its log since, and \
+                 Woodpecker would skip rows that it has to replay",
+                restore()
+            ),
+            (_, Some(undo)) => format!(
+                "stop every process of Milvus now, and once their sessions have ended, run `{undo} \
+                 --yes`. Without --yes it only shows what changes, and which later collections \
+                 and users vanish. Then start Milvus, which replays later rows from its log. \
+                 {EARLIER}"
+            ),
+            (Some(true), None) => format!(
+                "{}. Do not undo the delete: this Milvus has a streaming node, which would lose \
+                 later rows",
+                restore()
+            ),
+            (None, None) => format!(
+                "{}. From Milvus 2.6 on an undo would lose later rows, but with an older one you \
+                 can instead {}",
+                restore(),
+                self.undo(root, before)
+            ),
+        }
+    }
+
+    /// Since the first delete. If the history no longer has that, any truncation counts.
+    fn is_log_truncated(&self, keys: &Keys, root: &[u8]) -> bool {
+        let deleted = keys.history_of(self.first_key).next_back().map(|(at, _)| at.revision);
+        // A Milvus that was deleted whole no longer names its channels.
+        let is_own = |channel| {
+            let mut roots = keys.milvus_roots().take(ROOTS_MAX);
+            roots.find(|it| keys.writes_to_log(it, channel)).is_none_or(|it| it == root)
+        };
+        let places = [woodpecker::LOGS.to_vec(), [root_path(root), woodpecker::LOGS].concat()];
+        let mut logs = places.iter().flat_map(|place| woodpecker::logs(keys, place));
+        logs.any(|(key, channel, log)| {
+            let earlier = deleted.and_then(|deleted| {
+                let next = keys.history_of(key).find(|(at, _)| at.revision >= deleted);
+                next.map_or(Some(log), |(_, change)| change.before.as_deref())
+            });
+            woodpecker::was_truncated(earlier, log) && is_own(channel)
+        })
+    }
+
+    /// Of only what was deleted, under a Milvus that may go on running.
+    fn undo(&self, root: &[u8], before: Revision) -> String {
+        let scope = match shell_word(root).filter(|_| self.has_later && !self.has_catalogue) {
+            Some(root) => format!("--prefix={root}/{} --to {before}", names::DATA_COORDINATOR),
+            None => self.revision.to_string(),
+        };
+        let then =
+            if self.has_later { ", then see whether `quorate health` names another" } else { "" };
+        format!("run `quorate undo {scope} --yes` (a dry run without --yes){then}")
+    }
+
+    fn restore(&self, before: Revision, members: &[String]) -> String {
+        // With one name for every incident, a later restore could take the file of an earlier one.
+        let file = format!("before-{}.snap", self.revision);
+        let standalone = match members {
+            [_] => format!(
+                " For a standalone, run `quorate standalone --restore {file}` with your usual \
+                 flags on an empty volume instead."
+            ),
+            _ => String::new(),
+        };
+        format!(
+            "stop Milvus, and while the group still runs, save the state from just before the \
+             delete with `quorate snapshot save {file} --at {before}`. Stop the members, move \
+             their data directories aside, start them empty, and run `quorate snapshot restore \
+             {file} {}`.{standalone} If the save fails, restore the continuous backup with `--at \
+             {before}`. {EARLIER}; docs/undo.md has the steps",
+            members.join(" ")
+        )
+    }
+}

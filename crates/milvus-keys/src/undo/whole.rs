@@ -1,0 +1,96 @@
+//! An undo of a whole Milvus, which is the only one that a streaming node is known to survive. Its
+//! keys describe one position in its log, and it replays what came later.
+
+use state::epoch::Revision;
+use state::keys::Keys;
+use state::keys::milvus::root_path;
+use state::keys::undo::next_server_id;
+use state::{State, level};
+
+use super::Sides;
+use crate::session::highest_server_id;
+use crate::streaming::has_streaming_node;
+use crate::words::{shell_word, shown};
+use crate::{names, woodpecker};
+
+/// The command that takes a Milvus back to this revision, without its `--yes`. None: the group's
+/// level is too low, or a shell would not take the name of the root.
+pub(crate) fn of_whole_root(state: &State, root: &[u8], to: Revision) -> Option<String> {
+    let path = root_path(root);
+    // Other programs may have keys under a root path such as `/`.
+    let is_shared = path.iter().all(|byte| *byte == b'/')
+        || state.keys().milvus_roots().any(|other| other != root && other.starts_with(path));
+    let prefix = if is_shared { names::key(root, "") } else { path.to_vec() };
+    let prefix = shell_word(&prefix).filter(|_| state.level() >= level::MILVUS_UNDO)?;
+    Some(format!("quorate undo --prefix={prefix} --to {to} --overwrite"))
+}
+
+impl Sides<'_> {
+    /// Whether the undo takes all keys of this Milvus back to one moment.
+    pub(super) fn is_whole(&self, root: &[u8]) -> bool {
+        self.scope.back_to
+            && self.scope.overwrite
+            && names::key(root, "").starts_with(&self.scope.prefix)
+    }
+
+    /// Why this Milvus may lose rows if the undo changes any of its keys, and what to do instead.
+    pub(super) fn danger(&self, root: &[u8]) -> Option<String> {
+        if [self.then, self.now].iter().all(|it| has_streaming_node(it, root) != Some(true)) {
+            return None;
+        }
+        let name = shown(root);
+        let source = if self.now.has_lost_keys(root) { "`quorate health`" } else { "docs/undo.md" };
+        let restore = format!("restore the state from before the mistake, as {source} says");
+        if self.lacks_log(root) {
+            return Some(format!(
+                "Milvus {name} has lost keys of Woodpecker, which no undo puts back, and can \
+                 overwrite its log. Instead, {restore}"
+            ));
+        }
+        if self.is_log_truncated(root) {
+            return Some(format!(
+                "Milvus {name} has truncated its log since then, and Woodpecker would skip rows \
+                 that it has to replay. Instead, {restore}"
+            ));
+        }
+        let to = Revision(self.scope.revision.saturating_sub((!self.scope.back_to).into()));
+        let instead = match of_whole_root(self.present, root, to) {
+            _ if self.is_whole(root) && self.present.level() >= level::MILVUS_UNDO => return None,
+            Some(undo) => format!("stop it, and take all its keys back with `{undo}`"),
+            None => restore,
+        };
+        Some(format!(
+            "Milvus {name} has a streaming node, and after this undo it can lose rows that it \
+             acknowledges. Instead, {instead}"
+        ))
+    }
+
+    /// A delete below level 9 is not recorded, so this also compares the two moments.
+    fn lacks_log(&self, root: &[u8]) -> bool {
+        let mut logs = self.logs.iter().flat_map(|place| woodpecker::logs(self.then, place));
+        self.now.has_lost_log(root)
+            || logs.any(|(key, channel, _)| {
+                self.now.get(key).is_none() && self.then.writes_to_log(root, channel)
+            })
+    }
+
+    fn is_log_truncated(&self, root: &[u8]) -> bool {
+        let mut logs = self.logs.iter().flat_map(|place| woodpecker::logs(self.now, place));
+        logs.any(|(key, channel, log)| {
+            self.then.writes_to_log(root, channel)
+                && woodpecker::was_truncated(self.then.get(key).map(|it| &**it), log)
+        })
+    }
+
+    /// The least value of `session/id` by which no server id is handed out again, unless the key
+    /// has it already. A channel may still be assigned to any earlier id.
+    pub(super) fn server_ids(&self, root: &[u8]) -> Option<i64> {
+        let key = names::key(root, names::SESSION_ID);
+        let value = |keys: &Keys| next_server_id(&keys.get(&key)?.value);
+        let earlier = self.now.history_of(&key).filter_map(|(_, change)| change.before.as_ref());
+        let earlier = earlier.filter_map(|entry| next_server_id(&entry.value)).max();
+        // The diary outlasts a compaction.
+        let noted = highest_server_id(self.now, root).map(|id| id.saturating_add(1));
+        value(self.then).max(earlier).max(noted).filter(|next| Some(*next) > value(self.now))
+    }
+}
