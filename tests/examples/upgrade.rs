@@ -18,7 +18,7 @@ use proto::etcdserverpb::request_op::Request as Op;
 use proto::etcdserverpb::watch_client::WatchClient;
 use proto::etcdserverpb::watch_request::RequestUnion;
 use serde_json::Value;
-use tests::members::played::{Port, leases};
+use tests::members::played::{Port, leases, renew};
 use tests::members::{Group, MEMBERS, Member, Workers};
 use tests::processes::{json, wait_for};
 use tokio_stream::StreamExt;
@@ -172,6 +172,64 @@ fn use_level_8(group: &Group, operator: &Operator, level: u64, new: &Path) {
     }
 }
 
+/// A Milvus 2.6 drops a partition, loses its root key by key and then its log, and is taken back.
+/// Members of both versions have to apply that alike, whichever of them plans the undo.
+fn use_undo(group: &mut Group, credentials: &Credentials, level: u64, step: usize) {
+    let (root, lease) = (format!("undone-{step}/"), 1_000 + i64::try_from(step).unwrap());
+    let channel = group.channel(&group.members[0].addresses.etcd, credentials);
+    let (kv, operator) = (KvClient::new(channel.clone()), group.operator(credentials.clone()));
+    let runtime = group.runtime.handle().clone();
+    let put = |key: &str, value: &'static [u8], lease| {
+        let (key, value) = (format!("{root}{key}").into(), value.into());
+        let asked = pb::PutRequest { key, value, lease, ..Default::default() };
+        runtime.block_on(kv.clone().put(asked)).unwrap();
+    };
+    let delete = |prefix: &str| {
+        let [key, range_end] = ["", "~"].map(|end| format!("{root}{prefix}{end}").into());
+        let asked = pb::DeleteRangeRequest { key, range_end, prev_kv: false };
+        runtime.block_on(kv.clone().delete_range(asked)).unwrap().into_inner().deleted
+    };
+    let mut leases = LeaseClient::new(channel);
+    runtime.block_on(leases.lease_grant(pb::LeaseGrantRequest { id: lease, ttl: 600 })).unwrap();
+    put("meta/root-coord/collection/7", b"\x12\x03\x0a\x01a", 0);
+    put("meta/session/id", b"5", 0);
+    put("meta/session/mixcoord", b"{}", lease);
+    put("meta/datacoord-meta/s/7/1/1", b"\x28\x09\x30\x04", 0);
+    put("meta/datacoord-meta/s/7/1/2", b"\x30\x02", 0);
+    put("meta/root-coord/partitions/7/1", b"\x12\x01p", 0);
+    put("meta/root-coord/partitions/7/1", b"\x12\x01p\x28\x02", 0);
+    put("meta/streamingcoord-meta/pchannel/c", b"", 0);
+    put("woodpecker/logs/c", b"", 0);
+    let listed = runtime.block_on(operator.list_members(Default::default())).unwrap();
+    put("meta/datacoord-meta/s/7/1/3", b"\x28\x09\x30\x04", 0);
+    let line = (!has_users(&group.members[0])).then(|| renew(group, 1, lease));
+    delete(if step.is_multiple_of(2) { "meta/session/id" } else { "meta/session/" });
+    delete("meta/");
+    delete("woodpecker/");
+    // A new leader logs that a process without a session key has hung up.
+    match line {
+        Some(line) => line.relay.abort(),
+        None => drop(runtime.block_on(leases.lease_revoke(pb::LeaseRevokeRequest { id: lease }))),
+    }
+    let (revision, prefix) = (listed.header.unwrap().revision, root.clone().into());
+    let scope = v1::UndoScope { revision, back_to: true, prefix, overwrite: true, force: true };
+    wait_for("the undo", || {
+        let asked = v1::UndoRequest { scope: Some(scope.clone()), ..Default::default() };
+        let undone = runtime.block_on(operator.undo(asked));
+        let is_running = |it: &client::Error| it.to_string().contains("without their session keys");
+        assert!(undone.as_ref().err().is_none_or(is_running), "{undone:?}");
+        undone.is_ok()
+    });
+    let accept = v1::AcceptLossRequest { write: None, prefix: root.clone().into() };
+    let given_up = runtime.block_on(operator.accept_loss(accept)).unwrap().receipt.unwrap();
+    // Below level 9 that is the newest segment, and from then on the log.
+    assert!(!given_up.events.is_empty());
+    assert_eq!(delete("meta/session/id"), i64::from(level >= 9));
+    assert_eq!(delete("meta/datacoord-meta/"), 2);
+    group.must(&format!("milvus accept-loss --root {root}"));
+    wait_for("equal witnesses", || group.ask(&["member", "witness"]).status.success());
+}
+
 /// Roles wait for the level at every member. Then a tenant's writes are checked by all of them.
 async fn use_auth(members: Vec<client::AuthorizedChannel>, level: u64, is_secured: bool) {
     use proto::etcdserverpb::auth_client::AuthClient;
@@ -255,14 +313,17 @@ fn has_flag(binary: &Path, flag: &str) -> bool {
     String::from_utf8_lossy(&help).contains(flag)
 }
 
+fn has_users(member: &Member) -> bool {
+    member.flags.iter().any(|flag| flag.starts_with("--tls-"))
+}
+
 /// All that a version knows, beside the member's certificate.
 fn flags(member: &Member, binary: &Path) -> Vec<String> {
     let [has_ports, is_strict] =
         ["--etcd-listen", "--milvus-require-consent"].map(|flag| has_flag(binary, flag));
     let tls = member.flags.iter().filter(|flag| flag.starts_with("--tls-")).cloned();
     let ports = every_port(member).into_iter().filter(|_| has_ports);
-    let has_users = member.flags.iter().any(|flag| flag.starts_with("--tls-"));
-    let login = (has_users && is_strict).then(|| String::from("--auth-require-login=true"));
+    let login = (has_users(member) && is_strict).then(|| String::from("--auth-require-login=true"));
     let backup = format!("--backup-to={}", member.data.with_file_name("backups").display());
     tls.chain(login)
         .chain(has_flag(binary, "--backup-to").then_some(backup))
@@ -272,11 +333,35 @@ fn flags(member: &Member, binary: &Path) -> Vec<String> {
         .collect()
 }
 
+fn etcd_ports(group: &Group, credentials: &Credentials) -> Vec<AuthorizedChannel> {
+    group.members.iter().map(|it| group.channel(&it.addresses.etcd, credentials)).collect()
+}
+
 fn check_what_stays(group: &Group, level: u64, old_has_ports: bool) {
     let processes = group.must("milvus processes").to_string();
     assert!(processes.contains("querynode") || !old_has_ports, "{processes}");
     let quota = if level < 7 { "2147483648" } else { "4294967296" };
     assert!(group.must("settings get etcd_quota_bytes").to_string().contains(quota), "it stays");
+}
+
+fn use_newest_level(
+    group: &mut Group,
+    credentials: &Credentials,
+    (level, step): (u64, usize),
+    new: &Path,
+) {
+    let (newest, is_secured) = (state::level::KNOWN.into(), has_users(&group.members[0]));
+    if level < newest {
+        group.must(&format!("member raise-level {newest}"));
+    }
+    use_level_7(group, newest);
+    use_level_8(group, &group.operator(credentials.clone()), newest, new);
+    group.runtime.block_on(use_auth(etcd_ports(group, credentials), newest, is_secured));
+    group.runtime.block_on(use_etcd(etcd_ports(group, credentials), step));
+    use_undo(group, credentials, newest, step + 1);
+    if !is_secured {
+        kill_a_query_node(group);
+    }
 }
 
 fn upgrade(old: &Path, new: &Path, is_secured: bool) {
@@ -288,9 +373,7 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
     let mut group =
         if is_secured { Group::secured(&MEMBERS, prepare) } else { Group::found(None, prepare) };
     let credentials = if is_secured { group.token("root") } else { Credentials::default() };
-    let etcd = |group: &Group| {
-        group.members.iter().map(|it| group.channel(&it.addresses.etcd, &credentials)).collect()
-    };
+    let etcd = |group: &Group| etcd_ports(group, &credentials);
     let workers = is_secured.then(|| Workers::serving(&group));
     let sessions = || workers.as_ref().map(|workers| workers.count("registered"));
     let channels = |group: &Group| json(&group.ask(&["channel", "list"])).as_array().unwrap().len();
@@ -317,6 +400,9 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
                 if old_has_ports {
                     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
                 }
+                if level >= 8 {
+                    use_undo(&mut group, &credentials, level, steps.start);
+                }
                 if level >= 7 && !is_secured {
                     kill_a_query_node(&mut group);
                 }
@@ -329,16 +415,7 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
             }
         }
     }
-    if level < state::level::KNOWN.into() {
-        group.must(&format!("member raise-level {}", state::level::KNOWN));
-    }
-    use_level_7(&group, state::level::KNOWN.into());
-    use_level_8(&group, &operator, state::level::KNOWN.into(), new);
-    group.runtime.block_on(use_auth(etcd(&group), state::level::KNOWN.into(), is_secured));
-    group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
-    if !is_secured {
-        kill_a_query_node(&mut group);
-    }
+    use_newest_level(&mut group, &credentials, (level, steps.start), new);
     replace(&mut group, 1, new, |member| member.flags.clone());
     check_what_stays(&group, level, old_has_ports);
     end.store(true, Ordering::Relaxed);

@@ -97,11 +97,15 @@ func (s *server) write(opened openLog, asked request) (any, error) {
 	return result.LogMessageId, result.Err
 }
 
-// From the first message to the one with this text, or as far as it gets in time.
+// From the first message, or else the start of a later segment, to the one with this text, or as
+// far as it gets in time.
 func read(opened openLog, asked request) (any, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(asked.Seconds)*time.Second)
 	defer cancel()
 	first := wal.EarliestLogMessageID()
+	if asked.Segment > 0 {
+		first = wal.LogMessageId{SegmentId: asked.Segment}
+	}
 	reader, err := opened.handle.OpenLogReader(ctx, &first, "test")
 	if err != nil {
 		return nil, err

@@ -138,6 +138,8 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("upgrade/manual", Light, "manual test_pages.py -k upgrade --old @a194edb"),
     ("upgrade/under-milvus", Light, "milvus living upgrade --old @fc1860a"),
     ("upgrade/under-milvus-latest", Light, "milvus living upgrade --old @a194edb"),
+    // Old members apply an undo only from level 8 on.
+    ("upgrade/from-level-8", Heavy, "example upgrade @new @fe9651f"),
 
     ("page/milvus", Heavy, "PAGE_KEEP_PICTURE=1 page pictures"),
     ("page/scale", Heavy, "PAGE_SIZE=10000 PAGE_ROUNDS=3 page scale"),

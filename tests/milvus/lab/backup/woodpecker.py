@@ -1,8 +1,10 @@
 """The real Woodpecker over keys that are older than its files."""
 
+import contextlib
 import json
 import os
 import re
+import shlex
 import shutil
 import time
 import urllib.error
@@ -10,6 +12,7 @@ import urllib.request
 from collections import defaultdict
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -21,13 +24,14 @@ from harness.clock import Clock
 from harness.command_line import Typed
 from harness.etcd_server import save
 from harness.object_store import ADMIN, BUCKET, PORT, Store, listens
-from harness.paths import ETCDCTL
+from harness.paths import ETCDCTL, ROOT
 from harness.processes import Processes, tool
 from harness.waiting import wait_for
 from lab.backup import Case
 from lab.backup.programs import WOODPECKER
 
 LOG, OWN_PORT = "dml_0", 9100
+LOST = "milvus_segments_lost"
 
 
 class Scene:
@@ -124,13 +128,14 @@ def behind(scene: Scene) -> object:
     first = scene.goes_on()
     require(scene.call("open", "another") > forgotten, "two logs share a folder")
     if not scene.store:
-        remove_empty_segments(scene)
+        move_empty_segments_aside(scene)
     scene.restore().names("remove the empty segments")
     return {"restored": first, "the same backup again": scene.goes_on()}
 
 
-def remove_empty_segments(scene: Scene) -> None:
-    """As the manual says. Woodpecker cannot reopen an empty file that it has closed itself."""
+def move_empty_segments_aside(scene: Scene) -> None:
+    """Woodpecker cannot reopen an empty file that it has closed itself. After a start that failed
+    for that reason, this runs the commands of the manual, with the time of the backup."""
     scene.restore()
     try:
         scene.call("open")
@@ -139,8 +144,84 @@ def remove_empty_segments(scene: Scene) -> None:
     else:
         raise Failed("Woodpecker needs no help after a second restore: correct the manual")
     scene.process.kill()
-    empty, since = ["-name", "data.log", "-size", "78c"], f"@{scene.backup.stat().st_mtime}"
-    tool("find", scene.data / "wp", *empty, "-newermt", since, "-delete")
+    page = (ROOT / "docs/woodpecker.md").read_text()
+    commands = "\n".join(re.findall(r"(?m)^ +\$ (.*)", page))
+    saved = datetime.fromtimestamp(scene.backup.stat().st_mtime, UTC).isoformat()
+    with contextlib.chdir(scene.data):
+        tool("bash", "-ec", commands.replace("2026-03-01T14:30:00Z", saved))
+    empty = [scene.data / it for it in (scene.data / "empty.txt").read_text().split()]
+    require(empty and not any(it.exists() for it in empty), f"these were to be moved: {empty}")
+
+
+def play_milvus(scene: Scene) -> Callable[..., str]:
+    """Writes the keys by which Quorate knows a Milvus that has rows and this log. Gives etcdctl."""
+    etcdctl = partial(tool, ETCDCTL, f"--endpoints={scene.group.endpoints}")
+    etcdctl("put", "by-dev/meta/root-coord/database/collection-info/1/7", "\x12\x03\x0a\x01a")
+    etcdctl("put", "by-dev/meta/datacoord-meta/s/7/8/9", "\x30\x02")
+    etcdctl("put", f"by-dev/meta/streamingnode-meta/wal/{LOG}/consume-checkpoint", "")
+    return etcdctl
+
+
+def printed_commands(scene: Scene) -> list[list[str]]:
+    findings = json.loads(scene.group.ask("health", "-o", "json").stdout)["findings"]
+    (remedy,) = (it["remedy"] for it in findings if it["reason"] == LOST)
+    return [shlex.split(it) for it in re.findall(r"`quorate ([^`]*)`", remedy)]
+
+
+def restore_as_printed(scene: Scene) -> None:
+    scene.process.kill()
+    group, (saving, *restoring) = scene.group, printed_commands(scene)
+    with contextlib.chdir(scene.data):
+        Typed(group, *saving).succeeds()
+        group.wipe()
+        if isinstance(group, One):
+            Typed(group, *restoring[1], *group.arguments[1:]).succeeds()
+        else:
+            Typed(group, *restoring[0]).succeeds()
+    group.start()
+    require(not group.reports(LOST), "the finding stays")
+    scene.start()
+
+
+def deleted(scene: Scene, *, members: int) -> object:
+    """Its keys are deleted. It is kept from beginning its log again, and `health` mends it."""
+    if members > 1:
+        scene.group = Three(scene.processes, scene.data / "group")
+    scene.begin()
+    etcdctl = play_milvus(scene)
+    scene.write_up_to(3)
+    etcdctl("del", "--prefix", "woodpecker/")
+    Typed(scene.group, "health", "--milvus").fails(rf"Woodpecker's logs \({LOG}\) lost")
+    scene.process.kill()
+    scene.start()
+    try:
+        scene.call("open")
+    except Failed as error:
+        require("Quorate holds this write of Woodpecker" in str(error), str(error))
+    else:
+        raise Failed("Woodpecker has begun its log again")
+    restore_as_printed(scene)
+    return scene.goes_on()
+
+
+def truncated(scene: Scene) -> object:
+    """Milvus' root is deleted while its checkpoint is in segment 1, and it goes on and truncates
+    its log. After an undo it could not replay that segment, so the remedy turns into a restore."""
+
+    def replayed() -> list[str]:
+        return list(scene.call("read", segment=1, text=scene.written[LOG][-1], seconds=60))
+
+    scene.begin()
+    play_milvus(scene)("del", "--prefix", "by-dev/")
+    undo = printed_commands(scene)[0]
+    scene.write_up_to(4)
+    needed = replayed()
+    scene.call("truncate", segment=3)
+    wait_for("Woodpecker to skip truncated segments", 60, lambda: len(replayed()) < len(needed))
+    Typed(scene.group, *undo).fails("has truncated its log")
+    restore_as_printed(scene)
+    require(replayed() == needed, "it still skips messages")
+    return scene.goes_on()
 
 
 def control(old: Path, scene: Scene) -> object:
@@ -250,4 +331,6 @@ def cases(old: Path | None) -> dict[str, Case]:
     made = {f"{name}-{it}": on(it, both[name]) for name in both for it in ("files", "minio")}
     # On files Woodpecker waits 5 s at the end of each segment.
     made |= {"other-ways": on("minio", other_ways), "far-behind": on("minio", far_behind)}
-    return made | {"expired": on("files", expired)}
+    made["deleted-files"] = on("files", partial(deleted, members=1))
+    made["deleted-minio"] = on("minio", partial(deleted, members=3))
+    return made | {"truncated": on("minio", truncated), "expired": on("files", expired)}

@@ -89,6 +89,22 @@ class Slips(Cleanup):
         require(self.older <= self.files(), f"{name}: files were deleted")
         self.found[name] = f"all {ROWS} rows"
 
+    def root_is_deleted(self, name: str) -> None:
+        """Under the running Milvus. Whatever the remedy, no server id is handed out twice."""
+        counter = META.encode() + b"session/id"
+        next_id = self.client.prefix(counter)[counter]
+        command = self.slip("by-dev/")
+        if "--overwrite" in command:
+            self.milvus.stop()
+            listing = ("milvus", "processes", "-o", "json")
+            wait_for("its end", 30, lambda: not json.loads(self.single.order(*listing)))
+        self.single.order(*command)
+        require(self.client.prefix(counter)[counter] == next_id, f"{name}: the counter differs")
+        require(self.single.reports("milvus_cleanup_off"), f"{name}: garbage is collected")
+        self.milvus.stop()
+        self.milvus.start()
+        self.whole(f"{name}, by `quorate {shlex.join(command)}`")
+
     def run(self) -> None:
         self.single.start()
         self.single.order("milvus", "new")
@@ -114,6 +130,8 @@ class Slips(Cleanup):
         self.single.order(*command)
         self.whole("undone after a start that was held")
 
+        self.root_is_deleted("its root undone")
+
         self.milvus.stop()
         self.single.stop()
         self.single.arguments.append("--milvus-require-consent=false")
@@ -123,3 +141,8 @@ class Slips(Cleanup):
         self.kept("started without keys, where no consent is required")
         Typed(self.single, *command).succeeds("restart it")
         self.whole("undone after that start")
+
+        # By this key it passes for one with a streaming node, and gets the remedy of Milvus 2.6.
+        checkpoint = META + "streamingnode-meta/wal/unused/consume-checkpoint"
+        tool(ETCDCTL, f"--endpoints={self.single.endpoints}", "put", checkpoint, "")
+        self.root_is_deleted("its root taken back")
