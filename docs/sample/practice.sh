@@ -64,6 +64,16 @@ start_etcd() {
     await etcd curl -fs --noproxy '*' $clients/health
 }
 
+# put_milvus_keys: writes the few keys by which Quorate knows a Milvus 2.6 that is stopped, and
+# that has a collection `books` with one segment.
+put_milvus_keys() {
+    local put=(env ETCDCTL_ENDPOINTS=127.0.0.1:12379 etcdctl put) root=by-dev/meta
+    "${put[@]}" $root/root-coord/database/collection-info/1/7 $'\x12\x07\x0a\x05books' &&
+        "${put[@]}" $root/session/id 8 &&
+        "${put[@]}" $root/datacoord-meta/s/7/8/9 $'\x28\x64\x30\x04' &&
+        "${put[@]}" $root/streamingnode-meta/wal/dml_0/consume-checkpoint ''
+} > /dev/null
+
 # stop NAME...: stops members or workers as a service manager would. crash NAME...: kills them.
 stop() { end_with TERM "$@"; }
 crash() { end_with KILL "$@"; }

@@ -13,7 +13,7 @@ from harness.processes import Processes
 from shell import follow
 from transcript import steps
 
-PAGES = ["start", "members", "repair", "fence", "migrate", "upgrade", "loading", "moving"]
+PAGES = ["start", "members", "repair", "fence", "migrate", "upgrade", "loading", "moving", "undo"]
 PRACTICE = "$ source docs/sample/practice.sh"
 
 
