@@ -20,6 +20,7 @@ use crate::{names, undo, woodpecker};
 const NAMED_MAX: usize = 5;
 /// For a loss that is not recorded, which is looked up for each.
 const ROOTS_MAX: usize = 64;
+const CHANNELS_MAX: usize = 64;
 const EARLIER: &str = "Go further back if `quorate events --notable` shows an earlier mistake";
 
 /// The loss of one Milvus.
@@ -120,7 +121,7 @@ fn unrecorded_logs(state: &State) -> BTreeMap<&[u8], BTreeSet<&[u8]>> {
     for root in keys.milvus_roots().take(most) {
         let folder = names::key(root, names::PHYSICAL);
         let channels = keys.starting_at(&folder).map_while(|it| it.0.strip_prefix(&*folder));
-        for channel in channels.filter(|it| keys.writes_to_log(root, it)) {
+        for channel in channels.take(CHANNELS_MAX).filter(|it| keys.writes_to_log(root, it)) {
             let is_deleted = |place: &[u8]| {
                 let key = [place, woodpecker::LOGS, channel].concat();
                 keys.get(&key).is_none()
