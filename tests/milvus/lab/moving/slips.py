@@ -15,7 +15,8 @@ from harness.paths import ETCDCTL
 from harness.processes import Processes, tool
 from harness.waiting import wait_for
 from lab import story
-from lab.moving.cleanup import ROWS, Cleanup
+from lab.moving import played
+from lab.moving.cleanup import HASTY, ROWS, Cleanup
 
 LOST, META = "milvus_segments_lost", "by-dev/meta/"
 SEGMENTS = META + "datacoord-meta/s/"
@@ -92,14 +93,16 @@ class Slips(Cleanup):
     def root_is_deleted(self, name: str) -> None:
         """Under the running Milvus. Whatever the remedy, no server id is handed out twice."""
         counter = META.encode() + b"session/id"
-        next_id = self.client.prefix(counter)[counter]
+        before = int(self.client.prefix(counter)[counter])
         command = self.slip("by-dev/")
         if "--overwrite" in command:
             self.milvus.stop()
             listing = ("milvus", "processes", "-o", "json")
             wait_for("its end", 30, lambda: not json.loads(self.single.order(*listing)))
         self.single.order(*command)
-        require(self.client.prefix(counter)[counter] == next_id, f"{name}: the counter differs")
+        # It may be higher, because `restart` deletes the counter with the sessions.
+        after = int(self.client.prefix(counter)[counter])
+        require(after >= before, f"{name}: the counter fell from {before} to {after}")
         require(self.single.reports("milvus_cleanup_off"), f"{name}: garbage is collected")
         self.milvus.stop()
         self.milvus.start()
@@ -108,6 +111,8 @@ class Slips(Cleanup):
     def run(self) -> None:
         self.single.start()
         self.single.order("milvus", "new")
+        # On a slow machine, Milvus would take the files of a running compaction for garbage.
+        self.milvus.settings["DATACOORD_GC_MISSINGTOLERANCE"] = "3600"
         self.milvus.settings["DATACOORD_ENABLECOMPACTION"] = "true"
         self.milvus.start()
         story.connect()
@@ -116,7 +121,7 @@ class Slips(Cleanup):
         story.filled(ROWS)
         self.older = self.files() - others
         require(self.older, "Milvus wrote no files")
-        self.milvus.settings["DATACOORD_ENABLECOMPACTION"] = "false"
+        self.milvus.settings |= HASTY
 
         self.single.order(*self.slip(META + "datacoord-meta/"))
         self.whole("undone while Milvus runs")
@@ -146,3 +151,6 @@ class Slips(Cleanup):
         checkpoint = META + "streamingnode-meta/wal/unused/consume-checkpoint"
         tool(ETCDCTL, f"--endpoints={self.single.endpoints}", "put", checkpoint, "")
         self.root_is_deleted("its root taken back")
+
+        played.run(self.single)
+        self.found["printed etcdctl commands"] = "each ends its finding or refusal"
