@@ -97,7 +97,8 @@ class Troubles:
         space = json.loads(self.onlooker.group.order("milvus", "space", "-o", "json"))
         same_rows(space["dropped"]["largest"], "collection_id", {dropped: {"keys": 1}})
         held = ("milvus_checkpoint_held", name)
-        self.after(replay(HOUR_MS), *held)
+        # That position stands still on every idle channel.
+        self.after(replay(HOUR_MS))
         self.after(replay(0) | checkpoint(name, now_ms() - HOUR_MS), *held)
         (path,) = vchannel(name)
         removal = rpc.DeleteRangeRequest(key=f"{self.root}/{path}".encode())
