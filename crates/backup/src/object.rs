@@ -128,11 +128,9 @@ pub(crate) struct Summing {
 }
 
 impl Summing {
-    /// Returns the bytes so far.
-    pub(crate) fn add(&mut self, chunk: &[u8]) -> u64 {
+    pub(crate) fn add(&mut self, chunk: &[u8]) {
         self.hasher.update(chunk);
         self.bytes = self.bytes.saturating_add(wide(chunk.len()));
-        self.bytes
     }
 
     pub(crate) fn sum(&self) -> Sum {

@@ -204,9 +204,10 @@ impl Repository {
         let (key, mut summing) = (of.key(&object.name), Summing::default());
         let unread = |fault| self.unread(of, object, fault);
         let mut chunks = in_time(0, self.store.get(&key)).await.map_err(unread)?;
-        while let Some(chunk) = in_time(0, chunks.try_next()).await.map_err(unread)?
-            && summing.add(&chunk) <= object.bytes
+        while summing.sum().bytes <= object.bytes
+            && let Some(chunk) = in_time(0, chunks.try_next()).await.map_err(unread)?
         {
+            summing = snapshot::summed(summing, &chunk).await?;
             if let Some(out) = &out {
                 // A decoder that has given up leaves the checksum to say why.
                 let _unread = out.send(chunk).await;
@@ -338,7 +339,7 @@ async fn pack(of: &Timeline, piece: Piece) -> Result<(Object, Bytes), Error> {
     packed.map_err(|error| Error::Member(error.to_string()))
 }
 
-async fn compute<T: Send + 'static>(
+pub(crate) async fn compute<T: Send + 'static>(
     bytes: u64,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {

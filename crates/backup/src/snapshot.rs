@@ -10,7 +10,8 @@ use futures::{StreamExt, TryStreamExt};
 use tokio::sync::mpsc;
 
 use crate::error::Error;
-use crate::object::{Sum, Summing};
+use crate::object::{Sum, Summing, wide};
+use crate::repository::compute;
 use crate::store::{Chunks, one_chunk};
 
 /// So much is held in memory, which saves the second pass and a thread.
@@ -30,7 +31,8 @@ impl Measured {
     pub(crate) async fn of(content: Content) -> Result<Self, Error> {
         let (mut chunks, mut summing, mut kept) = (content(), Summing::default(), Vec::new());
         while let Some(chunk) = chunks.try_next().await.map_err(Error::Member)? {
-            if summing.add(&chunk) <= SMALL_BYTES {
+            summing = summed(summing, &chunk).await?;
+            if summing.sum().bytes <= SMALL_BYTES {
                 kept.extend_from_slice(&chunk);
             }
         }
@@ -39,18 +41,30 @@ impl Measured {
             return Ok(Self { sum, chunks: one_chunk(kept.into()) });
         }
         // The last chunk is held back unless all agree, so no object gets a name that is wrong.
-        let mut summing = Summing::default();
-        let checked = content().map(move |chunk| {
-            let chunk = chunk.map_err(Error::Member)?;
-            if summing.add(&chunk) >= sum.bytes && summing.sum() != sum {
-                return Err(
-                    Error::Member("the snapshot changed while it was uploaded".into()).into()
-                );
+        let next = move |(mut chunks, summing): (BoxStream<'static, _>, _)| async move {
+            let Some(chunk) = chunks.try_next().await.map_err(Error::Member)? else {
+                return Ok(None);
+            };
+            let summing = summed(summing, &chunk).await?;
+            if summing.sum().bytes >= sum.bytes && summing.sum() != sum {
+                return Err(Error::Member("the snapshot changed while it was uploaded".into()));
             }
-            Ok(chunk)
-        });
+            Ok(Some((chunk, (chunks, summing))))
+        };
+        let checked = futures::stream::try_unfold((content(), Summing::default()), next).err_into();
         Ok(Self { sum, chunks: checked.boxed() })
     }
+}
+
+/// On another thread: while chunks keep coming, this one would serve no caller of the API.
+pub(crate) async fn summed(mut summing: Summing, chunk: &Bytes) -> Result<Summing, Error> {
+    let chunk = chunk.clone();
+    let bytes = wide(chunk.len());
+    let add = move || {
+        summing.add(&chunk);
+        summing
+    };
+    compute(bytes, add).await
 }
 
 /// Gives a thread that decodes a snapshot the chunks that a task downloads.
