@@ -231,11 +231,17 @@ fn use_undo(group: &mut Group, credentials: &Credentials, level: u64, step: usiz
 }
 
 /// Roles wait for the level at every member. Then a tenant's writes are checked by all of them.
-async fn use_auth(members: Vec<client::AuthorizedChannel>, level: u64, is_secured: bool) {
+async fn use_auth(
+    members: Vec<client::AuthorizedChannel>,
+    level: u64,
+    is_secured: bool,
+    step: usize,
+) {
     use proto::etcdserverpb::auth_client::AuthClient;
     use proto::{authpb, etcdserverpb as pb};
     for (number, member) in members.into_iter().enumerate() {
-        let (mut auth, name) = (AuthClient::new(member.clone()), || format!("tenant-{number}"));
+        let (mut auth, name) =
+            (AuthClient::new(member.clone()), || format!("tenant-{step}-{number}"));
         let added = auth.role_add(pb::AuthRoleAddRequest { name: name() }).await;
         assert_eq!(added.is_ok(), level >= 8, "{added:?}");
         let user = pb::AuthUserAddRequest { name: name(), password: name(), ..Default::default() };
@@ -356,7 +362,7 @@ fn use_newest_level(
     }
     use_level_7(group, newest);
     use_level_8(group, &group.operator(credentials.clone()), newest, new);
-    group.runtime.block_on(use_auth(etcd_ports(group, credentials), newest, is_secured));
+    group.runtime.block_on(use_auth(etcd_ports(group, credentials), newest, is_secured, step));
     group.runtime.block_on(use_etcd(etcd_ports(group, credentials), step));
     use_undo(group, credentials, newest, step + 1);
     if !is_secured {
@@ -396,7 +402,7 @@ fn upgrade(old: &Path, new: &Path, is_secured: bool) {
                 }
                 use_level_7(&group, level);
                 use_level_8(&group, &operator, level, new);
-                group.runtime.block_on(use_auth(etcd(&group), level, is_secured));
+                group.runtime.block_on(use_auth(etcd(&group), level, is_secured, steps.start));
                 if old_has_ports {
                     group.runtime.block_on(use_etcd(etcd(&group), steps.next().unwrap()));
                 }
