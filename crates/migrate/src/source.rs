@@ -91,21 +91,31 @@ pub(crate) struct Source {
     pub(crate) orphans: RefCell<Orphans>,
     tls: Option<Connector>,
     pub(crate) login: Option<pb::AuthenticateRequest>,
+    /// To be tried if etcd refuses that of the login.
+    other_passwords: Vec<String>,
     token: RefCell<Option<AsciiMetadataValue>>,
     turn: Cell<usize>,
 }
 
-fn password(path: &Path) -> Result<String, Failure> {
-    let bytes = input::file::read(path, 1 << 16).and_then(|bytes| input::file::decode(&bytes));
-    let text = bytes.and_then(|it| Ok(input::file::text(&it)?.trim_matches('\n').to_owned()));
-    text.map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
+/// What the file may mean, the likeliest last: its text without line breaks at the ends.
+fn passwords(path: &Path) -> Result<Vec<String>, Failure> {
+    let read = input::file::read(path, 1 << 16).and_then(|bytes| {
+        let likeliest =
+            input::file::text(&input::file::decode(&bytes)?)?.trim_matches('\n').to_owned();
+        let mut all = input::file::passwords(&bytes)?;
+        all.retain(|it| *it != likeliest);
+        all.push(likeliest);
+        Ok(all)
+    });
+    read.map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
 }
 
 impl Source {
     /// Calls nobody yet.
     pub(crate) fn new(flags: &SourceFlags, global: &Global) -> Result<Self, Failure> {
-        let password = flags.from_password_file.as_deref().map(password).transpose()?;
-        let login = flags.from_user.clone().zip(password);
+        let passwords = flags.from_password_file.as_deref().map(passwords).transpose()?;
+        let mut other_passwords = passwords.unwrap_or_default();
+        let login = flags.from_user.clone().zip(other_passwords.pop());
         let login = login.map(|(name, password)| pb::AuthenticateRequest { name, password });
         let own = flags.from_cert.clone().zip(flags.from_key.clone());
         let own = own.map(|(cert, key)| KeyPairFiles { cert, key });
@@ -114,7 +124,7 @@ impl Source {
         let source =
             Self { patience: global.timeout, readable: EDGE, tls, login, ..Self::default() };
         let named = flags.from.iter().map(|url| source.member(url)).collect::<Result<_, _>>()?;
-        Ok(Self { named, ..source })
+        Ok(Self { named, other_passwords, ..source })
     }
 
     pub(crate) fn member(&self, url: &str) -> Result<Member, Failure> {
@@ -134,6 +144,17 @@ impl Source {
 
     /// Finds the members that answer; calls need one.
     pub(crate) async fn connect(&mut self) -> Result<(), Failure> {
+        loop {
+            match (self.find_members().await, &mut self.login, self.other_passwords.pop()) {
+                (Err(Failure::Because(Exit::Denied, _)), Some(login), Some(next)) => {
+                    login.password = next;
+                }
+                (ended, ..) => return ended,
+            }
+        }
+    }
+
+    async fn find_members(&mut self) -> Result<(), Failure> {
         let mut failed = Failure::usage("--from is missing");
         let ask = async |member: &Member| {
             self.log_in(member).await?;
