@@ -126,7 +126,7 @@ backup:
 repair:
   # The name of a backup file to restore, or `continuous` for the bucket.
   restore: ""
-  # More flags for `quorate snapshot restore`, such as --dry-run or --timeline.
+  # More flags for `quorate backup restore`, such as --dry-run or --timeline.
   restoreArgs: []
   # The number of the member to recover from, and whether to do it or only show what may be lost.
   survivor: 0

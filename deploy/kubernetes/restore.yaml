@@ -1,5 +1,5 @@
 # Bootstraps the group from a backup, on members with empty volumes. Replace BACKUP_FILE first; the
-# log of each backup job names its file.
+# log of each backup job names its file. Start it with `kubectl replace --force -f restore.yaml`.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -7,6 +7,8 @@ metadata:
 spec:
   # It fails until all three members run.
   backoffLimit: 20
+  # A finished job would keep `kubectl apply` from starting the next restore.
+  ttlSecondsAfterFinished: 3600
   template:
     spec:
       restartPolicy: OnFailure

@@ -167,9 +167,11 @@ def test_the_volume_of_etcd_is_taken_over_and_restored_after_its_loss(site: Site
     stop(process)
     shutil.rmtree(site.folder / "volumes")
     refused = service.start(service.spec["command"])
-    assert refused.popen.wait(60) != 0 and "--restore" in refused.tail()
-    *restore, source = documented("docker compose run --rm etcd")
-    succeeded(service.start([*restore, f"{source}/{file.name}"]))
+    assert refused.popen.wait(60) != 0 and "quorate backup restore" in refused.tail()
+    restore = documented("docker compose run --rm etcd")
+    assert f"`quorate {' '.join(restore)}`" in refused.tail(), "the manual and the refusal differ"
+    restore[restore.index("restore") + 1] += f"/{file.name}"
+    succeeded(service.start(restore))
     service.up()
     assert service.milvus.has_begun()
 

@@ -57,6 +57,8 @@ fn keys(group: &mut Group, revision: i64) -> Vec<KeyValue> {
 #[test]
 fn restores_to_drawn_times_equal_what_the_group_held_then() {
     let mut group = Group::found(None, back_up);
+    // A new group takes keys once it has raised its level.
+    keys(&mut group, 0);
     write(&mut group, 1, 0);
     wait_for_the_backup(&group, 1);
     let mut calls = Vec::new();
@@ -151,6 +153,8 @@ fn finding(group: &Group, member: u8, reason: &str) -> String {
 #[test]
 fn every_member_warns_of_a_share_that_is_not_mounted_and_of_a_stranger_in_it() {
     let mut group = Group::found(None, back_up);
+    // A new group takes keys once it has raised its level.
+    keys(&mut group, 0);
     write(&mut group, 1, 0);
     let own = wait_for_the_backup(&group, 1);
     let is_noted = |it: &Member| it.data.join("continuous-backup").exists();
@@ -169,7 +173,7 @@ fn every_member_warns_of_a_share_that_is_not_mounted_and_of_a_stranger_in_it() {
     let mut other = Group::default();
     other.add(None).flags.push(format!("--backup-to={}", share.display()));
     other.start(&[1]);
-    other.must(&format!("member bootstrap {}", other.listed(&[1])));
+    other.must(&format!("member bootstrap --ignore-backup {}", other.listed(&[1])));
     keys(&mut other, 0);
     write(&mut other, 1, 0);
     let stranger = wait_for_the_backup(&other, 1);

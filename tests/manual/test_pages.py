@@ -13,7 +13,8 @@ from harness.processes import Processes
 from shell import follow
 from transcript import steps
 
-PAGES = ["start", "members", "repair", "fence", "migrate", "upgrade", "loading", "moving", "undo"]
+PAGES = ["start", "members", "repair", "fence", "migrate", "upgrade", "loading", "moving"]
+PAGES += ["restore", "undo"]
 PRACTICE = "$ source docs/sample/practice.sh"
 
 

@@ -57,8 +57,17 @@ const READS: [&str; 39] = [
 ];
 
 /// Spellings that help no longer lists, each after the command that it belongs to.
-const UNLISTED: [(&str, &str); 5] =
-    [("", "segment"), ("", "apply"), ("", "report"), ("", "bench-query"), ("channel", "watch")];
+const UNLISTED: [(&str, &str); 9] = [
+    ("", "segment"),
+    ("", "apply"),
+    ("", "report"),
+    ("", "bench-query"),
+    ("channel", "watch"),
+    ("snapshot", "save"),
+    ("snapshot", "restore"),
+    ("snapshot", "verify"),
+    ("snapshot", "inspect"),
+];
 
 /// What can be named, a line each.
 pub type Lines = BTreeSet<String>;

@@ -40,6 +40,7 @@ pub mod why;
 pub mod write;
 
 pub use health::{READ_SERVICE, WRITE_SERVICE};
+pub use maintenance::bootstrap::BackupFinder;
 pub use past::diff::between as differences;
 pub use placement::postponed::ApiDoor;
 pub use port::serve;
@@ -49,6 +50,8 @@ pub use port::serve;
 pub struct ApiContext {
     /// The coordinator.
     pub core: Arc<Core>,
+    /// None: this member has no `backup.to`.
+    pub backup_finder: Option<Arc<dyn BackupFinder>>,
     /// Reads.
     pub reads: read::Reads,
     /// Writes.
@@ -88,6 +91,7 @@ impl ApiContext {
             writes: write::Writes::new(Arc::clone(&core)),
             core,
             version,
+            backup_finder: None,
             strays: AtomicU64::new(0),
             stray_items: AtomicU64::new(0),
             proxies: Arc::default(),

@@ -35,7 +35,7 @@ const TABLE: Table = &[
         // Has to answer where the caller's token is unknown: in another group, or in none.
         (Needs::Nothing, "Identify"),
         (OPERATE, "Backup"),
-        (ADMINISTER, "ChangeMembers Restore GetOrigin Unfence"),
+        (ADMINISTER, "ChangeMembers Restore FindBackups BootstrapBesideBackup GetOrigin Unfence"),
     ]),
     ("quorate.v1.MilvusService", &[
         (READ, "DescribeMilvus ListMilvusProcesses ListMilvusChannels ListMilvusCollections

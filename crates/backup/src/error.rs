@@ -24,6 +24,12 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether the store has answered that the bucket does not exist, and so holds no backup.
+    #[must_use]
+    pub fn is_missing_bucket(&self) -> bool {
+        matches!(self, Self::Store(text) if text.contains("NoSuchBucket"))
+    }
+
     pub(crate) fn cut_listing() -> Self {
         Self::Store(with_remedy(
             "the store cuts its listing short, so the newest objects are unknown",

@@ -51,7 +51,8 @@ pub struct Timeline {
 
 impl Timeline {
     /// An empty one, if that is the name of a timeline.
-    pub(crate) fn named(name: &str) -> Option<Self> {
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
         let mut parts = name.strip_prefix('g')?.split('-');
         let is_hex = |part: &str| !part.is_empty() && part.bytes().all(|it| it.is_ascii_hexdigit());
         parts.clone().all(is_hex).then_some(())?;
@@ -170,6 +171,15 @@ impl Timeline {
         spans
     }
 
+    /// The revision of the snapshot with this name.
+    #[must_use]
+    pub fn revision_of(&self, snapshot: &str) -> Option<u64> {
+        match self.snapshots.iter().find(|it| it.name == snapshot)?.kind {
+            Kind::Snapshot { revision } => Some(revision),
+            Kind::Piece { .. } => None,
+        }
+    }
+
     /// The last point that can be restored.
     #[must_use]
     pub fn reach(&self) -> Option<Point> {
@@ -192,7 +202,8 @@ impl Timeline {
     /// Whether this one has taken the place of that one, which has not gone on since. Descent and
     /// indexes say so, but not for the time between the restore and this one's first upload. Only
     /// there a clock is asked, and it can do no more than make the user choose.
-    pub(crate) fn replaces(&self, other: &Self) -> bool {
+    #[must_use]
+    pub fn replaces(&self, other: &Self) -> bool {
         let Some(Origin { predecessors, restored_ms, others }) = &self.origin else { return false };
         let end = other.end().unwrap_or_default();
         // Log time stays ahead for good once a leader's clock was, and nothing is stored before it

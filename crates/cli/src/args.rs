@@ -57,10 +57,10 @@ pub(crate) enum Command {
     /// Do not use it on the keys of Milvus 2.6 or later, which can then lose rows: docs/undo.md
     /// says how to restore instead.
     Undo(past::undo::Undo),
-    /// List and verify the continuous backup.
+    /// Save, check and restore backups.
     #[command(subcommand)]
-    Backup(crate::backup::Continuous),
-    /// Save and verify backup files, and restore a group from a backup.
+    Backup(crate::backup::Backup),
+    /// Have a member write its snapshot now.
     #[command(subcommand)]
     Snapshot(snapshot::Snapshot),
     /// Run one coordinator, as a member of a group.

@@ -8,7 +8,7 @@ pub(crate) const GROUPS: [(&str, &[&str]); 7] = [
     ("Run", &["standalone", "serve"]),
     ("Milvus", &["etcd", "milvus"]),
     ("Inspect", &["health", "status", "keys", "events", "diff"]),
-    ("Back up and restore", &["snapshot", "backup", "undo"]),
+    ("Back up and restore", &["backup", "undo"]),
     ("Administer the group", &["member", "settings", "config", "user", "cert"]),
     (
         "Place work on nodes",
@@ -26,7 +26,7 @@ pub(crate) const GROUPS: [(&str, &[&str]); 7] = [
             "explain",
         ],
     ),
-    ("Tools", &["dev", "worker", "bench", "log", "completions", "version"]),
+    ("Tools", &["dev", "worker", "bench", "snapshot", "log", "completions", "version"]),
 ];
 
 /// What each example does, and its words after `quorate`. It is shown in the help of its command,
@@ -58,9 +58,14 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("Watch events as they happen", "events --follow"),
     ("See what changed in the last ten minutes", "diff 10m"),
     ("Compare two revisions", "diff 4249 4250"),
-    ("Save a backup file", "snapshot save backup.snap"),
-    ("Check that file, without a group", "snapshot verify backup.snap"),
-    ("See what a restore would bring back", "snapshot restore backup.snap --dry-run"),
+    ("Save a backup file", "backup save backup.snap"),
+    ("Check that file, without a group", "backup verify backup.snap"),
+    ("See what a restore would bring back", "backup restore /backups --dry-run"),
+    ("Restore it into the same members, now empty", "backup restore /backups --same-members"),
+    (
+        "Restore it into the empty volume of a standalone",
+        "backup restore /backups --data-dir /etcd --backup-dir /backups",
+    ),
     ("See which times can be restored", "backup list /backups"),
     ("Read and check every byte", "backup verify /backups"),
     ("See what undoing revision 4250 would change", "undo 4250"),

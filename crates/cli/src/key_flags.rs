@@ -168,6 +168,16 @@ pub(crate) fn refused(error: ConfigError) -> Failure {
 }
 
 impl KeyFlags {
+    /// For the commands that work on a member's files, and start none.
+    pub(crate) fn of_storage(
+        config: Option<PathBuf>,
+        data_dir: Option<String>,
+        backup_to: Option<String>,
+        member: Option<String>,
+    ) -> Self {
+        Self { config, data_dir, backup_to, member, ..Self::default() }
+    }
+
     /// Layers defaults, file, environment and flags.
     pub(crate) fn layers(&self) -> Result<Layers, Failure> {
         self.read().map_err(refused)

@@ -16,7 +16,6 @@ mod drain;
 mod events;
 mod explain;
 mod explain_item;
-mod generation;
 mod health;
 mod help;
 mod key_flags;
@@ -99,7 +98,7 @@ async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         Command::Undo(undo) => past::undo::run(undo, &global, &output).await,
         Command::Member(member) => member::run(member, &global, &output).await,
         Command::Snapshot(snapshot) => snapshot::run(snapshot, &global, &output).await,
-        Command::Backup(command) => backup::run(command, &output).await,
+        Command::Backup(command) => backup::run(command, &global, &output).await,
         Command::User(user) => user::run(user, &global, &output).await,
         Command::Keys(keys) => keys.run(&global, &output).await,
         Command::Etcd(etcd) => etcd.run(&global, &output).await,

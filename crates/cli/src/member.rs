@@ -1,7 +1,7 @@
 //! `member ...`: the coordinator group itself.
 
 mod change;
-pub(crate) mod found;
+mod found;
 mod recover;
 mod unfence;
 
@@ -24,6 +24,9 @@ pub(crate) enum Member {
         /// All members, each as NUMBER=PEER_ADDRESS,CLIENT_ADDRESS.
         #[arg(required = true, value_parser = member_address, value_name = "N=PEER,CLIENT")]
         members: Vec<MemberAddress>,
+        /// Form the empty group although the members' backup.to holds a backup, or cannot be read.
+        #[arg(long)]
+        ignore_backup: bool,
     },
     #[command(flatten)]
     Change(change::Change),
@@ -120,7 +123,9 @@ struct Transferred {
 pub(crate) async fn run(command: Member, global: &Global, output: &Output) -> Result<(), Failure> {
     let operator = connect(global)?;
     match command {
-        Member::Bootstrap { members } => found::bootstrap(members, global, output).await,
+        Member::Bootstrap { members, ignore_backup } => {
+            found::bootstrap(members, ignore_backup, global, output).await
+        }
         Member::Change(change) => change::run(change, global, output).await,
         Member::Recover(recover) => recover::run(recover, global, output).await,
         Member::Unfence => unfence::run(&operator, global, output).await,

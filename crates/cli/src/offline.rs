@@ -3,9 +3,8 @@
 use std::path::Path;
 
 use console::{Code, Failure, Output, pairs, render};
+use restore::source::file as source;
 use server::offline::{Error, LogReport, SnapshotReport};
-
-use crate::snapshot::source;
 
 pub(crate) const UNFINISHED_IMPORT: &str = "warning: this backup was saved during an import, so a \
     restore of it gives no keys; save another after `quorate etcd switch`";
@@ -37,22 +36,13 @@ pub(crate) fn log_inspect(directory: &Path, output: &Output) -> Result<(), Failu
         let reason = format!("{}: no such directory", directory.display());
         return Err(Failure::new(Code::NotFound, reason));
     }
-    let report = server::offline::log_inspect(directory).map_err(refused)?;
+    let report = server::offline::log_inspect(directory)?;
     output.show(&report, log_text)?;
     if report.damage.is_empty() {
         return Ok(());
     }
     let reason = format!("{} is damaged: {}", directory.display(), report.damage.join("; "));
     Err(Failure::new(Code::Integrity, reason))
-}
-
-pub(crate) fn refused(error: Error) -> Failure {
-    let code = match &error {
-        error if error.is_integrity() => Code::Integrity,
-        error if error.is_missing() => Code::NotFound,
-        _ => Code::Conflict,
-    };
-    Failure::new(code, error.to_string())
 }
 
 fn report(

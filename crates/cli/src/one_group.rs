@@ -3,6 +3,7 @@
 use console::{Code, Failure, Global, Output, connect};
 
 use crate::args::Command;
+use crate::backup::Backup;
 use crate::health::Health;
 use crate::member::Member;
 use crate::snapshot::Snapshot;
@@ -23,7 +24,12 @@ pub(crate) async fn check(
             | Command::Worker(_)
             | Command::Cert(_)
             | Command::Log(_)
-            | Command::Backup(_)
+            | Command::Backup(
+                Backup::List { .. }
+                    | Backup::Verify { .. }
+                    | Backup::Inspect { .. }
+                    | Backup::Restore(_)
+            )
             | Command::Config(_)
             | Command::Completions(_)
             | Command::Version(_)

@@ -6,7 +6,7 @@ use clap::Args;
 use console::{Code, Failure, stop};
 use futures::StreamExt;
 use server::config::{Config, LogConfig, LogFormat};
-use server::standalone::{self, Refusal};
+use server::standalone;
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::{EnvFilter, reload};
 
@@ -94,18 +94,16 @@ impl Write for VisibleLines {
     }
 }
 
-pub(crate) fn ended(error: server::Error) -> Failure {
-    let code = match &error {
+fn ended(error: server::Error) -> Failure {
+    let text = error.to_string();
+    let code = match error {
+        server::Error::Standalone(refusal) => return refusal.into(),
         error if error.is_integrity() => Code::Integrity,
         server::Error::Listen { .. } | server::Error::Start(_) => Code::Conflict,
-        server::Error::Standalone(Refusal::BackupsInside(_) | Refusal::Memory) => Code::Usage,
-        server::Error::Standalone(Refusal::Io { .. }) => Code::Failed,
-        server::Error::Standalone(Refusal::NoEtcd(_)) => Code::NotFound,
-        server::Error::Standalone(_) => Code::Conflict,
         // Service managers do not restart after a wrong configuration.
-        server::Error::Tls(error) if net::tls::is_out_of_date(error) => Code::Unavailable,
+        server::Error::Tls(error) if net::tls::is_out_of_date(&error) => Code::Unavailable,
         server::Error::Tls(_) => Code::Usage,
         server::Error::Io { .. } | server::Error::Fault(_) => Code::Failed,
     };
-    Failure::new(code, error.to_string())
+    Failure::new(code, text)
 }

@@ -1,35 +1,36 @@
-//! `snapshot ...`: take, save and restore one online; look into one offline, which only reads.
+//! `snapshot take`, and the former spellings of the commands under `backup`.
 
-pub(crate) mod point;
-pub(crate) mod record;
-mod restore;
-pub(crate) mod save;
-pub(crate) mod source;
-
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Subcommand;
 use client::proto::TakeSnapshotRequest;
 use console::{Failure, Global, Output, Progress, connect, pairs, render};
 use serde::Serialize;
 
+use crate::backup::{restore, save};
 use crate::offline;
+
+const NO_MEMBERS: &str = "the following required arguments were not provided: <N=PEER,CLIENT>...";
 
 /// Commands about snapshots.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Snapshot {
     /// Write a snapshot now, on the first of `--coordinators`.
     Take,
-    /// Save a backup that holds every write acknowledged so far.
+    /// The former spelling of `backup save`.
+    #[command(hide = true)]
     Save(save::Save),
-    /// Form a new group from a backup, out of running coordinators without data.
-    Restore(restore::Restore),
-    /// Print every record of a snapshot file in words.
+    /// The former spelling of `backup restore`.
+    #[command(hide = true)]
+    Restore(Box<restore::Restore>),
+    /// The former spelling of `backup inspect`.
+    #[command(hide = true)]
     Inspect {
         /// Path of the snapshot file; `-` reads standard input.
         file: PathBuf,
     },
-    /// Check a snapshot file: every byte, and the invariants of the state in it.
+    /// The former spelling of `backup verify` for a file.
+    #[command(hide = true)]
     Verify {
         /// Path of the snapshot file; `-` reads standard input.
         file: PathBuf,
@@ -54,7 +55,8 @@ pub(crate) async fn run(
     match command {
         Snapshot::Take => take(global, output).await,
         Snapshot::Save(save) => save::run(save, global, output).await,
-        Snapshot::Restore(restore) => restore::run(restore, global, output).await,
+        Snapshot::Restore(restore) if restore.has_target() => restore.run(global, output).await,
+        Snapshot::Restore(_) => Err(Failure::usage(NO_MEMBERS)),
         Snapshot::Inspect { file } => offline::snapshot_inspect(&file, output),
         Snapshot::Verify { file } => offline::snapshot_verify(&file, output),
     }
@@ -84,9 +86,4 @@ async fn take(global: &Global, output: &Output) -> Result<(), Failure> {
             ("digest", taken.digest.clone()),
         ])
     })
-}
-
-fn folder_of(file: &Path) -> PathBuf {
-    let parent = file.parent().filter(|parent| !parent.as_os_str().is_empty());
-    parent.unwrap_or(Path::new(".")).to_owned()
 }

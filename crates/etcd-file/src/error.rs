@@ -20,7 +20,7 @@ pub enum Cause {
     Foreign(&'static str),
     #[error("is compressed: unpack it with `{0}` into a file, and give that")]
     Compressed(&'static str),
-    #[error("is a backup of Quorate, not of etcd: use `quorate snapshot restore`")]
+    #[error("is a backup of Quorate, not of etcd: use `quorate backup restore`")]
     OfQuorate,
     #[error(
         "has no checksum at its end: it is cut short, or is the `db` of a data directory, which \

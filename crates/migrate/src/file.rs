@@ -1,38 +1,40 @@
 //! `etcd import --file`. The file is read to its end before the group is changed.
 
+use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use client::proto::ImportPhase;
 use console::{Failure, Output};
 use etcd_file::{Key, Store};
-use milvus_keys::woodpecker::advice_on;
 use proto::mvccpb::KeyValue;
+use restore::guards::{Reserve, is_session};
+use restore::source::etcd::{Stored, unreadable};
 use state::keys::import::STALE_GAP;
-use state::keys::woodpecker::{Lag, Logs};
+use state::keys::woodpecker::Logs;
 
 use crate::import::DRY_RUN;
 use crate::report::Report;
-use crate::stored::{Stored, unreadable};
+use crate::shown;
+use crate::stored::StoredFlags;
 use crate::survey::Survey;
 use crate::target::{Target, check_leases, check_room, unequal};
 use crate::users::Users;
 
-const STOP_MILVUS: &str = "stop Milvus before it reaches this group, or it deletes every file that \
-    is newer than these keys. From its next start its garbage collection is off, until `quorate \
-    milvus allow-cleanup`";
 const FROZEN: &str = "warning: this etcd had the alarm CORRUPT, which is not copied: it was \
     damaged, or a switch has moved its keys elsewhere";
 
 /// `unwanted`: why the users are to stay behind.
 pub(crate) async fn import(
     path: &Path,
-    Stored { store, verdict, .. }: &Stored,
+    flags: &StoredFlags,
     is_dry_run: bool,
     unwanted: Option<&str>,
     target: &mut Target,
     output: &Output,
 ) -> Result<(), Failure> {
+    let stored = flags.open(path, is_dry_run, output)?;
+    let Stored { store, verdict, .. } = &stored;
     let (mut survey, mut logs) = (Survey::default(), Logs::default());
     survey.revision = store.revision();
     for pair in pairs(store) {
@@ -40,7 +42,7 @@ pub(crate) async fn import(
         survey.add(&pair);
         logs.add(&pair.key, &pair.value);
     }
-    let (leases, group) = (store.leases().into_iter().collect(), target.describe().await?);
+    let (mut leases, group) = (store.leases().into_iter().collect(), target.describe().await?);
     let mut report = Report::new(path.display().to_string(), &survey, &leases, &group);
     report.verdict = Some(verdict.clone());
     let source = u64::try_from(survey.keys.sum >> 64).unwrap_or_default();
@@ -49,8 +51,17 @@ pub(crate) async fn import(
         return report
             .show("Already imported: nothing was changed, and later writes stay.", output);
     }
-    let lag = lag(&logs);
-    let reservations = reserve(store, &logs, lag, &mut survey)?;
+    let plan = flags.plan(&stored, survey.milvus.iter().map(|root| shown(root)).collect())?;
+    let now_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis());
+    let reserve =
+        Reserve::new(&logs, store.revision(), plan.generation, now_ms.unwrap_or(u64::MAX));
+    let mut ended = BTreeSet::new();
+    if flags.milvus_is_stopped {
+        ended = end_sessions(store, &survey, &mut leases)?;
+        output.note(&format!("sessions of the stopped Milvus that are left out: {}", ended.len()));
+    }
+    let reservations = Vec::from_iter(reserve.keys.into_iter().map(pair));
+    recount(store, &reservations, &ended, &mut survey)?;
     check_room(&target.check(source).await?, &survey)?;
     check_leases(leases.len())?;
     let users = Users::of_file(store.accounts(), unwanted, target).await?;
@@ -58,18 +69,13 @@ pub(crate) async fn import(
     if store.is_frozen() && verdict.losses.is_empty() {
         report.note(FROZEN.to_owned(), output);
     }
-    if !survey.milvus.is_empty() {
-        output.note(STOP_MILVUS);
-    }
-    for sentence in advice_on(&logs, lag) {
-        output.note(&sentence);
-    }
+    plan.milvus_advice.iter().chain(&reserve.advice).for_each(|sentence| output.note(sentence));
     if is_dry_run {
         return report.show(DRY_RUN, output);
     }
     target.begin(source, false).await?;
     let mut copied = Survey::default();
-    for pair in pairs(store) {
+    for pair in pairs(store).filter(|it| !it.as_ref().is_ok_and(|it| ended.contains(&it.lease))) {
         target.push(0, pair?).await?;
         copied.keys.count += 1;
         copied.tell("copied", survey.keys.without(copied.keys).count.cast_signed(), output);
@@ -88,48 +94,46 @@ pub(crate) async fn import(
     report.show("Copied and compared. The group serves these keys.", output)
 }
 
-/// A snapshot of etcd does not say when it was taken, and copying changes the time of its file.
-fn lag(logs: &Logs) -> Lag {
-    let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
-    let age_ms = u64::try_from(now_ms).unwrap_or(u64::MAX).saturating_sub(logs.newest_ms());
-    Lag { age_ms, generations: 1 }
+/// Takes the leases of Milvus' sessions out of `leases`, and returns them.
+fn end_sessions(
+    store: &Store,
+    survey: &Survey,
+    leases: &mut HashMap<i64, i64>,
+) -> Result<BTreeSet<i64>, Failure> {
+    let mut ended = BTreeSet::new();
+    for pair in pairs(store) {
+        let KeyValue { key, value, lease, .. } = pair?;
+        if lease != 0 && is_session(survey.milvus.iter().map(Vec::as_slice), &key, &value) {
+            ended.insert(lease);
+        }
+    }
+    leases.retain(|lease, _| !ended.contains(lease));
+    Ok(ended)
 }
 
-/// What Woodpecker needs, counted as if the snapshot had it: so a group of any version takes it.
-fn reserve(
+/// Counts the keys as if the snapshot had the reservations, and none with an `ended` lease. A group
+/// of any version takes that.
+fn recount(
     store: &Store,
-    logs: &Logs,
-    lag: Lag,
+    reservations: &[KeyValue],
+    ended: &BTreeSet<i64>,
     survey: &mut Survey,
-) -> Result<Vec<KeyValue>, Failure> {
-    let puts = logs.reservations(lag);
-    for pair in pairs(store).take_while(|_| !puts.is_empty()) {
+) -> Result<(), Failure> {
+    let reserved = BTreeSet::from_iter(reservations.iter().map(|it| &it.key));
+    for pair in pairs(store).take_while(|_| !(reserved.is_empty() && ended.is_empty())) {
         let pair = pair?;
-        if puts.contains_key(&*pair.key) {
+        if reserved.contains(&pair.key) || ended.contains(&pair.lease) {
             survey.remove(&pair);
         }
     }
-    let new = puts.into_iter().map(|(key, value)| KeyValue {
-        key: key.into(),
-        value: value.into(),
-        create_revision: store.revision(),
-        mod_revision: store.revision(),
-        version: 1,
-        lease: 0,
-    });
-    Ok(new.inspect(|pair| survey.add(pair)).collect())
+    reservations.iter().for_each(|pair| survey.add(pair));
+    Ok(())
 }
 
 fn pairs(store: &Store) -> impl Iterator<Item = Result<KeyValue, Failure>> {
-    store.keys().map(|read| {
-        let Key { key, value, created, modified, version, lease } = read.map_err(unreadable)?;
-        Ok(KeyValue {
-            key,
-            value,
-            create_revision: created,
-            mod_revision: modified,
-            version,
-            lease,
-        })
-    })
+    store.keys().map(|read| read.map(pair).map_err(unreadable))
+}
+
+fn pair(Key { key, value, created, modified, version, lease }: Key) -> KeyValue {
+    KeyValue { key, value, create_revision: created, mod_revision: modified, version, lease }
 }

@@ -67,8 +67,7 @@ impl Import {
             return self.abort(target, global, output).await;
         }
         if let Some(path) = &self.file {
-            let stored = self.stored.open(path, self.dry_run, output)?;
-            return file::import(path, &stored, self.dry_run, self.unwanted(), target, output)
+            return file::import(path, &self.stored, self.dry_run, self.unwanted(), target, output)
                 .await;
         }
         if self.source.from.is_empty() {

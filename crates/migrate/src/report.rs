@@ -8,6 +8,7 @@ use milvus_keys::names;
 use milvus_keys::session::Session;
 use milvus_keys::woodpecker;
 use proto::etcdserverpb::RangeRequest;
+use restore::source::etcd::Verdict;
 use serde::Serialize;
 use state::keys::milvus::root_path;
 
@@ -15,7 +16,6 @@ use crate::arrival::Arrival;
 use crate::pages::Span;
 use crate::shown;
 use crate::source::Source;
-use crate::stored::Verdict;
 use crate::survey::Survey;
 use crate::target::{KeySpace, Target};
 use crate::users::{Summary, Users};

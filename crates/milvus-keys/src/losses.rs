@@ -234,8 +234,8 @@ impl Lost<'_> {
         };
         format!(
             "stop Milvus, and while the group still runs, save the state from just before the \
-             delete with `quorate snapshot save {file} --at {before}`. Stop the members, move \
-             their data directories aside, start them empty, and run `quorate snapshot restore \
+             delete with `quorate backup save {file} --at {before}`. Stop the members, move \
+             their data directories aside, start them empty, and run `quorate backup restore \
              {file} {}`.{standalone} If the save fails, restore the continuous backup with `--at \
              {before}`. {EARLIER}; docs/undo.md has the steps",
             members.join(" ")

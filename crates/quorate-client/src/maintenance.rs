@@ -1,9 +1,13 @@
 //! Calls of MaintenanceService. Those that take long get as long as they need, once a coordinator
 //! that can serve them was found in the usual time.
 
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt};
 use tonic::Request;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -112,19 +116,50 @@ impl Operator {
         generation: u16,
         sections: Vec<(u16, Bytes)>,
     ) -> Result<proto::RestoreResponse, Error> {
+        self.restore_from(members, generation, || tokio_stream::iter(sections.clone())).await
+    }
+
+    /// The same with sections that are made while they are sent. Each attempt calls `sections`.
+    pub async fn restore_from<S>(
+        &self,
+        members: Vec<proto::MemberAddress>,
+        generation: u16,
+        sections: impl Fn() -> S + Sync,
+    ) -> Result<proto::RestoreResponse, Error>
+    where
+        S: Stream<Item = (u16, Bytes)> + Send + 'static,
+    {
         let generation = generation.into();
-        let mut messages =
-            vec![proto::RestoreRequest { members, generation, ..Default::default() }];
-        messages.extend(sections.into_iter().map(|(kind, section)| proto::RestoreRequest {
-            section_kind: kind.into(),
-            section,
-            ..Default::default()
-        }));
+        let first = proto::RestoreRequest { members, generation, ..Default::default() };
         let founder = self.answering(proto::Consistency::Stale).await?.with_deadline(LONG);
-        let ask = |channel, request: Request<Vec<proto::RestoreRequest>>| async move {
-            MaintenanceServiceClient::new(channel).restore(request.map(tokio_stream::iter)).await
+        let ask = |channel, request: Request<proto::RestoreRequest>| {
+            let request = request.map(|first| messages(first, sections().boxed()));
+            async move { MaintenanceServiceClient::new(channel).restore(request).await }
         };
-        founder.call(messages, Repeat::Untouched, ask).await
+        founder.call(first, Repeat::Untouched, ask).await
+    }
+
+    /// What the member that answers sees at its `backup.to` while it has no group.
+    pub async fn find_backups(&self) -> Result<proto::FindBackupsResponse, Error> {
+        self.call(proto::FindBackupsRequest {}, Repeat::Read, |channel, request| async move {
+            MaintenanceServiceClient::new(channel).find_backups(request).await
+        })
+        .await
+    }
+
+    /// Forms an empty group even where [`Operator::bootstrap`] refuses because of a backup.
+    pub async fn bootstrap_beside_backup(
+        &self,
+        request: proto::BootstrapRequest,
+    ) -> Result<proto::BootstrapResponse, Error> {
+        let ask = |channel, request| async move {
+            MaintenanceServiceClient::new(channel).bootstrap_beside_backup(request).await
+        };
+        match self.call(request.clone(), Repeat::Untouched, ask).await {
+            // Such a version looks for no backup.
+            Err(error) if error.is_unimplemented() => self.bootstrap(request).await,
+            answer => answer,
+        }
     }
 
     /// A client of a coordinator that has just served a read of this consistency.
@@ -134,5 +169,25 @@ impl Operator {
             AdminServiceClient::new(channel).get_settings(proto::GetSettingsRequest { read }).await
         };
         self.pinned(&self.open(None, ask).await?.0)
+    }
+}
+
+fn messages(first: proto::RestoreRequest, sections: BoxStream<'static, (u16, Bytes)>) -> Messages {
+    let later = sections.map(|(kind, section)| proto::RestoreRequest {
+        section_kind: kind.into(),
+        section,
+        ..Default::default()
+    });
+    Messages(tokio_stream::once(first).chain(later).boxed())
+}
+
+/// With a name of its own: the compiler cannot prove that a future which holds the box is `Send`.
+struct Messages(BoxStream<'static, proto::RestoreRequest>);
+
+impl Stream for Messages {
+    type Item = proto::RestoreRequest;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0.poll_next_unpin(context)
     }
 }

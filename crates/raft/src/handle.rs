@@ -112,6 +112,12 @@ impl Handle {
         self.who_leads()
     }
 
+    /// Where this member has its data.
+    #[must_use]
+    pub fn data_dir(&self) -> &std::path::Path {
+        self.replica.dir.path()
+    }
+
     /// Who leads now.
     pub fn who_leads(&self) -> Leadership {
         self.replica.leadership.borrow().clone()

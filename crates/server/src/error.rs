@@ -4,8 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use raft::{Fault, StartError};
-
-use crate::standalone::Refusal;
+use restore::Refusal;
 
 /// Why a coordinator did not start, or had to stop.
 #[derive(Debug, thiserror::Error)]

@@ -7,10 +7,10 @@ use futures::{Stream, StreamExt};
 use sd_notify::NotifyState;
 use tracing::{error, warn};
 
-pub mod backup_dir;
 pub mod config;
 mod continuous;
 mod descriptors;
+mod empty_member;
 mod error;
 #[doc(hidden)]
 pub mod fuzz;
@@ -20,10 +20,8 @@ pub mod huge_pages;
 pub mod manual;
 mod node;
 pub mod offline;
-pub mod restore;
 pub mod shutdown;
 pub mod standalone;
-mod stopped_milvus;
 mod telemetry;
 pub mod undo;
 

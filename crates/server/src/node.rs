@@ -32,6 +32,7 @@ use tracing::{info, warn};
 
 use crate::config::{AccessConfig, Backend, Config};
 use crate::continuous::Continuous;
+use crate::empty_member::EmptyMember;
 use crate::error::Error;
 use crate::standalone::{self, Duties};
 use crate::telemetry::etcd_names;
@@ -202,6 +203,9 @@ impl Coordinator {
             milvus: milvus.map(Taken::listen).transpose()?,
         };
         let mut backup = (Arc::new(Continuous::new(config)), JoinSet::new());
+        // The volume of a standalone has looked for backups already.
+        let looks_into = config.backup.to.clone().filter(|_| standalone.is_none());
+        let empty = looks_into.map(|location| Arc::new(EmptyMember::new(location)));
         let setup = Setup {
             member: MemberId(config.member),
             raft: raft.clone(),
@@ -211,12 +215,12 @@ impl Coordinator {
             files: Arc::new(files),
             gate: Arc::clone(&gate),
             quorum_fresh: Duration::from_millis(config.raft.election_max_ms),
-            doors: doors(config, bound, &backup.0, standalone.as_ref()),
+            doors: doors(config, bound, &backup.0, empty.clone(), standalone.as_ref()),
         };
         let events = (Arc::clone(&setup.history), Arc::clone(&setup.files));
         let (stop, mut tasks) = (CancellationToken::new(), JoinSet::new());
         let core = Core::start(setup, &stop, &mut tasks);
-        listeners.serve(config, &core, standalone.is_some(), &mut tasks);
+        listeners.serve(config, &core, standalone.is_some(), empty, &mut tasks);
         let rolled_back = standalone.as_ref().map(|duties| duties.rolled_back.clone());
         backup.1.spawn(aside::run(Arc::clone(&backup.0).run(Arc::clone(&core), rolled_back)));
         if let Some(duties) = standalone {
@@ -306,9 +310,16 @@ impl Listeners {
         config: &Config,
         core: &Arc<Core>,
         is_standalone: bool,
+        empty: Option<Arc<EmptyMember>>,
         tasks: &mut JoinSet<()>,
     ) {
-        let api = Arc::new(ApiContext::new(Arc::clone(core), config.version()));
+        let mut api = ApiContext::new(Arc::clone(core), config.version());
+        if let Some(empty) = empty {
+            api.backup_finder = Some(empty.clone());
+            let looking = core.stop.clone().run_until_cancelled_owned(empty.run(Arc::clone(core)));
+            tasks.spawn(aside::run(looking.map(drop)));
+        }
+        let api = Arc::new(api);
         tasks.spawn(aside::run(api::serve(self.client, Arc::clone(&api))));
         if let Some(taken) = self.etcd {
             tasks.spawn(
@@ -333,6 +344,7 @@ fn doors(
     config: &Config,
     bound: Bound,
     backup: &Arc<Continuous>,
+    empty: Option<Arc<EmptyMember>>,
     standalone: Option<&Duties>,
 ) -> Vec<Arc<dyn Door>> {
     let told = |at: SocketAddr| config.milvus.advertise.clone().unwrap_or_else(|| at.to_string());
@@ -352,7 +364,8 @@ fn doors(
         Arc::new(api::ApiDoor),
         backup.clone(),
     ];
-    always.into_iter().chain(standalone.into_iter().flat_map(Duties::doors)).collect()
+    let empty = empty.map(|it| -> Arc<dyn Door> { it });
+    always.into_iter().chain(empty).chain(standalone.into_iter().flat_map(Duties::doors)).collect()
 }
 
 const fn etcd_port(config: &Config) -> etcd::PortConfig {

@@ -1,59 +1,17 @@
 //! Durable state in words: snapshots and logs of a stopped member. Reads only; refuses a directory
-//! in use. Called by `quorate snapshot inspect|verify` and `quorate log inspect`.
+//! in use. Called by `quorate backup inspect|verify` and `quorate log inspect`.
 
 use std::path::{Path, PathBuf};
 
 use coordinator::machine::read_state;
+use raft::OfflineError;
 use raft::offline::{LogBody, inspect_log, list_snapshots, open_snapshot, replay};
-use raft::{OfflineError, RestoreError};
+use restore::source::backup::until;
+pub use restore::source::file::Error;
 use serde::Serialize;
 use state::State;
 use state::channel::{Channel, Dropped, Phase};
 use state::node::Node;
-
-use crate::restore::until;
-
-/// Why a file cannot be shown.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// The directory or file cannot be opened.
-    #[error(transparent)]
-    Open(#[from] OfflineError),
-    /// The state in a snapshot cannot be read.
-    #[error("{}: {source}", .path.display())]
-    State {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        source: RestoreError,
-    },
-    /// The directory has no snapshot.
-    #[error("{}: no snapshot file found", .dir.display())]
-    NoSnapshot {
-        /// The directory.
-        dir: PathBuf,
-    },
-}
-
-impl Error {
-    /// Whether what is there is damaged, as opposed to not there or in use.
-    #[must_use]
-    pub fn is_integrity(&self) -> bool {
-        matches!(self, Self::Open(OfflineError::Damaged { .. }) | Self::State { .. })
-    }
-
-    /// Whether what was named does not exist.
-    #[must_use]
-    pub fn is_missing(&self) -> bool {
-        match self {
-            Self::Open(OfflineError::Io { source, .. }) => {
-                source.kind() == std::io::ErrorKind::NotFound
-            }
-            Self::NoSnapshot { .. } => true,
-            Self::Open(_) | Self::State { .. } => false,
-        }
-    }
-}
 
 /// One snapshot file in words.
 #[derive(Debug, Clone, Serialize)]

@@ -2,8 +2,7 @@
 
 use milvus_keys::undo::Plan;
 use proto::v1::UndoScope;
-
-use crate::restore::Backup;
+use restore::Backup;
 
 /// See [`Plan::new`].
 #[must_use]

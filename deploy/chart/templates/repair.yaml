@@ -7,6 +7,8 @@ kind: Job
 {{ include "quorate.metadata" (dict "root" . "suffix" "-restore") }}
 spec:
   backoffLimit: 20
+  # A finished job would keep `kubectl apply` from starting the next restore.
+  ttlSecondsAfterFinished: 3600
   template:
     {{- include "quorate.podMetadata" (dict "root" . "job" "restore") | nindent 4 }}
     spec:

@@ -39,7 +39,7 @@ def damaged(scene: Scene) -> None:
     scene.typed("import", "--file", scene.etcd.data).fails("directory")
     scene.typed("import", "--file", "-").fails("pipe", "save it")
     scene.group.order("snapshot", "save", str(file))
-    scene.typed("import", "--file", file).fails("snapshot restore")
+    scene.typed("import", "--file", file).fails("backup restore")
     again = "snapshot save|again|another"
     inputs = [(it.compress(whole), "compressed", "decompress|unpack") for it in (gzip, lzma)]
     inputs += [(it, "empty|not a", again) for it in (b"", b"key\nvalue\n", drawn.randbytes(9000))]

@@ -145,7 +145,7 @@ def taken_over(scene: Scene) -> None:
     scene.group.start()
     for part in ("", "member", "member/snap/db"):
         flags = ("import", "--file", single.volume / part, "--skip-hash-check")
-        scene.typed(*flags).fails("snapshot restore", "--salvage")
+        scene.typed(*flags).fails("backup restore", "--salvage")
     scene.typed("import", "--file", file).succeeds("whole")
 
 

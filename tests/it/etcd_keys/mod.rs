@@ -8,6 +8,7 @@ mod inspection;
 mod milvus_26;
 mod new_group;
 mod newcomers;
+mod restores;
 mod snapshots;
 mod space;
 mod standalone;

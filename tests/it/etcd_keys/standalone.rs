@@ -93,10 +93,11 @@ impl Machine {
     /// What the restore would give that the last refusal names.
     fn keys_by_its_advice(&mut self) -> u64 {
         let log = self.0.member(1).log();
-        let mut quoted = log.lines().last().unwrap().split('`').skip(1).step_by(2);
-        let (restore, input) = (quoted.next().unwrap(), quoted.next().unwrap_or("true"));
-        let flags = "-o json --dry-run --data-dir new --backup-dir backups";
-        let line = format!("{input} | {} standalone {flags} {restore}", quorate().display());
+        let advised = log.lines().last().unwrap().split('`').nth(1).unwrap();
+        let line = format!(
+            "quorate() {{ '{}' \"$@\"; }}; {advised} -o json --dry-run",
+            quorate().display()
+        );
         let done =
             Command::new("sh").args(["-c", &line]).current_dir(self.path("")).output().unwrap();
         assert!(done.status.success(), "{line}: {done:?}");

@@ -13,7 +13,8 @@ use proto::v1::admin_service_client::AdminServiceClient;
 use proto::v1::change_members_request::Change;
 use raft::offline::{self, LogBody};
 use raft::{EntryMeta, Replay};
-use server::restore::{Backup, Recovery};
+use restore::Backup;
+use restore::target::survivor::Recovery;
 use state::epoch::Revision;
 use tokio::time::{sleep, timeout};
 
@@ -194,7 +195,12 @@ impl Disaster<'_> {
     /// With the number of keys that it announces.
     fn read_backup(&self, dir: &Path) -> Outcome<(usize, Sections)> {
         let backup = Backup::read(dir, None).map_err(|error| error.to_string())?;
-        let (mut keys, mut sections) = (backup.contents().keys, backup.sections().unwrap());
+        let (mut keys, mut sections) = (backup.contents().keys, Sections::new());
+        let mut keep = |kind, bytes: &[u8]| {
+            sections.push((kind, bytes.to_vec().into()));
+            Ok::<(), state::snapshot::DigestMismatch>(())
+        };
+        backup.write(&mut keep).unwrap();
         let is_ancestry = |kind: u16| kind & state::snapshot::OPTIONAL != 0;
         if self.client.planted == Some(Planted::MissingFence) {
             sections.retain(|(kind, _)| !is_ancestry(*kind));

@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::tidy::tree;
 
 /// Our crates, each with those of ours that it may name; both without `quorate-` before the name.
-const OURS: [(&str, &str); 20] = [
+const OURS: [(&str, &str); 21] = [
     ("state", ""),
     ("planner", "state"),
     ("proto", ""),
@@ -24,13 +24,17 @@ const OURS: [(&str, &str); 20] = [
     ("page", "api coordinator proto net"),
     (
         "server",
-        "api page backup etcd etcd-file milvus milvus-keys coordinator state proto input net raft",
+        "api page backup restore etcd milvus milvus-keys coordinator state proto input net raft",
     ),
     ("client", "proto net"),
     ("console", "client input net"),
     ("lab", "client console proto net"),
-    ("migrate", "client console etcd-file milvus-keys state proto input net"),
-    ("quorate", "client server backup console migrate lab etcd-file input net"),
+    (
+        "restore",
+        "backup coordinator client console etcd-file milvus-keys state proto input net raft",
+    ),
+    ("migrate", "restore client console etcd-file milvus-keys state proto input net"),
+    ("quorate", "client server backup restore console migrate lab input net"),
 ];
 
 /// Our packages that no crate of the program names, with the same.

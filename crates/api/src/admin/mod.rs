@@ -21,7 +21,7 @@ use state::outcome::Rejection;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 
-use super::maintenance::{backup, members};
+use super::maintenance::{backup, bootstrap};
 use super::{ApiContext, status};
 
 /// Decisions shown in the status.
@@ -226,15 +226,8 @@ impl AdminService for Admin {
         &self,
         request: Request<v1::BootstrapRequest>,
     ) -> Result<Response<v1::BootstrapResponse>, Status> {
-        let members = request.into_inner().members.into_iter().map(members::member).collect();
-        let cluster_id = self
-            .0
-            .core
-            .raft
-            .bootstrap(members)
-            .await
-            .map_err(|error| members::bootstrap_error(&error))?;
-        Ok(Response::new(v1::BootstrapResponse { cluster_id: cluster_id.to_string() }))
+        bootstrap::check_backups(&self.0).await?;
+        bootstrap::found(&self.0, request.into_inner()).await.map(Response::new)
     }
 
     async fn list_members(

@@ -1,6 +1,7 @@
 //! MaintenanceService: changes of the members, backups, and new groups from backups.
 
 pub(super) mod backup;
+pub(super) mod bootstrap;
 pub(super) mod members;
 mod restore;
 
@@ -53,6 +54,20 @@ impl MaintenanceService for Maintenance {
         request: Request<v1::BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
         backup::open(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn find_backups(
+        &self,
+        _request: Request<v1::FindBackupsRequest>,
+    ) -> Result<Response<v1::FindBackupsResponse>, Status> {
+        Ok(Response::new(bootstrap::find_backups(&self.0).await))
+    }
+
+    async fn bootstrap_beside_backup(
+        &self,
+        request: Request<v1::BootstrapRequest>,
+    ) -> Result<Response<v1::BootstrapResponse>, Status> {
+        bootstrap::found(&self.0, request.into_inner()).await.map(Response::new)
     }
 
     async fn get_origin(

@@ -49,8 +49,8 @@ async fn from_group(arguments: &Diff, global: &Global) -> Result<CompareMomentsR
 }
 
 async fn from_backup(arguments: &Diff, output: &Output) -> Result<CompareMomentsResponse, Failure> {
-    let was = arguments.stored.read(Some(arguments.from), output).await?;
-    let now = arguments.stored.read(arguments.to, output).await?;
+    let was = arguments.stored.read_nearest(Some(arguments.from), output).await?;
+    let now = arguments.stored.read_nearest(arguments.to, output).await?;
     let [from, to] = [was.contents(), now.contents()]
         .map(|it| Some(proto::Moment { revision: it.revision, at_ms: it.now_ms }));
     let rows = usize::try_from(arguments.limit).unwrap_or(usize::MAX);

@@ -11,8 +11,8 @@ use client::proto::{
     self, StageUndoRequest, UndoPlan, UndoRequest, UndoResponse, UndoScope, WriteOptions,
 };
 use console::{Code, Failure, Global, Moment, Output, connect, render, table};
+use restore::Backup;
 use serde_json::json;
-use server::restore::Backup;
 
 use crate::backup::Stored;
 use crate::change::REASON_BYTES_MAX;
@@ -144,8 +144,8 @@ async fn present(global: &Global, output: &Output) -> Result<Backup, Failure> {
     let broken = |error| Failure::failed(format!("cannot write a file in TMPDIR: {error}"));
     let mut file = tempfile::NamedTempFile::new().map_err(broken)?;
     let write = |piece: &[u8]| file.write_all(piece).map_err(broken);
-    crate::snapshot::save::download(None, write, global, output).await?;
-    Backup::read(file.path(), None).map_err(crate::offline::refused)
+    crate::backup::save::download(None, write, global, output).await?;
+    Ok(Backup::read(file.path(), None)?)
 }
 
 fn failure(error: client::Error) -> Failure {

@@ -177,6 +177,11 @@ impl Verdict {
         }
     }
 
+    /// For whoever knows more about this reason than the one who found it.
+    pub fn withdraw(&mut self, reason: Reason) {
+        self.found.remove(&reason);
+    }
+
     /// Of the gravest finding; none: there are notes at most.
     pub fn severity(&self) -> Option<Severity> {
         self.found.keys().map(|reason| reason.severity()).max().filter(|it| *it > Severity::Note)

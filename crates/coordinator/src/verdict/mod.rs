@@ -23,9 +23,6 @@ use crate::view::View;
 /// Machines ask every few seconds: they get a check of the invariants that is up to this old.
 const PROBED_CHECK_AGE: Duration = Duration::from_secs(60);
 
-const NO_QUORUM_REMEDY: &str = "start the members that are down, or fix the network; only if \
-    most are lost for good, stop a survivor and run `quorate member recover --data-dir DIR`";
-
 /// The verdict for machines: from what this member has applied, without waiting for a quorum.
 pub async fn probed(core: &Core) -> Verdict {
     let answers = members::ask(&core.raft).await;
@@ -62,7 +59,7 @@ pub async fn judge(
     serving::judge(&view.state, &core.history.ended, core.time(view), &mut verdict);
     for violation in core.invariants.violations(&view.state, check_age).await {
         let remedy = "keep copies of the data directories and report this; \
-            `quorate snapshot restore` bootstraps a group from a backup";
+            `quorate backup restore` forms a group from a backup";
         verdict.add(Reason::InvariantBroken, || {
             (format!("an invariant does not hold: {violation}"), remedy)
         });
@@ -81,6 +78,24 @@ pub async fn judge_past(core: &Core, view: &View, ended: &EndedSessions) -> Verd
     }
     serving::judge(&view.state, ended, core.time(view), &mut verdict);
     verdict
+}
+
+/// As one word of a shell, for a remedy that people run as it stands.
+#[must_use]
+pub fn quoted(text: &str) -> String {
+    let is_plain = text.chars().all(|it| it.is_alphanumeric() || "/._-:=,".contains(it));
+    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}
+
+fn no_quorum_remedy(core: &Core, member: u64) -> String {
+    let dir = core.raft.data_dir();
+    let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
+    format!(
+        "start the members that are down, or fix the network; only if most are lost for good, stop \
+         Milvus and member {member}, and run `quorate member recover --data-dir {} \
+         --milvus-is-stopped` on its machine",
+        quoted(&dir.to_string_lossy())
+    )
 }
 
 /// Why the member that answers cannot do its work.
@@ -103,7 +118,9 @@ fn this_member(
         let text = format!("member {member} knows no leader while its disk is stalled");
         verdict.add(Reason::NoQuorum, || (text, "ask another member"));
     } else if !health.writable {
-        verdict.add(Reason::NoQuorum, || ("there is no leader with a quorum", NO_QUORUM_REMEDY));
+        verdict.add(Reason::NoQuorum, || {
+            ("there is no leader with a quorum", no_quorum_remedy(core, member))
+        });
     } else if let Some(why) = unconfirmed {
         let remedy = "ask again; if it lasts, look at the disks and the network of the members";
         verdict.add(Reason::NoQuorum, || (format!("no quorum answered: {why}"), remedy));

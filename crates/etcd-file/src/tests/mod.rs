@@ -50,7 +50,7 @@ fn other_files_are_named() {
         (&b""[..], "is empty", false),
         (b"key: value", "`etcdctl snapshot save`", false),
         (b"\x1f\x8b\x08", "`gzip -dc`", false),
-        (b"QRR1....", "`quorate snapshot restore`", false),
+        (b"QRR1....", "`quorate backup restore`", false),
         (bare, "--skip-hash-check", false),
         (&whole[..40], "headers", true),
         (&whole[..9000], "cut short, 9000 of", true),

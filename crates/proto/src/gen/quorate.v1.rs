@@ -11996,6 +11996,46 @@ pub struct RestoreResponse {
     pub key_revision: i64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FindBackupsRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FindBackupsResponse {
+    /// Empty: the member has a group, or no backup.to.
+    #[prost(string, tag = "1")]
+    pub location: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub backups: ::prost::alloc::vec::Vec<FoundBackup>,
+    /// Why there may be more than these.
+    #[prost(string, tag = "3")]
+    pub error: ::prost::alloc::string::String,
+    /// Why no empty group should begin here, and what to do instead; empty: one may.
+    #[prost(string, tag = "4")]
+    pub finding: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub remedy: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FoundBackup {
+    /// What a restore takes: the location of a continuous backup, or the path of a file.
+    #[prost(string, tag = "1")]
+    pub source: ::prost::alloc::string::String,
+    /// Empty: it is a file.
+    #[prost(string, tag = "2")]
+    pub timeline: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub cluster_id: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "4")]
+    pub generation: u32,
+    /// The groups that this one has replaced.
+    #[prost(string, repeated, tag = "5")]
+    pub predecessors: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Its last log entry; 0: it is a compressed file, of which only the name is known.
+    #[prost(uint64, tag = "6")]
+    pub last_index: u64,
+    /// The time of that entry, or at which the file was saved.
+    #[prost(uint64, tag = "7")]
+    pub written_ms: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetOriginRequest {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetOriginResponse {
@@ -12177,6 +12217,40 @@ pub mod maintenance_service_client {
                 .insert(GrpcMethod::new("quorate.v1.MaintenanceService", "Restore"));
             self.inner.client_streaming(req, path, codec).await
         }
+        /// The backups that the asked member sees at its backup.to while it has no group. Asks nobody else.
+        pub async fn find_backups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FindBackupsRequest>,
+        ) -> std::result::Result<tonic::Response<super::FindBackupsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.MaintenanceService/FindBackups");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.MaintenanceService", "FindBackups"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// As AdminService.Bootstrap, which refuses to form an empty group where FindBackups has a finding.
+        pub async fn bootstrap_beside_backup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BootstrapRequest>,
+        ) -> std::result::Result<tonic::Response<super::BootstrapResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.MaintenanceService/BootstrapBesideBackup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.MaintenanceService", "BootstrapBesideBackup"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
         /// The restore or recovery that made the group of the asked member. Asks nobody else.
         pub async fn get_origin(
             &mut self,
@@ -12249,6 +12323,16 @@ pub mod maintenance_service_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::RestoreRequest>>,
         ) -> std::result::Result<tonic::Response<super::RestoreResponse>, tonic::Status>;
+        /// The backups that the asked member sees at its backup.to while it has no group. Asks nobody else.
+        async fn find_backups(
+            &self,
+            request: tonic::Request<super::FindBackupsRequest>,
+        ) -> std::result::Result<tonic::Response<super::FindBackupsResponse>, tonic::Status>;
+        /// As AdminService.Bootstrap, which refuses to form an empty group where FindBackups has a finding.
+        async fn bootstrap_beside_backup(
+            &self,
+            request: tonic::Request<super::BootstrapRequest>,
+        ) -> std::result::Result<tonic::Response<super::BootstrapResponse>, tonic::Status>;
         /// The restore or recovery that made the group of the asked member. Asks nobody else.
         async fn get_origin(
             &self,
@@ -12497,6 +12581,90 @@ pub mod maintenance_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.MaintenanceService/FindBackups" => {
+                    #[allow(non_camel_case_types)]
+                    struct FindBackupsSvc<T: MaintenanceService>(pub Arc<T>);
+                    impl<T: MaintenanceService>
+                        tonic::server::UnaryService<super::FindBackupsRequest>
+                        for FindBackupsSvc<T>
+                    {
+                        type Response = super::FindBackupsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FindBackupsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MaintenanceService>::find_backups(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FindBackupsSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.MaintenanceService/BootstrapBesideBackup" => {
+                    #[allow(non_camel_case_types)]
+                    struct BootstrapBesideBackupSvc<T: MaintenanceService>(pub Arc<T>);
+                    impl<T: MaintenanceService> tonic::server::UnaryService<super::BootstrapRequest>
+                        for BootstrapBesideBackupSvc<T>
+                    {
+                        type Response = super::BootstrapResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BootstrapRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MaintenanceService>::bootstrap_beside_backup(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BootstrapBesideBackupSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

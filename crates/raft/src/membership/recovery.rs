@@ -85,7 +85,7 @@ impl Survivor {
         let (mut me, others): (Vec<Member>, _) =
             membership.members().into_iter().partition(|one| one.member == member);
         let me = me.pop().ok_or_else(|| {
-            refused("it is not among the members that it knows: use `quorate snapshot restore`")
+            refused("it is not among the members that it knows: use `quorate backup restore`")
         })?;
         let is_new = others.is_empty() && beginning.index == Some(1) && beginning.can_start;
         let recovered = kept_names(path).take_while(|kept| is_new && kept.exists()).last();

@@ -95,7 +95,7 @@ pub(crate) async fn confirmed_view(core: &Core) -> Result<View, String> {
     core.views.at_index(index, limits::READ_WAIT_MAX).await.map_err(|error| error.to_string())
 }
 
-/// The same file that `snapshot save` writes.
+/// The same file that `backup save` writes.
 pub(crate) fn export(core: &Core, view: &View) -> Export {
     let (state, lineage) = (State::clone(&view.state), core.raft.lineage());
     let job = move || ancestry::backup(state.clone(), lineage.clone());

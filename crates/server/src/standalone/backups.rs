@@ -17,6 +17,8 @@ use net::background;
 use proto::members::asked::Call;
 use raft::offline::open_snapshot;
 use raft::{Export, Member};
+use restore::backup_dir;
+use restore::target::volume::{self, LAST_BACKUP};
 use state::State;
 use state::epoch::Revision;
 use tokio::sync::watch;
@@ -24,9 +26,6 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, info, warn};
 
 use super::Options;
-use super::evidence::LAST_BACKUP;
-use super::volume;
-use crate::backup_dir;
 use crate::continuous::findings::add_vanished;
 use crate::continuous::source::{confirmed_view, export, has_data};
 

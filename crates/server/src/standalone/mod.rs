@@ -1,20 +1,11 @@
 //! A group of one that needs no operator: it bootstraps itself or takes over an etcd's data, and
 //! saves backups. Otherwise it is an ordinary member, so its group can grow.
 
-mod accounts;
-mod assessment;
 mod backups;
-mod etcd_files;
-mod evidence;
 mod nearby;
-mod refusal;
 mod seat;
-mod survey;
-mod take_over;
-mod variables;
-mod volume;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,21 +13,17 @@ use backup::Location;
 use coordinator::Core;
 use coordinator::door::Door;
 use futures::{FutureExt, Stream};
+use restore::source::etcd::Variables;
+use restore::target::volume::{Access, Setup, Volume};
+use restore::{Refusal, Request};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-pub use self::assessment::{Assessment, Contents, Loss, dry_run};
 use self::backups::Backups;
-pub use self::evidence::quoted;
-pub use self::nearby::Nearby;
-pub use self::refusal::Refusal;
+use self::nearby::EtcdNearby;
 pub(crate) use self::seat::first_leader;
-pub use self::take_over::TakeOver;
-pub use self::variables::Variables;
-use self::volume::Volume;
-use crate::config::{AccessConfig, Config};
-use crate::restore::Backup;
+use crate::config::{AccessConfig, Backend, Config};
 use crate::{Bound, Error};
 
 /// Keys of the configuration with other defaults than under `serve`.
@@ -50,7 +37,8 @@ pub struct Options {
     pub backup_every: Duration,
     /// How many backups of this group stay.
     pub backup_keep: u16,
-    pub take_over: TakeOver,
+    /// How an etcd on the volume is taken over.
+    pub take_over: Request,
 }
 
 /// As [`crate::run`], with `data_dir` as the volume.
@@ -63,23 +51,30 @@ pub async fn run(
     reloads: impl Stream<Item = AccessConfig>,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), Error> {
-    let volume = Arc::new(Volume::lock(config, options).await?);
+    let setup = setup(config, options.take_over.clone())?;
+    let mut volume = Volume::lock(&setup, &options.backup_dir).await?;
+    let mut shutdown = std::pin::pin!(shutdown);
+    tokio::select! {
+        biased;
+        () = volume.wait_for_backups() => {}
+        () = &mut shutdown => return Ok(()),
+    }
     // Whoever sees this fail starts etcd again, so its files must not have been taken over yet.
     crate::node::check_ports(config)?;
-    let (shared, (done, prepared)) = (Arc::clone(&volume), tokio::sync::oneshot::channel());
+    let (done, prepared) = tokio::sync::oneshot::channel();
     // The runtime would wait for a thread of its own; a take-over may be cut short at any moment.
-    let started = std::thread::Builder::new().spawn(move || done.send(shared.prepare()));
+    let started =
+        std::thread::Builder::new().spawn(move || done.send((volume.prepare(), volume)).is_ok());
     started.map_err(Refusal::io(&config.data_dir))?;
-    let mut shutdown = std::pin::pin!(shutdown);
     let prepared = tokio::select! {
         prepared = prepared => prepared.map_err(std::io::Error::other),
         () = &mut shutdown => return Ok(()),
     };
-    let may_bootstrap = prepared.map_err(Refusal::io(&config.data_dir))??;
-    let _locked = volume.etcd.lock_again()?;
+    let (may_bootstrap, volume) = prepared.map_err(Refusal::io(&config.data_dir))?;
+    let (may_bootstrap, _locked) = (may_bootstrap?, volume.lock_etcd()?);
     let backups = Arc::new(Backups::new(options.clone(), volume.own.clone()));
     let rolled_back = CancellationToken::new();
-    let (nearby, variables) = (volume.nearby.clone(), options.take_over.variables.clone());
+    let (nearby, variables) = (volume.nearby.clone().map(EtcdNearby), setup.request.etcd.variables);
     let duties =
         Duties { backups, nearby, variables, may_bootstrap, rolled_back: rolled_back.clone() };
     let mut config = Config { data_dir: volume.own.clone(), ..config.clone() };
@@ -88,45 +83,32 @@ pub async fn run(
     }
     let stop = rolled_back.run_until_cancelled(shutdown).map(drop);
     crate::run_with(&config, Some(duties), reloads, stop).await?;
-    match config.backup.to.filter(|_| rolled_back.is_cancelled()) {
-        Some(location) => {
-            let restore = evidence::restore_flag(location);
-            Err(Refusal::RolledBack { own: config.data_dir, restore }.into())
-        }
-        None => Ok(()),
-    }
+    if rolled_back.is_cancelled() { Err(volume.rolled_back_later().await.into()) } else { Ok(()) }
 }
 
-/// A locked volume into which a backup may be restored.
-pub struct Restore(Volume);
-
-impl Restore {
-    /// # Errors
-    /// When the volume has a group or is in use, or the group of `backup` still runs elsewhere.
-    pub async fn prepare(
-        config: &Config,
-        options: &Options,
-        backup: &Path,
-    ) -> Result<Self, Refusal> {
-        let volume = Volume::lock(config, options).await?;
-        volume.check_restore(backup).map(|()| Self(volume))
+/// What its volume has to know of this configuration.
+///
+/// # Errors
+/// When the configuration would keep nothing on a volume.
+pub fn setup(config: &Config, request: Request) -> Result<Setup, Refusal> {
+    if config.raft.backend == Backend::Memory {
+        return Err(Refusal::Memory);
     }
-
-    /// Returns the id of the new group.
-    ///
-    /// # Errors
-    /// When the volume cannot be written; it then has no group.
-    pub fn finish(self, backup: Backup, generation: u16) -> Result<String, Refusal> {
-        let seed = backup.into_seed(generation).map_err(Refusal::io(&self.0.own))?;
-        self.0.found(seed, &self.0.etcd.witness())
-    }
+    let access = match (&config.tls, config.access.requires_login) {
+        (Some(_), requires_login) if requires_login || !config.insecure => Access::Certificates,
+        (_, true) => Access::Login,
+        (_, false) => Access::Open,
+    };
+    let me = seat::advertised(config, config.peer_listen, config.client_listen);
+    let (root, backup_to) = (config.data_dir.clone(), config.backup.to.clone());
+    Ok(Setup { root, me, backup_to, access, request })
 }
 
 /// What it does while it runs.
 #[derive(Debug)]
 pub(crate) struct Duties {
     backups: Arc<Backups>,
-    nearby: Option<Nearby>,
+    nearby: Option<EtcdNearby>,
     variables: Variables,
     may_bootstrap: bool,
     /// For a continuous backup that answers only after the start, and shows the volume to be old.

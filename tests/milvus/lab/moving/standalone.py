@@ -115,7 +115,7 @@ class OneMachine:
         self.milvus.stop()
         shutil.rmtree(self.group.volume)
         for _ in range(2):  # a container is restarted, and finds what its first start left
-            self.group.refuses("backup", "--restore")
+            self.group.refuses("quorate backup restore")
         self.group.restore(backup)
         require(self.group.reports("milvus_cleanup_off"), "garbage collection stayed on")
         self.start_milvus("after the restore", owed)

@@ -12,6 +12,13 @@ errors! {
          member replace N` instead. For a restore, start every listed member on an empty \
          directory, and keep the old directories.";
 
+    "BACKUP_FOUND" FailedPrecondition:
+        "A bootstrap was refused, because the members' `backup.to` holds a backup or cannot be \
+         read. A Milvus that has data would delete its files on an empty group.",
+        "If the old group has lost all its data, [restore the backup](restore.md) with the command \
+         in the error. If `backup.to` cannot be read, correct that. To begin an empty group all \
+         the same, add `--ignore-backup`.";
+
     "GROUP_RUNNING" FailedPrecondition:
         "A restore or `quorate member unfence` would leave two groups serving the same clients, \
          because the other group still answers.",

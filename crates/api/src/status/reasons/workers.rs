@@ -26,7 +26,7 @@ errors! {
         "Give the worker the addresses of one group only. To move it to this group, restart it.";
 
     "GENERATION_TOO_LOW" Unavailable:
-        "The worker has served another group whose [generation](backup.md#generations) is as high \
+        "The worker has served another group whose [generation](restore.md#generations) is as high \
          as this one's, or higher. That happens after repeated restores.",
         "If this group is to replace the other, restore it again with the `--generation` that the \
          message names. If the other group was a mistake, restart the worker.";

@@ -52,7 +52,7 @@ pub(crate) const BACKUP_FORKED: Explanation = Explanation {
     advice: "If the group runs on old disks, stop Milvus at once, because it would delete newer \
         files, and restore the other timeline. Otherwise stop the copy, and move the folder of \
         its timeline out of the backup. `quorate backup list LOCATION` shows both. See \
-        [timelines](continuous-backup.md#timelines).",
+        [timelines](restore.md#timelines).",
 };
 
 pub(crate) const BACKUP_LATE: Explanation = Explanation {

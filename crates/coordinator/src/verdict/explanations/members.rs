@@ -16,7 +16,7 @@ pub(crate) const INVARIANT_BROKEN: Explanation = Explanation {
     meaning: "The state contradicts one of Quorate's own consistency rules, which points to a \
         bug. The check runs only while the state has at most 50,000 records.",
     advice: "Keep copies of the data directories, and report the text of the finding. To get a \
-        sound group again, stop Milvus and [restore a backup](backup.md#restore) from before the \
+        sound group again, stop Milvus and [restore a backup](restore.md) from before the \
         finding first appeared.",
 };
 
@@ -43,7 +43,8 @@ pub(crate) const NO_GROUP: Explanation = Explanation {
         normal right after its first start.",
     advice: "To take it into a group that exists, run `quorate member add N=PEER,CLIENT` against \
         that group. To form a new group, run `quorate member bootstrap` with all its members. If \
-        it should have data, check its `data_dir` and the mount instead.",
+        it should have data, check its `data_dir` and the mount instead. If the finding names a \
+        backup and no member has data any more, [restore it](restore.md) as the remedy says.",
 };
 
 pub(crate) const DISK_STALLED: Explanation = Explanation {

@@ -127,7 +127,7 @@ pub(crate) const MILVUS_NEEDS_CONSENT: Explanation = Explanation {
     meaning: "The group has no Milvus metadata, and refuses to let a Milvus start. A Milvus that \
         has data but finds no metadata would delete its files.",
     advice: "If your Milvus has its metadata in an etcd, [import that](migrate.md). If the \
-        metadata was here and is lost, [restore a backup](backup.md#restore). If somebody deleted \
+        metadata was here and is lost, [restore a backup](restore.md). If somebody deleted \
         it, keep the group running and see [after a delete](milvus-files.md#after-a-delete). \
         Only if this \
         Milvus is new and has no data, run `quorate milvus new`.",
@@ -138,6 +138,6 @@ pub(crate) const MILVUS_BEGAN_EMPTY: Explanation = Explanation {
         consent. If it had data, it is going to delete those files: Milvus 2.3 within an hour, \
         later versions within a week, and 3.0 some after 30 minutes.",
     advice: "If that Milvus had data, stop it now. Then [import its etcd](migrate.md) into a new \
-        group, or [restore a backup](backup.md#restore). If it is really new, nothing is wrong, \
+        group, or [restore a backup](restore.md). If it is really new, nothing is wrong, \
         and `quorate milvus new` removes the note.",
 };

@@ -14,6 +14,14 @@ use crate::node::Node;
 /// Revisions of the key space, and terms of leaders, that are left out for each generation.
 const GAP: u32 = 1_000_000_000;
 
+impl Term {
+    /// The generation of the group in which a leader had this term.
+    #[must_use]
+    pub fn generation(self) -> u16 {
+        u16::try_from(self.0.checked_div(GAP.into()).unwrap_or(0)).unwrap_or(u16::MAX)
+    }
+}
+
 impl State {
     /// This state in a later generation; none if that is not later, or beyond the last.
     /// Owners have their usual time from `now` on.

@@ -1,0 +1,152 @@
+//! The flags of `backup restore`, and those that it shares with the other commands that restore.
+//! What they mean is in the crate `restore`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use client::proto::MemberAddress;
+use console::{Failure, Global, Moment, Output, parse};
+use restore::source::etcd::{self, Variables};
+use restore::target::members::{self, Members};
+use restore::target::volume;
+use restore::{GENERATION_MAX, Request};
+
+use crate::key_flags::{self, KeyFlags};
+use crate::member::member_address;
+
+/// Arguments of `backup restore`.
+#[derive(Debug, Args)]
+pub(crate) struct Restore {
+    /// A continuous backup or any part of one, a backup file, `-` for standard input, a stopped
+    /// member's data directory, or etcd's snapshot or data directory.
+    source: PathBuf,
+    /// Restore into these running members without data, each as NUMBER=PEER_ADDRESS,CLIENT_ADDRESS.
+    #[arg(value_parser = member_address, value_name = "N=PEER,CLIENT")]
+    members: Vec<MemberAddress>,
+    /// Restore into the members that the backup names, which run without data at their old
+    /// addresses.
+    #[arg(long, conflicts_with_all = ["members", "backup_dir"])]
+    same_members: bool,
+    /// Restore into this volume of `quorate standalone`.
+    #[arg(long, value_name = "DIR", requires = "backup_dir")]
+    data_dir: Option<String>,
+    /// The --backup-dir of that standalone.
+    #[arg(long, value_name = "DIR", conflicts_with = "members", value_parser = parse::directory())]
+    backup_dir: Option<PathBuf>,
+    /// Its --backup-to, if it has one.
+    #[arg(long, value_name = "LOCATION", requires = "backup_dir")]
+    backup_to: Option<String>,
+    /// Its --member, if that is not 1.
+    #[arg(long, value_name = "N", requires = "backup_dir")]
+    member: Option<String>,
+    /// Its configuration file, if that has any of these.
+    #[arg(long, env = "QUORATE_CONFIG", value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// If the volume has data, move that aside.
+    #[arg(long, requires = "backup_dir")]
+    replace_volume: bool,
+    #[command(flatten)]
+    flags: SourceFlags,
+}
+
+/// How a source is read.
+#[derive(Debug, Args)]
+pub(crate) struct SourceFlags {
+    /// Go back to a revision of `quorate events`, which is not etcd's; in a continuous backup also
+    /// to 10m or 2026-03-01T14:30:00Z.
+    #[arg(long, value_name = "WHEN")]
+    at: Option<Moment>,
+    /// The timeline of a continuous backup, if more than one went on.
+    #[arg(long, value_name = "NAME")]
+    timeline: Option<String>,
+    #[command(flatten)]
+    pub(crate) plan: PlanFlags,
+    /// Where etcd has its log, if it ran with --wal-dir.
+    #[arg(long, visible_alias = "wal-dir", value_name = "DIR", value_parser = parse::directory())]
+    etcd_wal_dir: Option<PathBuf>,
+    /// Take a file of etcd without a checksum, such as member/snap/db.
+    #[arg(long)]
+    skip_hash_check: bool,
+    /// Leave out those of etcd's keys and users that cannot be stored.
+    #[arg(long)]
+    skip_unstorable: bool,
+    /// The setting etcd_quota_bytes, if the data is an etcd's; default: 4GiB.
+    #[arg(long, value_name = "SIZE", value_parser = quota)]
+    take_over_quota: Option<u64>,
+}
+
+/// Flags of every command that begins a group from old data.
+#[derive(Debug, Args)]
+pub(crate) struct PlanFlags {
+    /// Only show the plan: what you would get, and what is lost.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Go on although the source is damaged, ends too early, or has less than another backup.
+    #[arg(long)]
+    accept_loss: bool,
+    /// No Milvus process is running: end the sessions that are copied, so that Milvus does not wait
+    /// for their leases.
+    #[arg(long)]
+    milvus_is_stopped: bool,
+    /// Generation of the new group, above that of every group its workers have served; default:
+    /// the next one.
+    #[arg(long, value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(GENERATION_MAX)))]
+    generation: Option<u16>,
+}
+
+impl Restore {
+    /// Whether it was told where to restore, or to go nowhere.
+    pub(crate) const fn has_target(&self) -> bool {
+        self.same_members
+            || self.backup_dir.is_some()
+            || self.flags.plan.dry_run
+            || !self.members.is_empty()
+    }
+
+    pub(crate) async fn run(self, global: &Global, output: &Output) -> Result<(), Failure> {
+        let request = self.flags.request(self.source);
+        let Some(backup_dir) = self.backup_dir else {
+            let members =
+                if self.same_members { Members::OfSource } else { Members::Listed(self.members) };
+            return members::restore(&request, members, global, output).await;
+        };
+        let mut keys =
+            KeyFlags::of_storage(self.config, self.data_dir, self.backup_to, self.member);
+        keys.defaults = server::standalone::DEFAULTS;
+        let setup = crate::standalone::setup(&keys, request)?;
+        volume::restore(&setup, &backup_dir, self.replace_volume, output).await
+    }
+}
+
+impl SourceFlags {
+    pub(crate) fn request(&self, source: PathBuf) -> Request {
+        let variables = Variables::among(key_flags::environment());
+        let etcd = etcd::Options {
+            wal_dir: self.etcd_wal_dir.clone().or_else(|| variables.wal_dir.clone()),
+            skips_hash_check: self.skip_hash_check,
+            may_skip: self.skip_unstorable,
+            quota_bytes: self.take_over_quota,
+            variables,
+        };
+        Request { at: self.at, timeline: self.timeline.clone(), etcd, ..self.plan.request(source) }
+    }
+}
+
+impl PlanFlags {
+    pub(crate) fn request(&self, source: PathBuf) -> Request {
+        Request {
+            source,
+            generation: self.generation,
+            accepts_loss: self.accept_loss,
+            milvus_is_stopped: self.milvus_is_stopped,
+            is_dry_run: self.dry_run,
+            ..Request::default()
+        }
+    }
+}
+
+fn quota(text: &str) -> Result<u64, String> {
+    let bytes = Some(parse::bytes(text)?).filter(|bytes| (1 << 20..=1 << 40).contains(bytes));
+    bytes.ok_or_else(|| "must be from 1MiB to 1TiB".to_owned())
+}

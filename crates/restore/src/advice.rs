@@ -1,0 +1,134 @@
+//! The restore that is printed for whoever has no data beside a backup: by an empty member, and by
+//! `standalone`. People run it as it stands, so it is a whole command.
+
+use std::path::Path;
+
+use console::{Code, Failure};
+pub use coordinator::verdict::quoted;
+use proto::v1::FindBackupsResponse;
+
+use crate::backup_dir::is_sound;
+use crate::known::{Known, families, newest};
+use crate::listing::Listing;
+use crate::target::founders::Answers;
+
+const FAMILIES_MAX: usize = 3;
+const OVERRIDE: &str = "`quorate member bootstrap` with --ignore-backup begins an empty group";
+
+/// The newest backup of each family, and the command that restores it.
+#[derive(Debug, Default)]
+pub(crate) struct Choices(Vec<(Known, String)>);
+
+impl Choices {
+    /// `target` has the flags that name where it goes. `is_shared`: there are other groups' backups
+    /// beside these. Reads the files that it chooses to their end, and so blocks.
+    pub(crate) fn among(known: &[Known], is_shared: bool, target: &str) -> Self {
+        let families = families(known);
+        let is_shared = is_shared || families.len() > 1;
+        let mut chosen = Vec::from_iter(families.into_iter().filter_map(newest_sound));
+        chosen.sort_by_key(|it| std::cmp::Reverse(it.position.written_ms));
+        let with_command = |it: &Known| (it.clone(), command(it, is_shared, target));
+        Self(chosen.into_iter().take(FAMILIES_MAX).map(with_command).collect())
+    }
+
+    /// In words that follow "there is".
+    fn found(&self) -> String {
+        let one = |(known, _): &(Known, String)| {
+            let (group, end) = (&known.position.group, time(known));
+            format!("a backup of group {group} that ends at {end}, in {}", known.source)
+        };
+        Vec::from_iter(self.0.iter().map(one)).join(", and ")
+    }
+
+    /// In words that follow "run".
+    pub(crate) fn commands(&self, target: &str) -> String {
+        let for_group = |(known, command): &(Known, String)| {
+            format!("`{command}` for group {} (up to {})", known.position.group, time(known))
+        };
+        match self.0.as_slice() {
+            [] => format!(
+                "`quorate backup restore SOURCE {target}` with another backup, since none of these \
+                 can be read as it is"
+            ),
+            [(_, command)] => format!("`{command}`"),
+            several => Vec::from_iter(several.iter().map(for_group)).join(", or "),
+        }
+    }
+}
+
+/// What a member without a group says of its `backup.to`. Blocks.
+#[must_use]
+pub fn for_empty_member(listing: &Listing) -> FindBackupsResponse {
+    const TARGET: &str = "--same-members --milvus-is-stopped";
+    let (location, known) = (listing.location.to_string(), listing.known());
+    let (finding, remedy) = match &listing.error {
+        _ if !listing.is_empty() => {
+            let choices = Choices::among(&known, false, TARGET);
+            let found = Some(choices.found()).filter(|it| !it.is_empty());
+            let found = found.unwrap_or_else(|| format!("a damaged backup in {location}"));
+            let remedy = format!(
+                "if no member of that group has its data any more, stop Milvus, start all members, \
+                 and run {}. If the group still runs, `quorate member add` takes this member into \
+                 it. {OVERRIDE}, on which a Milvus would delete its files",
+                choices.commands(TARGET)
+            );
+            (format!("there is {found}"), remedy)
+        }
+        Some(error) => unreadable(&location, error),
+        None => Default::default(),
+    };
+    let (backups, error) = (known.iter().map(Into::into).collect(), listing.error.clone());
+    FindBackupsResponse { location, backups, error: error.unwrap_or_default(), finding, remedy }
+}
+
+/// The same while the place has not answered.
+#[must_use]
+pub fn for_silent_place(location: &backup::Location) -> FindBackupsResponse {
+    for_empty_member(&Listing::unanswered(location, "it has not answered yet"))
+}
+
+/// # Errors
+/// When one of the members that are to found an empty group sees a backup, or cannot tell.
+pub fn check_bootstrap(answers: &Answers) -> Result<(), Failure> {
+    let mut reported = answers.reported.iter().filter(|_| answers.in_a_group.is_empty());
+    let Some(found) = reported.find(|it| !it.finding.is_empty()) else { return Ok(()) };
+    let FindBackupsResponse { finding, remedy, .. } = found;
+    let reason = format!("no empty group was formed, because {finding}: {remedy} (BACKUP_FOUND)");
+    Err(Failure::new(Code::Conflict, reason))
+}
+
+fn unreadable(location: &str, error: &str) -> (String, String) {
+    let finding = format!("it is not known whether {location} holds a backup ({error})");
+    let remedy = format!(
+        "make `backup.to` readable, and ask again. If you are sure that there never was data, \
+         {OVERRIDE}"
+    );
+    (finding, remedy)
+}
+
+fn newest_sound(mut family: Vec<&Known>) -> Option<&Known> {
+    loop {
+        let best = newest(family.iter().copied())?;
+        if best.timeline.is_some() || best.unpacker.is_some() || is_sound(Path::new(&best.source)) {
+            return Some(best);
+        }
+        family.retain(|other| *other != best);
+    }
+}
+
+/// Within one family the restore chooses the timeline itself, and asks if two went on.
+fn command(known: &Known, is_shared: bool, target: &str) -> String {
+    let source = quoted(&known.source);
+    match (&known.timeline, known.unpacker) {
+        (Some(timeline), _) if is_shared => {
+            format!("quorate backup restore {source} --timeline {timeline} {target}")
+        }
+        (_, Some(unpack)) => format!("{unpack} {source} | quorate backup restore - {target}"),
+        (_, None) => format!("quorate backup restore {source} {target}"),
+    }
+}
+
+/// A member's log does not turn milliseconds into dates, as the command line does.
+fn time(known: &Known) -> String {
+    console::render::time(known.position.written_ms)
+}

@@ -1,0 +1,22 @@
+//! Every way to begin a group from old data. A `source` is read, the pure `plan` says what that
+//! gives and refuses what lacks consent, the `guards` protect Milvus, and a `target` takes it.
+//! Called by `cli`, by `server` for `standalone` and empty members, and by `migrate`.
+
+pub mod advice;
+pub mod backup_dir;
+pub mod contents;
+mod generation;
+pub mod guards;
+pub mod known;
+pub mod listing;
+mod outlook;
+pub mod plan;
+mod refusal;
+mod request;
+pub mod source;
+pub mod target;
+
+pub use generation::GENERATION_MAX;
+pub use refusal::Refusal;
+pub use request::Request;
+pub use source::backup::Backup;

@@ -1,0 +1,144 @@
+//! Which backups lie in a directory or a bucket: the timelines of a continuous backup, and files.
+//! Reads only names and heads.
+
+use std::fs::File;
+use std::io::{self, BufReader};
+use std::path::{Path, PathBuf};
+
+use backup::{Catalog, Location, Repository, Timeline};
+use coordinator::ancestry;
+use net::host::spawn_blocking;
+use raft::offline::read_snapshot;
+use raft::{Member, SectionReader};
+use state::epoch::Term;
+
+use crate::backup_dir;
+use crate::known::{Known, Position};
+
+/// What one place holds.
+#[derive(Debug, Clone)]
+pub struct Listing {
+    pub location: Location,
+    pub catalog: Catalog,
+    /// By name, which is by time.
+    pub(crate) files: Vec<ListedFile>,
+    /// Why there may be more than this.
+    pub error: Option<String>,
+}
+
+/// A file whose name is that of a backup.
+#[derive(Debug, Clone)]
+pub(crate) struct ListedFile {
+    pub(crate) path: PathBuf,
+    pub(crate) known: Known,
+    /// Empty if its head cannot be read.
+    pub(crate) members: Vec<Member>,
+}
+
+impl Listing {
+    /// Whatever goes wrong is in the result.
+    pub async fn of(location: &Location) -> Self {
+        let catalog = Catalog::read(&Repository::open(location)).await;
+        let error =
+            catalog.as_ref().err().filter(|it| !it.is_missing_bucket()).map(ToString::to_string);
+        let listing = Self::beside(location, catalog.unwrap_or_default()).await;
+        Self { error: error.or(listing.error.clone()), ..listing }
+    }
+
+    /// For a place whose catalogue was read already.
+    pub(crate) async fn beside(location: &Location, catalog: Catalog) -> Self {
+        let files = match location.clone() {
+            Location::Directory(dir) => {
+                spawn_blocking(move || files(&dir)).await.map_err(io::Error::other).flatten()
+            }
+            Location::Bucket(_) => Ok(Vec::new()),
+        };
+        let error = files.as_ref().err().map(ToString::to_string);
+        Self { location: location.clone(), catalog, files: files.unwrap_or_default(), error }
+    }
+
+    pub(crate) fn unanswered(location: &Location, error: &str) -> Self {
+        let (catalog, error) = (Catalog::default(), Some(error.to_owned()));
+        Self { location: location.clone(), catalog, files: Vec::new(), error }
+    }
+
+    /// Damaged backups count: they prove that there was data.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.files.is_empty() && self.catalog.timelines.is_empty()
+    }
+
+    /// Those that could be restored, as far as their names and heads show.
+    #[must_use]
+    pub fn known(&self) -> Vec<Known> {
+        let timelines = self.catalog.timelines.iter().filter_map(|timeline| {
+            let reach = timeline.reach()?;
+            Some(Known {
+                source: self.location.to_string(),
+                timeline: Some(timeline.name.clone()),
+                unpacker: None,
+                position: position(timeline, reach),
+            })
+        });
+        let files = self.files.iter().filter(|file| file.is_backup());
+        timelines.chain(files.map(|file| file.known.clone())).collect()
+    }
+}
+
+impl ListedFile {
+    fn read(path: PathBuf) -> Self {
+        let (written_ms, group) = backup_dir::parts(&path);
+        let named = Position { group, written_ms, ..Position::default() };
+        let (position, members) = head(&path, written_ms).unwrap_or((named, Vec::new()));
+        let (source, unpacker) = (path.display().to_string(), etcd_file::unpacker(&path));
+        Self { path, known: Known { source, timeline: None, unpacker, position }, members }
+    }
+
+    /// As opposed to a checksum beside one, or one whose beginning is damaged.
+    pub(crate) const fn is_backup(&self) -> bool {
+        self.known.position.index.is_some() || self.known.unpacker.is_some()
+    }
+}
+
+pub(crate) fn position(timeline: &Timeline, at: backup::Point) -> Position {
+    Position {
+        group: timeline.cluster_id.clone(),
+        generation: timeline.generation,
+        ancestors: timeline.predecessors().to_vec(),
+        index: Some(at.index),
+        written_ms: at.time_ms,
+    }
+}
+
+/// Whether two locations are one place, as far as that can be told.
+pub(crate) fn is_same(one: &Location, other: &Location) -> bool {
+    match (one, other) {
+        (Location::Directory(one), Location::Directory(other)) if one != other => {
+            one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
+        }
+        _ => one == other,
+    }
+}
+
+fn files(dir: &Path) -> io::Result<Vec<ListedFile>> {
+    match backup_dir::list(dir, None) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        listed => Ok(listed?.into_iter().map(ListedFile::read).collect()),
+    }
+}
+
+/// Opening a pipe would wait for a writer.
+fn head(path: &Path, written_ms: u64) -> Option<(Position, Vec<Member>)> {
+    let file = path.is_file().then(|| File::open(path))?.ok()?;
+    let mut open = read_snapshot(BufReader::new(file)).ok()?;
+    let first = open.section().ok().flatten();
+    let ancestors = first.and_then(|(kind, bytes)| ancestry::read(kind, &bytes));
+    let position = Position {
+        group: open.header.cluster_id,
+        generation: Term(open.header.term).generation(),
+        ancestors: ancestors.unwrap_or_default(),
+        index: Some(open.header.index),
+        written_ms,
+    };
+    Some((position, open.header.members))
+}

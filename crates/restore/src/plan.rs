@@ -1,0 +1,293 @@
+//! What a restore gives, what it loses, and whether that needs consent. Pure: every command that
+//! begins a group from old data gathers its [`Facts`], and gets its [`Plan`] here.
+
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Ordering;
+
+use console::{Code, Failure};
+use serde::Serialize;
+
+use crate::contents::Reach;
+use crate::known::{Known, Position, newest};
+use crate::{GENERATION_MAX, guards};
+
+/// What a source is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    #[default]
+    File,
+    Continuous,
+    Directory,
+    EtcdSnapshot,
+    EtcdDirectory,
+}
+
+/// Which state the operator has asked for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Wanted {
+    /// The last one that the group had: a location was named, and neither a moment nor a timeline.
+    Latest,
+    /// The one that a file, a directory, a timeline or a revision stands for.
+    #[default]
+    Named,
+    /// The one of this time, in a continuous backup that ends at `end_ms`.
+    Time { at_ms: u64, end_ms: u64 },
+    /// All that the survivor of a lost quorum has, damaged or not.
+    Survivor,
+    /// The etcd whose place is taken. If it is whole, nothing is old and nothing needs a guard.
+    TakeOver,
+}
+
+/// All that was read and asked for.
+#[derive(Debug, Clone, Default)]
+pub struct Facts {
+    pub kind: Kind,
+    /// As the operator would type it.
+    pub source: String,
+    pub position: Position,
+    pub reach: Option<Reach>,
+    /// What the reader of etcd's files says is or may be missing.
+    pub etcd_losses: Vec<String>,
+    /// Whether the operator has had keys left out.
+    pub is_partial: bool,
+    /// If the source is a fenced member: the group that has replaced its own, and its generation.
+    pub successor: Option<(String, u16)>,
+    /// The meta roots of every Milvus among the keys.
+    pub milvus_roots: Vec<String>,
+    /// What the keys themselves show to be wrong.
+    pub warnings: Vec<String>,
+    /// Other backups: beside the source, and where the target keeps its own.
+    pub known: Vec<Known>,
+    /// Places of the target's backups that could not be listed, each with the reason.
+    pub unlisted: Vec<(String, String)>,
+    /// The last generation that is known to have been used.
+    pub used_generation: u16,
+    pub now_ms: u64,
+    pub wanted: Wanted,
+    pub generation: Option<u16>,
+    pub accepts_loss: bool,
+}
+
+/// Nothing has changed yet.
+#[derive(Debug, Clone, Serialize)]
+pub struct Plan {
+    pub source: String,
+    pub source_kind: Kind,
+    /// Of the new group.
+    pub generation: u16,
+    /// What the new group lacks, or may lack.
+    pub lost: Vec<String>,
+    /// Backups that have more than the source, or may have.
+    pub newer: Vec<Newer>,
+    /// What the operator must do about Milvus; none: it goes on as before.
+    pub milvus_advice: Option<String>,
+    pub warnings: Vec<String>,
+    /// Whether the keys may be old, and so need the guards.
+    #[serde(skip)]
+    pub is_guarded: bool,
+    /// Why it must not be carried out without `--accept-loss`.
+    #[serde(skip)]
+    pub objection: Option<Objection>,
+}
+
+/// A backup that is further on than the source.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Newer {
+    pub source: String,
+    pub timeline: Option<String>,
+    pub cluster_id: String,
+    pub written_ms: u64,
+    /// False: only its time says so.
+    pub is_certain: bool,
+}
+
+/// Why the result would not be what was asked for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Objection {
+    /// The source itself lacks writes that it should have.
+    Incomplete,
+    /// Anything else, with what to do instead.
+    Other(String),
+}
+
+impl Kind {
+    pub(crate) const fn is_of_etcd(self) -> bool {
+        matches!(self, Self::EtcdSnapshot | Self::EtcdDirectory)
+    }
+}
+
+impl Facts {
+    /// # Errors
+    /// When no generation can be chosen. What needs consent is in the plan.
+    pub fn plan(&self) -> Result<Plan, Failure> {
+        let newer = self.newer();
+        let is_whole = self.etcd_losses.is_empty() && !self.is_partial;
+        let is_guarded = !(self.wanted == Wanted::TakeOver && is_whole);
+        let mut warnings = Vec::from_iter(newer.iter().map(|it| self.words_for(it)));
+        warnings.extend(self.unlisted.iter().map(|(place, why)| unlisted(place, why)));
+        let objection = self.objection(warnings.first(), !newer.is_empty());
+        warnings.extend(self.ends_early().into_iter().chain(self.stranger()));
+        warnings.extend(self.warnings.iter().cloned());
+        Ok(Plan {
+            source: self.source.clone(),
+            source_kind: self.kind,
+            generation: self.generation()?,
+            lost: if is_guarded { self.lost() } else { Vec::new() },
+            newer: newer.iter().map(|it| self.shown(it)).collect(),
+            milvus_advice: is_guarded.then(|| guards::garbage_collection(&self.milvus_roots)),
+            warnings,
+            is_guarded,
+            objection: objection.filter(|_| !self.accepts_loss),
+        })
+    }
+
+    /// `elsewhere`: the first thing that there is to say about other backups.
+    fn objection(&self, elsewhere: Option<&String>, has_newer: bool) -> Option<Objection> {
+        let is_lossy = self.reach.as_ref().is_some_and(Reach::is_lossy);
+        let other = |text: Option<&String>| text.cloned().map(Objection::Other);
+        match self.wanted {
+            // Its own confirmation covers what it has lost, but not what lies ready elsewhere.
+            Wanted::Survivor => other(elsewhere.filter(|_| has_newer)),
+            _ if is_lossy || !self.etcd_losses.is_empty() => Some(Objection::Incomplete),
+            Wanted::Latest => other(elsewhere),
+            Wanted::Time { .. } => other(self.ends_early().as_ref()),
+            Wanted::Named | Wanted::TakeOver => None,
+        }
+    }
+
+    /// The best one that surely has more, and the best one of which only a clock says so.
+    fn newer(&self) -> Vec<&Known> {
+        let (own, known) = (&self.position, self.known.iter());
+        let readable = known.filter(|it| it.position.index.is_some());
+        let (certain, rest): (Vec<_>, Vec<_>) = readable.partition(|it| self.is_behind(it));
+        // The group that this one was restored from may have gone on, as after a test restore. A
+        // time in the future says only that a clock was wrong.
+        let is_later = |it: &&Known| {
+            let Position { group, written_ms, .. } = &it.position;
+            !own.is_of(group) && own.written_ms < *written_ms && *written_ms <= self.now_ms
+        };
+        newest(certain).into_iter().chain(newest(rest.into_iter().filter(is_later))).collect()
+    }
+
+    fn is_behind(&self, known: &Known) -> bool {
+        known.position.order(&self.position) == Some(Ordering::Greater)
+    }
+
+    fn words_for(&self, known: &Known) -> String {
+        let (name, Position { group, written_ms, .. }) = (known.name(), &known.position);
+        let instead = if known.source == self.source {
+            String::from("restore that timeline to its end instead")
+        } else {
+            format!("restore {} instead", known.source)
+        };
+        if self.is_behind(known) {
+            format!("{name} has later writes, up to {written_ms} ms: to keep them, {instead}")
+        } else {
+            format!(
+                "{name} is of another group, {group}, and has later writes, up to {written_ms} ms: \
+                 if that is the group that you mean, {instead}"
+            )
+        }
+    }
+
+    fn shown(&self, known: &Known) -> Newer {
+        Newer {
+            source: known.source.clone(),
+            timeline: known.timeline.clone(),
+            cluster_id: known.position.group.clone(),
+            written_ms: known.position.written_ms,
+            is_certain: self.is_behind(known),
+        }
+    }
+
+    /// An idle group and a backup that failed look the same from here.
+    fn ends_early(&self) -> Option<String> {
+        let Wanted::Time { at_ms, end_ms } = self.wanted else { return None };
+        (end_ms < at_ms).then(|| {
+            format!(
+                "the backup ends at {end_ms} ms, before {at_ms} ms, so it lacks any write in \
+                 between: to restore its end, leave out --at"
+            )
+        })
+    }
+
+    /// The sign of a source that was mixed up: all backups around the target are somebody else's.
+    fn stranger(&self) -> Option<String> {
+        let is_related = |it: &Known| it.position.is_related_to(&self.position);
+        let is_elsewhere = |it: &&Known| it.timeline.is_some() && it.source != self.source;
+        let mut timelines = self.known.iter().filter(is_elsewhere).peekable();
+        let first = *timelines.peek()?;
+        (!timelines.any(is_related)).then(|| {
+            let (name, group) = (first.name(), &first.position.group);
+            format!("{name} is of group {group}, which is not related to this source")
+        })
+    }
+
+    fn lost(&self) -> Vec<String> {
+        let mut lost = vec![match self.position.written_ms {
+            0 => String::from("any write after the last one in this source, which has no time"),
+            written_ms => format!("any write after {written_ms} ms"),
+        }];
+        if let Some(reach) = self.reach.as_ref().filter(|reach| reach.entries_lost > 0) {
+            let Reach { entries_lost, last_index, .. } = reach;
+            lost.push(format!("{entries_lost} log entries after entry {last_index}, by damage"));
+        }
+        lost.extend(self.etcd_losses.iter().cloned());
+        lost
+    }
+
+    /// The one that was asked for, or the first above the source's and all that were used.
+    fn generation(&self) -> Result<u16, Failure> {
+        let related = self.known.iter().filter(|it| it.position.is_related_to(&self.position));
+        let mut used =
+            related.map(|it| it.position.generation).fold(self.used_generation, u16::max);
+        if let Some((group, generation)) = &self.successor {
+            used = used.max(*generation);
+            if self.generation.is_none() {
+                let reason = format!(
+                    "this member is fenced, and lacks what group {group} has acknowledged since. \
+                     Only if that group is lost for good, repeat with `--generation {}`",
+                    used.saturating_add(1)
+                );
+                return Err(Failure::new(Code::Conflict, reason));
+            }
+        }
+        let old = self.position.generation;
+        let new = self.generation.unwrap_or(old.max(used).saturating_add(1));
+        if new <= old || new > GENERATION_MAX {
+            let allowed = format!("must be above {old}, and at most {GENERATION_MAX}");
+            return Err(Failure::usage(format!("--generation {new}: {allowed}")));
+        }
+        if new <= used {
+            let reason = format!("--generation {new}: generations up to {used} were used before");
+            return Err(Failure::usage(reason));
+        }
+        Ok(new)
+    }
+}
+
+impl Plan {
+    /// # Errors
+    /// When it needs a consent that was not given.
+    pub fn check(&self) -> Result<(), Failure> {
+        let fault = if self.source_kind == Kind::Directory { "damaged" } else { "incomplete" };
+        let reason = match &self.objection {
+            None => return Ok(()),
+            Some(Objection::Incomplete) => format!(
+                "{} is {fault}: if no other member or backup has more, repeat with --accept-loss",
+                self.source
+            ),
+            Some(Objection::Other(why)) => {
+                format!("{why}. To go on all the same, repeat with --accept-loss")
+            }
+        };
+        Err(Failure::new(Code::Integrity, reason))
+    }
+}
+
+fn unlisted(place: &str, why: &str) -> String {
+    format!("{place} may have later writes, but cannot be read ({why}): make it readable first")
+}

@@ -1,0 +1,184 @@
+//! From what the operator has typed to a plan: reads the source, looks for newer backups wherever
+//! some may be, and hands the facts to `plan`. Every target begins here.
+
+use std::path::PathBuf;
+
+use backup::{Location, Repository, Until};
+use console::{Code, Failure, Moment, Output, Progress};
+use coordinator::clock::wall_ms;
+use proto::v1::FindBackupsResponse;
+
+use crate::contents::Reach;
+use crate::generation::Record;
+use crate::known::Known;
+use crate::listing::{Listing, is_same};
+use crate::outlook::Outlook;
+use crate::plan::{Facts, Wanted};
+use crate::source::{self, Read, etcd};
+use crate::{Backup, guards};
+
+/// What all commands that restore are given.
+#[derive(Debug, Clone, Default)]
+pub struct Request {
+    pub source: PathBuf,
+    pub at: Option<Moment>,
+    pub timeline: Option<String>,
+    pub generation: Option<u16>,
+    pub accepts_loss: bool,
+    pub milvus_is_stopped: bool,
+    pub is_dry_run: bool,
+    /// For a source that is an etcd.
+    pub etcd: etcd::Options,
+}
+
+/// Where the target has its own backups. A source from anywhere else is compared with them.
+#[derive(Debug, Default)]
+pub(crate) struct Places {
+    pub(crate) locations: Vec<Location>,
+    /// What empty members see at their `backup.to`, which this process may be unable to read.
+    pub(crate) reported: Vec<FindBackupsResponse>,
+}
+
+impl Request {
+    pub(crate) async fn read(&self, output: &Output) -> Result<Read, Failure> {
+        let _progress = Progress::spinner(output, "reading the backup");
+        source::read(self).await
+    }
+
+    /// `record`: where the generation will be noted.
+    pub(crate) async fn plan(
+        &self,
+        read: &Read,
+        places: &Places,
+        record: &Record,
+        output: &Output,
+    ) -> Result<Outlook, Failure> {
+        let _progress = Progress::spinner(output, "looking for newer backups");
+        let mut facts = self.facts(read);
+        let noted = match (record.read().await, record) {
+            (Ok(noted), _) => noted,
+            (Err(_), _) if self.generation.is_some() => 0,
+            // It is old enough to be archived, and the timelines show all generations that wrote.
+            (Err(failure), Record::Bucket(_)) => {
+                facts.warnings.extend(failure.reason().map(String::from));
+                0
+            }
+            (Err(failure), Record::Folder(_) | Record::Pipe) => return Err(failure),
+        };
+        let own = read.beside.iter().map(|it| it.catalog.generation).max();
+        facts.used_generation = noted.max(own.unwrap_or(0));
+        let listings = gather(read, places, &mut facts).await;
+        if read.later.is_none() {
+            // Names promise more than damage has left.
+            facts.known.retain(|it| {
+                it.timeline.is_none() || it.timeline != read.timeline || it.source != read.name
+            });
+        }
+        let later = match &read.later {
+            Some(later) => Some(later.clone()),
+            None if read.backup.reach.as_ref().is_some_and(Reach::is_lossy) => None,
+            None => later_state(&read.backup, &listings, &mut facts.known).await,
+        };
+        facts.warnings.extend(read.backup.warnings(later.as_ref()));
+        Ok(Outlook::of(read, facts.plan()?))
+    }
+
+    pub(crate) fn facts(&self, read: &Read) -> Facts {
+        let Read { backup, kind, name, wanted, .. } = read;
+        let mut warnings = read.notes.clone();
+        if let (Some(Moment::Revision(_)), Wanted::Named) = (self.at, wanted) {
+            warnings.push(format!(
+                "--at counts the revisions of `quorate events`, which are not etcd's: the keys are \
+                 restored as etcd clients saw them at their revision {}",
+                backup.state().keys().revision().0
+            ));
+        }
+        Facts {
+            kind: *kind,
+            source: name.clone(),
+            position: backup.position(),
+            reach: backup.reach.clone(),
+            etcd_losses: read.etcd_losses.clone(),
+            successor: backup.successor.as_ref().map(|it| (it.cluster_id.clone(), it.generation)),
+            milvus_roots: guards::milvus_roots(backup.state()),
+            warnings,
+            now_ms: wall_ms(),
+            wanted: *wanted,
+            generation: self.generation,
+            accepts_loss: self.accepts_loss,
+            ..Facts::default()
+        }
+    }
+
+    /// What the new group is made of.
+    pub(crate) fn beginning(&self, read: &Read, output: &Output) -> Result<Backup, Failure> {
+        let mut backup = read.backup.clone();
+        if self.milvus_is_stopped {
+            let count = backup.end_sessions().map_err(|why| Failure::new(Code::Conflict, why))?;
+            if count > 0 || !guards::milvus_roots(backup.state()).is_empty() {
+                output.note(&format!(
+                    "sessions of the stopped Milvus that the restore ends: {count}"
+                ));
+            }
+        }
+        Ok(backup)
+    }
+}
+
+impl Outlook {
+    pub(crate) fn of(read: &Read, plan: crate::plan::Plan) -> Self {
+        let (backup, reach) = (read.backup.contents(), read.backup.reach.clone());
+        Self { backup, plan, reach, timeline: read.timeline.clone() }
+    }
+}
+
+/// Lists every place once. What is wrong beside a source that was named stops nothing.
+async fn gather(read: &Read, places: &Places, facts: &mut Facts) -> Vec<Listing> {
+    let mut listings = read.beside.clone();
+    for location in &places.locations {
+        if !listings.iter().any(|it| it.error.is_none() && is_same(&it.location, location)) {
+            let listing = Listing::of(location).await;
+            facts.unlisted.extend(listing.error.clone().map(|why| (location.to_string(), why)));
+            listings.push(listing);
+        }
+    }
+    facts.known = listings.iter().flat_map(Listing::known).collect();
+    let listed = listings.iter().filter(|it| it.error.is_none());
+    let mut seen = Vec::from_iter(listed.map(|it| it.location.to_string()));
+    // One member that can read a place is enough.
+    let (whole, failed): (Vec<_>, Vec<_>) =
+        places.reported.iter().partition(|it| it.error.is_empty());
+    for FindBackupsResponse { location, backups, error, .. } in whole.into_iter().chain(failed) {
+        // A directory of the same name on a member's machine may be another one.
+        if error.is_empty() || !seen.contains(location) {
+            facts.known.extend(backups.iter().cloned().map(Known::from));
+            facts.unlisted.extend((!error.is_empty()).then(|| (location.clone(), error.clone())));
+            seen.push(location.clone());
+        }
+    }
+    listings
+}
+
+/// The end of a continuous backup that goes on after `backup`, which shows what Milvus did since.
+/// If its further entries changed nothing, as those of an election do, it is no newer after all.
+async fn later_state(
+    backup: &Backup,
+    listings: &[Listing],
+    known: &mut Vec<Known>,
+) -> Option<Backup> {
+    let own = backup.position();
+    let (listing, timeline) = listings.iter().find_map(|listing| {
+        let timeline = listing.catalog.timelines.iter().find(|it| {
+            it.cluster_id == own.group && it.reach().map(|reach| reach.index) > own.index
+        });
+        Some((listing, timeline?))
+    })?;
+    let repository = Repository::open(&listing.location);
+    let later = Backup::replay(&repository, timeline, Until::End).await.ok()?;
+    if later.state().revision() > backup.state().revision() {
+        return Some(later);
+    }
+    let end = later.position().index;
+    known.retain(|it| !(it.position.is_of(&own.group) && it.position.index <= end));
+    None
+}

@@ -1,0 +1,239 @@
+//! A state that a group once had, out of whatever source, and how it is read from a backup file or
+//! from the directory of a stopped member.
+
+use std::io;
+use std::path::Path;
+
+use coordinator::ancestry;
+use coordinator::clock::wall_ms;
+use coordinator::replay::{Past, seed};
+use raft::offline::{
+    LogBody, LogReport, OpenSnapshot, inspect_log, is_data_dir, list_snapshots, open_snapshot,
+    read_snapshot, replay,
+};
+use raft::{Lineage, Member, OfflineError, RestoreError, Seed, Successor};
+use state::State;
+use state::epoch::Revision;
+use state::snapshot::{DigestMismatch, Out};
+
+use super::file::Error;
+use crate::contents::{Contents, Reach};
+use crate::known::Position;
+
+/// In place of the id of a group, when neither the FORMAT file nor a snapshot is left to say it.
+pub(crate) const UNKNOWN_GROUP: &str = "unknown";
+
+/// A state that its group once had.
+#[derive(Debug, Clone)]
+pub struct Backup {
+    /// If it is of a continuous backup, or the last state that can be made of a directory.
+    pub reach: Option<Reach>,
+    /// If it is the directory of a fenced member.
+    pub(crate) successor: Option<Successor>,
+    /// Of its group, as far as the source knows them.
+    pub(crate) members: Vec<Member>,
+    pub(super) index: Option<u64>,
+    pub(super) state: State,
+    cluster_id: String,
+    /// The groups that its own has replaced.
+    ancestors: Vec<String>,
+    /// Set if the log time of the state is not that of its last write.
+    written_ms: Option<u64>,
+}
+
+impl Backup {
+    /// Reads a snapshot file or a data directory, as it is or as it was at a revision.
+    ///
+    /// # Errors
+    /// When it is missing, in use or too damaged, or does not have that revision.
+    pub fn read(path: &Path, at: Option<u64>) -> Result<Self, Error> {
+        let backup = if !path.is_dir() {
+            let read = Self::of_snapshot(open_snapshot(path)?);
+            read.map_err(|source| Error::State { path: path.to_owned(), source })?
+        } else if is_data_dir(path) {
+            Self::of_directory(path, at)?
+        } else {
+            return Err(refused(format!("{}: not the data directory of a member", path.display())));
+        };
+        backup.at(path, at)
+    }
+
+    #[must_use]
+    pub fn contents(&self) -> Contents {
+        Contents { now_ms: self.written_ms(), ..Contents::of(&self.cluster_id, &self.state) }
+    }
+
+    #[must_use]
+    pub const fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// Whether the other is of this group, or of one that this group was restored from.
+    #[must_use]
+    pub fn descends_from(&self, other: &Self) -> bool {
+        self.replaced().contains(&other.cluster_id)
+    }
+
+    /// Tells it from all other states of its group.
+    #[must_use]
+    pub fn witness(&self) -> [u8; 16] {
+        self.state.witness().0
+    }
+
+    /// Hands out its sections with their kinds, one at a time, as a member takes them.
+    ///
+    /// # Errors
+    /// What `out` returns, or that the records are not those of the digest.
+    pub fn write<E: From<DigestMismatch>>(&self, out: &mut Out<'_, E>) -> Result<(), E> {
+        let (kind, replaced) = ancestry::section(&self.replaced());
+        out(kind, &replaced)?;
+        state::snapshot::write(&self.state, out)
+    }
+
+    pub(crate) fn of_snapshot(mut open: OpenSnapshot) -> Result<Self, RestoreError> {
+        let (state, ancestors) = ancestry::read_backup(&mut open)?;
+        let (index, members) = (Some(open.header.index), open.header.members);
+        Ok(Self { index, members, ancestors, ..Self::new(open.header.cluster_id, state) })
+    }
+
+    /// Two restores of the same files get the same id, and so the later group fences the earlier.
+    pub(crate) fn of_etcd(state: State, written_ms: u64) -> Self {
+        let cluster_id = console::render::hex(&state.witness().0);
+        Self { written_ms: Some(written_ms), ..Self::new(cluster_id, state) }
+    }
+
+    pub(crate) fn in_directory(
+        dir: &Path,
+        reach: Option<Reach>,
+        cluster_id: String,
+        state: State,
+    ) -> Self {
+        let successor = Successor::of_directory(dir).unwrap_or_default();
+        let ancestors = Lineage::of_directory(dir).map(|it| it.predecessors).unwrap_or_default();
+        let index = reach.as_ref().map(|reach| reach.last_index);
+        Self { reach, successor, index, ancestors, ..Self::new(cluster_id, state) }
+    }
+
+    /// Itself, if it has that revision.
+    pub(crate) fn at(self, path: &Path, at: Option<u64>) -> Result<Self, Error> {
+        let revision = self.state.revision().0;
+        match at {
+            Some(at) if at != revision => Err(refused(format!(
+                "{} has revision {revision}, not {at}. Earlier ones are in the data directory of a \
+                 stopped member, or are saved by `quorate backup save --at`",
+                path.display()
+            ))),
+            _ => Ok(self),
+        }
+    }
+
+    pub(crate) fn position(&self) -> Position {
+        Position {
+            group: self.cluster_id.clone(),
+            generation: self.state.revision().generation(),
+            ancestors: self.ancestors.clone(),
+            index: self.index,
+            written_ms: self.written_ms(),
+        }
+    }
+
+    /// What is wrong with this state for Milvus or for the users, as far as a `later` one shows.
+    pub(crate) fn warnings(&self, later: Option<&Self>) -> Vec<String> {
+        let keys = self.state.keys();
+        let since = later.map(|later| milvus_keys::since::warnings(keys, later.state.keys()));
+        let mut warnings = since.unwrap_or_default();
+        if let Some(revision) = keys.lost(b"").map(|(_, loss)| loss.revision.0).min() {
+            warnings.push(format!(
+                "in this state, collections of Milvus lack the keys that revision {revision} \
+                 deleted: `--at {}` is the state before that",
+                revision.saturating_sub(1)
+            ));
+        }
+        for (name, user) in self.state.users() {
+            if later.is_some_and(|later| later.state.user(name) != Some(user)) {
+                warnings.push(format!(
+                    "user {name} was changed or removed later: its old role and credentials are \
+                     valid again"
+                ));
+            }
+        }
+        if keys.milvus_roots().next().is_some() {
+            let when = match later.unwrap_or(self).written_ms() {
+                0 => String::from("it was made"),
+                known_ms => format!("{known_ms} ms"),
+            };
+            warnings.push(format!(
+                "the backup does not show what Milvus did after {when}: a collection that it \
+                 compacted since may not load, and one that it dropped is dropped again"
+            ));
+        }
+        warnings.extend(milvus_keys::woodpecker::advice(keys, self.state.now().0, wall_ms()));
+        warnings
+    }
+
+    /// Ends the sessions of every Milvus. [`Self::contents`] is no longer that of the backup then.
+    pub(crate) fn end_sessions(&mut self) -> Result<usize, String> {
+        crate::guards::end_sessions(&mut self.state)
+    }
+
+    pub(crate) fn into_seed(self, generation: u16) -> io::Result<Seed> {
+        let replaced = self.replaced();
+        let seed = seed(self.state, generation, replaced);
+        seed.ok_or_else(|| io::Error::other("the generation is not a later one"))
+    }
+
+    fn new(cluster_id: String, state: State) -> Self {
+        let (members, ancestors) = (Vec::new(), Vec::new());
+        let (reach, successor, index, written_ms) = (None, None, None, None);
+        Self { reach, successor, members, index, state, cluster_id, ancestors, written_ms }
+    }
+
+    fn of_directory(dir: &Path, at: Option<u64>) -> Result<Self, Error> {
+        let log = inspect_log(dir)?;
+        let (past, beginning) = replay(dir, &log, || until(at))?;
+        beginning.require_state(dir)?;
+        let revision = past.state.revision().0;
+        if let Some(at) = at.filter(|at| *at > revision && beginning.entries_lost > 0) {
+            let found = beginning.damage.join("; ");
+            let detail = format!("it can be read up to revision {revision}, not {at}: {found}");
+            return Err(OfflineError::Damaged { file: dir.to_owned(), detail }.into());
+        }
+        let (reach, (_, members)) =
+            (at.is_none().then(|| Reach::from(&beginning)), last(dir, &log));
+        let cluster_id = log.cluster_id.unwrap_or_else(|| UNKNOWN_GROUP.to_owned());
+        Ok(Self { members, ..Self::in_directory(dir, reach, cluster_id, past.state) })
+    }
+
+    fn written_ms(&self) -> u64 {
+        self.written_ms.unwrap_or(self.state.now().0)
+    }
+
+    /// The groups that a new one with this state replaces.
+    fn replaced(&self) -> Vec<String> {
+        let successor = self.successor.iter().map(|it| &it.cluster_id);
+        [&self.cluster_id].into_iter().chain(successor).chain(&self.ancestors).cloned().collect()
+    }
+}
+
+/// An empty state that goes as far as this revision, or to the end.
+#[must_use]
+pub fn until(revision: Option<u64>) -> Past {
+    Past::until(Revision(revision.unwrap_or(u64::MAX)), None)
+}
+
+/// The last index that a stopped member has had, and the last members that it knew.
+pub(crate) fn last(dir: &Path, log: &LogReport) -> (u64, Vec<Member>) {
+    let head = |file: &Path| Some(read_snapshot(std::fs::File::open(file).ok()?).ok()?.header);
+    let snapshot = list_snapshots(dir).unwrap_or_default().iter().find_map(|(file, _)| head(file));
+    let (covered, members) = snapshot.map(|it| (it.index, it.members)).unwrap_or_default();
+    let changed = log.entries.iter().rev().find_map(|entry| match &entry.body {
+        LogBody::Membership(members) if entry.index >= covered => Some(members.clone()),
+        LogBody::Membership(_) | LogBody::Proposal { .. } | LogBody::Blank => None,
+    });
+    let written = log.entries.last().map(|entry| entry.index).max(log.high_water());
+    (written.unwrap_or(0).max(covered), changed.unwrap_or(members))
+}
+
+fn refused(why: String) -> Error {
+    OfflineError::Refused(why).into()
+}

@@ -1,0 +1,117 @@
+//! What a bootstrap and a restore have to know of the members that are to found a group.
+
+use std::time::Duration;
+
+use client::Operator;
+use client::proto::{
+    Consistency, FindBackupsResponse, ListMembersRequest, MemberAddress, ReadOptions,
+};
+use console::{Code, Failure, Global, Output};
+use futures::future::join_all;
+
+/// The addresses may include machines that are gone.
+const ANSWER_WAIT: Duration = Duration::from_secs(1);
+
+/// What the members say before anything is changed.
+#[derive(Debug, Default)]
+pub struct Answers {
+    /// Those that have a group already.
+    pub(crate) in_a_group: Vec<Operator>,
+    /// What each of the others sees at its `backup.to`.
+    pub reported: Vec<FindBackupsResponse>,
+}
+
+impl Answers {
+    /// Whoever does not answer is left out: the bootstrap or restore itself will name it.
+    pub async fn of(operator: &Operator, members: &[MemberAddress], global: &Global) -> Self {
+        let ask = async |address: &str| {
+            let one = operator.pinned(address).ok()?;
+            let told = one.with_deadline(ANSWER_WAIT).identify().await.ok()?;
+            members.iter().any(|it| it.member == told.member).then_some(())?;
+            let is_empty = told.cluster_id.is_empty();
+            let found = if is_empty { one.find_backups().await.ok() } else { None };
+            Some(((!is_empty).then_some(one), found.filter(|it| !it.location.is_empty())))
+        };
+        let mut all = join_all(members.iter().map(|it| ask(&it.client_address))).await;
+        if all.iter().all(Option::is_none) {
+            all = join_all(global.coordinators.iter().map(|address| ask(address))).await;
+        }
+        let (grouped, found): (Vec<_>, Vec<_>) = all.into_iter().flatten().unzip();
+        let in_a_group = grouped.into_iter().flatten().collect();
+        Self { in_a_group, reported: found.into_iter().flatten().collect() }
+    }
+}
+
+/// Whom to ask: the listed members, then `--coordinators`, which may reach them by a tunnel.
+#[must_use]
+pub fn addresses(members: &[MemberAddress], global: &Global) -> Vec<String> {
+    let mut all: Vec<String> = Vec::new();
+    for address in members.iter().map(|one| &one.client_address).chain(&global.coordinators) {
+        if !all.contains(address) {
+            all.push(address.clone());
+        }
+    }
+    all
+}
+
+/// The id of the group that has exactly these members, if there is one.
+///
+/// # Errors
+/// When there is a group with other members, or one of these has no data of it.
+pub async fn existing(
+    operator: &Operator,
+    members: &[MemberAddress],
+) -> Result<Option<String>, Failure> {
+    let conflict = |reason| Err(Failure::new(Code::Conflict, reason));
+    let read = Some(ReadOptions { consistency: Consistency::Stale.into(), min_revision: 0 });
+    let found = operator.list_members(ListMembersRequest { read }).await?;
+    let cluster_id = found.header.unwrap_or_default().cluster_id;
+    let text = |number, peer: &str, client: &str| format!("{number}={peer},{client}");
+    let has = found.members.iter();
+    let has: Vec<_> =
+        has.map(|one| text(one.member, &one.peer_address, &one.client_address)).collect();
+    let mut listed =
+        members.iter().map(|one| text(one.member, &one.peer_address, &one.client_address));
+    if has.is_empty() {
+        return Ok(None);
+    }
+    if has.len() != members.len() || !listed.all(|one| has.contains(&one)) {
+        return conflict(format!(
+            "group {cluster_id} exists with other members, {}: `quorate member add`, `remove` and \
+             `update` change them (ALREADY_BOOTSTRAPPED)",
+            has.join(" ")
+        ));
+    }
+    for MemberAddress { member, client_address, .. } in members {
+        let told = operator.pinned(client_address)?.identify().await;
+        if told.is_ok_and(|told| told.cluster_id != cluster_id) {
+            return conflict(format!(
+                "group {cluster_id} exists, but member {member} has no data of it: start it on an \
+                 empty directory and run `quorate member replace {member}` (ALREADY_BOOTSTRAPPED)"
+            ));
+        }
+    }
+    Ok(Some(cluster_id))
+}
+
+/// Says what the loss of one member costs a group with so few voters.
+pub fn warn_if_fragile(voters: usize, output: &Output) {
+    let cost = match voters {
+        1 => "with one member, its loss stops the group, and that of its disk loses everything",
+        2 => "with two members, the loss of either stops all writes",
+        _ => return,
+    };
+    output.note(&format!("warning: {cost}; `quorate member add` brings it to three"));
+}
+
+pub(crate) fn address(member: &raft::Member) -> MemberAddress {
+    let raft::Member { member, peer_address, client_address } = member.clone();
+    MemberAddress { member, peer_address, client_address }
+}
+
+/// As commands take it.
+pub(crate) fn words(
+    MemberAddress { member, peer_address, client_address }: &MemberAddress,
+) -> String {
+    format!("{member}={peer_address},{client_address}")
+}
