@@ -1,8 +1,11 @@
 //! Measures the continuous backup of the program in `BINARY`: `backup_speed rate [LOCATION]`,
-//! `lag [LOCATION]` or `restore KEYS`. Without a location it goes to a directory on the same disk.
+//! `lag [LOCATION]`, `restore KEYS` or `beside KEYS OLDER_PROGRAM`. Without a location it goes to a
+//! directory on the same disk.
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a tool speaks on its terminal")]
 
 use std::fs;
+use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use proto::etcdserverpb as pb;
@@ -12,6 +15,7 @@ use tests::members::{Group, MEMBERS, Member};
 use tests::processes::wait_for;
 
 const TURNS: usize = 15;
+const ROUNDS: usize = 3;
 const VALUE_BYTES: usize = 256;
 
 fn main() {
@@ -23,7 +27,8 @@ fn main() {
         Some("rate") => rate(given),
         Some("lag") => lag(given),
         Some("restore") => restore(given.parse().unwrap(), &directory),
-        _ => panic!("give `rate`, `lag` or `restore KEYS`"),
+        Some("beside") => beside(given.parse().unwrap(), arguments[2].as_ref(), &directory),
+        _ => panic!("give `rate`, `lag`, `restore KEYS` or `beside KEYS OLDER_PROGRAM`"),
     }
 }
 
@@ -118,14 +123,18 @@ fn lag(to: &str) {
     );
 }
 
-fn restore(keys: i64, to: &str) {
-    let mut old = Group::alone();
-    let mut kv = old.keys(1);
+fn fill(group: &mut Group, keys: i64) {
+    let mut kv = group.keys(1);
     for first in (0..keys).step_by(125) {
         let step = |number| pb::RequestOp { request: Some(Request::RequestPut(put(number))) };
         let success = (first..keys.min(first + 125)).map(step).collect();
-        old.runtime.block_on(kv.txn(pb::TxnRequest { success, ..Default::default() })).unwrap();
+        group.runtime.block_on(kv.txn(pb::TxnRequest { success, ..Default::default() })).unwrap();
     }
+}
+
+fn restore(keys: i64, to: &str) {
+    let mut old = Group::alone();
+    fill(&mut old, keys);
     old.member(1).stop();
     back_up(to)(old.member(1));
     old.start(&[1]);
@@ -157,4 +166,57 @@ fn restore(keys: i64, to: &str) {
         "{keys} keys and {writes} later writes: three members serve after {:.1?}",
         begun.elapsed()
     );
+}
+
+/// The older program and ours take turns on what the older one has stored.
+fn beside(keys: i64, older: &Path, folder: &str) {
+    let (to, mut origin) = (format!("{folder}/origin"), running(Some(older), 1, |_| {}));
+    origin.must(&format!("member bootstrap {}", origin.listed(&[1])));
+    origin.agreed();
+    fill(&mut origin, keys);
+    origin.must("snapshot take");
+    origin.member(1).stop();
+    back_up(&to)(origin.member(1));
+    origin.start(&[1]);
+    wait_for_the_backup(&origin);
+    origin.member(1).stop();
+    for round in 1..=ROUNDS {
+        for (name, program) in [("older", Some(older)), ("ours", None)] {
+            let (mut new, begun) = (running(program, 3, |_| {}), Instant::now());
+            new.must(&format!("snapshot restore {to} {}", new.listed(&MEMBERS)));
+            assert_eq!(counts(&mut new).1, keys);
+            let restored = begun.elapsed();
+            drop(new);
+            let [off, on] = [None, Some(format!("{folder}/{name}-{round}"))]
+                .map(|to| peak_mib(&origin.members[0], program, to.as_deref()));
+            println!("{name}: restored in {restored:.2?}; peak {off} MiB, {on} with the backup");
+        }
+    }
+}
+
+fn running(program: Option<&Path>, count: u8, prepare: impl Fn(&mut Member)) -> Group {
+    let mut group = Group::default();
+    for _ in 0..count {
+        let member = group.add(None);
+        member.binary = program.map(Path::to_owned);
+        prepare(member);
+    }
+    group.start(&Vec::from_iter(1..=count));
+    group
+}
+
+/// Of a member on a copy of this one's data, which overwrites keys and uploads a whole snapshot.
+fn peak_mib(stopped: &Member, program: Option<&Path>, to: Option<&str>) -> u64 {
+    let mut group = running(program, 1, |member| {
+        let copied = Command::new("cp").arg("-a").args([&stopped.data, &member.data]).status();
+        assert!(copied.unwrap().success());
+        (member.addresses, member.operator) = (stopped.addresses.clone(), stopped.operator.clone());
+        member.flags =
+            vec!["--insecure".into(), format!("--etcd-listen={}", member.addresses.etcd)];
+        to.inspect(|to| back_up(to)(member));
+    });
+    group.agreed();
+    fill(&mut group, 50_000);
+    to.inspect(|_| wait_for_the_backup(&group));
+    group.member(1).peak_mib()
 }

@@ -40,6 +40,8 @@ const TABLE: &[(&str, Load, &str)] = &[
 
     ("backup/wipes-of-one", Light, "milvus wipes"),
     ("backup/wipes-of-three", Light, "milvus wipes --members 3 --bucket --seed 2"),
+    ("backup/advice", Light, "milvus advice"),
+    ("backup/sources", Light, "stores test_restores.py"),
     ("backup/bucket", Light, "milvus bucket"),
     ("backup/woodpecker", Light, "milvus woodpecker --old @a194edb"),
 
@@ -175,6 +177,8 @@ pub(super) fn all(workspace: &Workspace) -> anyhow::Result<Vec<Suite>> {
     for commit in released::commits(workspace)? {
         let line = format!("example upgrade @new @{commit}");
         all.push(Suite::new(format!("upgrade/from-{commit}"), Heavy, line));
+        let line = format!("stores test_releases.py --old @{commit}");
+        all.push(Suite::new(format!("upgrade/backups-{commit}"), Light, line));
         let line = format!("database test_upgrade.py --old @{commit}");
         all.push(Suite::new(format!("upgrade/database-{commit}"), Light, line));
     }

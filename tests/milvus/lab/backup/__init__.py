@@ -8,7 +8,7 @@ from harness.checks import Failed, require
 from harness.options import positive
 from harness.processes import Processes
 
-COMMANDS = ["wipes", "bucket", "woodpecker"]
+COMMANDS = ["wipes", "bucket", "woodpecker", "advice"]
 Case = Callable[[Processes, Path], object]
 
 
@@ -22,16 +22,19 @@ def add_commands(plain: Callable[[str, str], argparse.ArgumentParser]) -> None:
     bucket = plain("bucket", "backs up to a MinIO that fails, and restores from it")
     woodpecker = plain("woodpecker", "restores old keys under the write-ahead log of Milvus 2.6")
     woodpecker.add_argument("--old", type=Path, metavar="PROGRAM", help="a release, as the control")
-    for either in (bucket, woodpecker):
-        either.add_argument("case", nargs="*", metavar="CASE", help="default: all")
+    advice = plain("advice", "loses data under a Milvus, and runs the remedy that is printed")
+    for each in (bucket, woodpecker, advice):
+        each.add_argument("case", nargs="*", metavar="CASE", help="default: all")
 
 
 def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
     # Only now: they need packages that are not installed where help is read.
-    from lab.backup import bucket, wipes, woodpecker
+    from lab.backup import advice, bucket, wipes, woodpecker
 
     if options.command == "wipes":
         wipes.run(options, data, found)
+    elif options.command == "advice":
+        run_each(advice.CASES, options.case or list(advice.CASES), data, found)
     else:
         cases = bucket.cases() if options.command == "bucket" else woodpecker.cases(options.old)
         run_each(cases, options.case or list(cases), data, found)

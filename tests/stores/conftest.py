@@ -1,0 +1,7 @@
+"""The option that names a released binary."""
+
+import pytest
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--old", metavar="BINARY", help="a release, for test_releases.py")
