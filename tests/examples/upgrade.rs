@@ -198,8 +198,8 @@ fn use_undo(group: &mut Group, credentials: &Credentials, level: u64, step: usiz
     put("meta/datacoord-meta/s/7/1/2", b"\x30\x02", 0);
     put("meta/root-coord/partitions/7/1", b"\x12\x01p", 0);
     put("meta/root-coord/partitions/7/1", b"\x12\x01p\x28\x02", 0);
-    put("meta/streamingcoord-meta/pchannel/c", b"", 0);
-    put("woodpecker/logs/c", b"", 0);
+    put(&format!("meta/streamingcoord-meta/pchannel/c{step}"), b"", 0);
+    put(&format!("woodpecker/logs/c{step}"), b"", 0);
     let listed = runtime.block_on(operator.list_members(Default::default())).unwrap();
     put("meta/datacoord-meta/s/7/1/3", b"\x28\x09\x30\x04", 0);
     let line = (!has_users(&group.members[0])).then(|| renew(group, 1, lease));

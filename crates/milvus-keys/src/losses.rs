@@ -121,10 +121,11 @@ fn unrecorded_logs(state: &State) -> BTreeMap<&[u8], BTreeSet<&[u8]>> {
     for root in keys.milvus_roots().take(most) {
         let folder = names::key(root, names::PHYSICAL);
         let channels = keys.starting_at(&folder).map_while(|it| it.0.strip_prefix(&*folder));
-        for channel in channels.take(CHANNELS_MAX).filter(|it| keys.writes_to_log(root, it)) {
+        for channel in channels.take(CHANNELS_MAX) {
             let is_deleted = |place: &[u8]| {
                 let key = [place, woodpecker::LOGS, channel].concat();
                 keys.get(&key).is_none()
+                    && LogKey::of(&key).is_some_and(|log| keys.writes_to_log(root, &log))
                     && keys.changes_of(&KeyRange::one(&key), KeyRevision(0), 0).is_none()
             };
             if is_deleted(b"") || is_deleted(root_path(root)) {
@@ -196,18 +197,18 @@ impl Lost<'_> {
     fn is_log_truncated(&self, keys: &Keys, root: &[u8]) -> bool {
         let deleted = keys.history_of(self.first_key).next_back().map(|(at, _)| at.revision);
         // A Milvus that was deleted whole no longer names its channels.
-        let is_own = |channel| {
+        let is_own = |log: &LogKey<'_>| {
             let mut roots = keys.milvus_roots().take(ROOTS_MAX);
-            roots.find(|it| keys.writes_to_log(it, channel)).is_none_or(|it| it == root)
+            roots.find(|it| keys.writes_to_log(it, log)).is_none_or(|it| it == root)
         };
         let places = [woodpecker::LOGS.to_vec(), [root_path(root), woodpecker::LOGS].concat()];
         let mut logs = places.iter().flat_map(|place| woodpecker::logs(keys, place));
-        logs.any(|(key, channel, log)| {
+        logs.any(|(key, parts, log)| {
             let earlier = deleted.and_then(|deleted| {
                 let next = keys.history_of(key).find(|(at, _)| at.revision >= deleted);
                 next.map_or(Some(log), |(_, change)| change.before.as_deref())
             });
-            woodpecker::was_truncated(earlier, log) && is_own(channel)
+            woodpecker::was_truncated(earlier, log) && is_own(&parts)
         })
     }
 

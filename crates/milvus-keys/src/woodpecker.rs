@@ -84,13 +84,13 @@ pub fn advice_on(logs: &Logs, lag: Lag) -> Vec<String> {
     advice
 }
 
-/// Key, channel and entry of each log under a prefix.
+/// Each log under a prefix: its key, whole and taken apart, and its entry.
 pub(crate) fn logs<'a>(
     keys: &'a Keys,
     prefix: &'a [u8],
-) -> impl Iterator<Item = (&'a [u8], &'a [u8], &'a Entry)> {
+) -> impl Iterator<Item = (&'a [u8], LogKey<'a>, &'a Entry)> {
     keys.with_prefix(prefix).filter_map(|(key, entry)| {
-        Some((&**key, LogKey::of(key).filter(|it| !it.is_segment)?.channel, &**entry))
+        Some((&**key, LogKey::of(key).filter(|it| !it.is_segment)?, &**entry))
     })
 }
 

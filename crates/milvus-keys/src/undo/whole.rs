@@ -69,15 +69,15 @@ impl Sides<'_> {
     fn lacks_log(&self, root: &[u8]) -> bool {
         let mut logs = self.logs.iter().flat_map(|place| woodpecker::logs(self.then, place));
         self.now.has_lost_log(root)
-            || logs.any(|(key, channel, _)| {
-                self.now.get(key).is_none() && self.then.writes_to_log(root, channel)
+            || logs.any(|(key, parts, _)| {
+                self.now.get(key).is_none() && self.then.writes_to_log(root, &parts)
             })
     }
 
     fn is_log_truncated(&self, root: &[u8]) -> bool {
         let mut logs = self.logs.iter().flat_map(|place| woodpecker::logs(self.now, place));
-        logs.any(|(key, channel, log)| {
-            self.then.writes_to_log(root, channel)
+        logs.any(|(key, parts, log)| {
+            self.then.writes_to_log(root, &parts)
                 && woodpecker::was_truncated(self.then.get(key).map(|it| &**it), log)
         })
     }

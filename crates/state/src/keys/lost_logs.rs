@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use super::catalogue::Path;
 use super::events::KeysEvent;
 use super::loss::{KEY_BYTES_MAX, Loss};
+use super::milvus::root_path;
 use super::noting::split;
 use super::protobuf::{message, number};
 use super::tables::Keys;
@@ -20,6 +21,9 @@ use crate::tx::Tx;
 const RECORDED: &[u8] = b"/quorate-lost-log/";
 /// Bounds the work for one deleted key. Further ones are not guarded.
 const ROOTS_MAX: usize = 64;
+
+/// Woodpecker's default prefix: at the top up to Milvus 2.6, and below the root path in 3.0.
+const PLACE: &[u8] = b"woodpecker";
 
 const SEGMENT_STATE_FIELD: u64 = 4;
 /// Woodpecker gives a segment this state before it deletes its key.
@@ -79,9 +83,21 @@ impl Keys {
         roots.find(|root| self.lost.contains_key(&*[root, RECORDED, key].concat()))
     }
 
-    /// Whether this Milvus has a physical channel of that name, which is on no other message queue.
+    /// Whether this Milvus has a physical channel of the log's name, which is neither on another
+    /// message queue nor in another log.
     #[must_use]
-    pub fn writes_to_log(&self, root: &[u8], channel: &[u8]) -> bool {
+    pub fn writes_to_log(&self, root: &[u8], log: &LogKey<'_>) -> bool {
+        self.has_channel(root, log.channel) && !self.has_other_log(root, log)
+    }
+
+    /// Two Milvus 3.0 have the same names for their channels, unless somebody has changed them.
+    fn has_other_log(&self, root: &[u8], log: &LogKey<'_>) -> bool {
+        let own = [root_path(root), PLACE].concat();
+        let mut preferred = [&*own, PLACE].into_iter().take_while(|place| *place != log.place);
+        preferred.any(|place| self.get(&[place, b"/logs/", log.channel].concat()).is_some())
+    }
+
+    fn has_channel(&self, root: &[u8], channel: &[u8]) -> bool {
         let checkpoint = [root, b"/streamingnode-meta/wal/", channel, b"/consume-checkpoint"];
         let Some(checkpoint) = self.get(&checkpoint.concat()) else {
             return self
@@ -108,13 +124,13 @@ pub(super) fn note(tx: &mut Tx<'_>) {
         {
             continue;
         }
-        let writer = writers.entry(log.channel).or_insert_with(|| {
-            keys.milvus_roots().take(ROOTS_MAX).find(|it| keys.writes_to_log(it, log.channel))
+        let writer = writers.entry((log.place, log.channel)).or_insert_with(|| {
+            keys.milvus_roots().take(ROOTS_MAX).find(|it| keys.writes_to_log(it, &log))
         });
         // A Milvus that was deleted whole no longer names its channels. Without this, the undo of
         // its root would let it start without its log.
         let root = writer.or_else(|| {
-            log.place.ends_with(b"woodpecker").then_some(())?;
+            log.place.ends_with(PLACE).then_some(())?;
             *deleted_root.get_or_insert_with(|| {
                 keys.lost_roots().into_iter().find(|root| !keys.has_catalogue(root))
             })
