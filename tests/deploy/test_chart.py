@@ -77,6 +77,7 @@ def test_members_and_restore_get_the_bucket_and_its_secret() -> None:
         (container,) = resource["spec"]["template"]["spec"]["containers"]
         assert words <= set(container["args"])
         assert container["envFrom"] == [{"secretRef": {"name": "quorate-bucket"}}]
+    assert "quorate-bucket" in json.dumps(repair(CONTINUOUS, "--set=repair.survivor=2"))
     assert "persistentVolumeClaim" not in json.dumps(job), "that claim may be lost too"
     assert rendered("--set=continuousBackup=null") == rendered()
     with pytest.raises(Failed, match="set continuousBackup.to"):

@@ -3,6 +3,7 @@ acknowledged, and each guard for Milvus is checked among those keys."""
 
 import base64
 import json
+import os
 import shutil
 from collections.abc import Callable
 from pathlib import Path
@@ -15,12 +16,13 @@ from harness.command_line import Typed
 from harness.etcd_server import Source, save
 from harness.groups import Group
 from harness.object_store import ADMIN, BUCKET, RIGHTS, Seaweed, Store
+from harness.omission import LeftOut
 from harness.paths import ETCDCTL
 from harness.processes import Processes, tool
 
 pytestmark = pytest.mark.usefixtures("private_network")
 
-GAP = 1_000_000_000
+GAP, NOBODY = 1_000_000_000, 65534
 SESSION, SEGMENTS = "by-dev/meta/session/proxy-1", "woodpecker/logs/dml_0/segments/"
 WRITES = {
     "by-dev/meta/session/id": "2",
@@ -215,3 +217,16 @@ def test_only_a_bucket_that_does_not_exist_counts_as_empty(
     Typed(three, *bootstrap).fails("not known whether", "s3:ListBucket", "--ignore-backup")
     store.allow(*RIGHTS)
     Typed(three, *bootstrap).succeeds()
+
+
+def test_what_root_restores_belongs_to_the_owner_of_the_volume(
+    processes: Processes, work: Path
+) -> None:
+    lost, group = Lost("file", processes, work), One(processes, work / "group")
+    group.volume.mkdir(parents=True)
+    try:
+        os.chown(group.volume, NOBODY, NOBODY)
+    except OSError as error:
+        raise LeftOut(f"no folder can be given to another user: {error}") from error
+    group.restoring(lost.source).succeeds()
+    assert {it.stat().st_uid for it in group.data.rglob("*")} == {NOBODY}

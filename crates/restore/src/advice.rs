@@ -12,10 +12,10 @@ use crate::known::{Known, families, newest};
 use crate::listing::Listing;
 use crate::target::founders::Answers;
 
-const FAMILIES_MAX: usize = 3;
+const CHOICES_MAX: usize = 3;
 const OVERRIDE: &str = "`quorate member bootstrap` with --ignore-backup begins an empty group";
 
-/// The newest backup of each family, and the command that restores it.
+/// The newest backup of each group that may be the one, and the command that restores it.
 #[derive(Debug, Default)]
 pub(crate) struct Choices(Vec<(Known, String)>);
 
@@ -24,11 +24,11 @@ impl Choices {
     /// beside these. Reads the files that it chooses to their end, and so blocks.
     pub(crate) fn among(known: &[Known], is_shared: bool, target: &str) -> Self {
         let families = families(known);
-        let is_shared = is_shared || families.len() > 1;
-        let mut chosen = Vec::from_iter(families.into_iter().filter_map(newest_sound));
+        let mut chosen = Vec::from_iter(families.into_iter().flat_map(heads));
         chosen.sort_by_key(|it| std::cmp::Reverse(it.position.written_ms));
+        let is_shared = is_shared || chosen.len() > 1;
         let with_command = |it: &Known| (it.clone(), command(it, is_shared, target));
-        Self(chosen.into_iter().take(FAMILIES_MAX).map(with_command).collect())
+        Self(chosen.into_iter().take(CHOICES_MAX).map(with_command).collect())
     }
 
     /// In words that follow "there is".
@@ -106,6 +106,13 @@ fn unreadable(location: &str, error: &str) -> (String, String) {
     (finding, remedy)
 }
 
+/// The newest backup of a family, and every other timeline there that has gone on beside it.
+fn heads(family: Vec<&Known>) -> Vec<&Known> {
+    let Some(best) = newest_sound(family.clone()) else { return Vec::new() };
+    let is_rival = |it: &&Known| it.source == best.source && !it.is_replaced && *it != best;
+    [best].into_iter().chain(family.into_iter().filter(is_rival)).collect()
+}
+
 fn newest_sound(mut family: Vec<&Known>) -> Option<&Known> {
     loop {
         let best = newest(family.iter().copied())?;
@@ -116,7 +123,6 @@ fn newest_sound(mut family: Vec<&Known>) -> Option<&Known> {
     }
 }
 
-/// Within one family the restore chooses the timeline itself, and asks if two went on.
 fn command(known: &Known, is_shared: bool, target: &str) -> String {
     let source = quoted(&known.source);
     match (&known.timeline, known.unpacker) {

@@ -29,6 +29,8 @@ pub struct Known {
     pub source: String,
     /// None: it is a file.
     pub timeline: Option<String>,
+    /// Whether another timeline there has taken the place of this one.
+    pub is_replaced: bool,
     /// If it is a compressed file, the command that unpacks it.
     pub unpacker: Option<&'static str>,
     pub position: Position,
@@ -148,7 +150,7 @@ impl From<FoundBackup> for Known {
             written_ms: found.written_ms,
         };
         let timeline = Some(found.timeline).filter(|name| !name.is_empty());
-        Self { source: found.source, timeline, unpacker: None, position }
+        Self { source: found.source, timeline, position, ..Self::default() }
     }
 }
 

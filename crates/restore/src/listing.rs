@@ -15,6 +15,9 @@ use state::epoch::Term;
 use crate::backup_dir;
 use crate::known::{Known, Position};
 
+/// In a member's directory: its group's timeline on one line, and the location on the next.
+pub const LOCATION_NOTE: &str = "continuous-backup";
+
 /// What one place holds.
 #[derive(Debug, Clone)]
 pub struct Listing {
@@ -76,6 +79,7 @@ impl Listing {
             Some(Known {
                 source: self.location.to_string(),
                 timeline: Some(timeline.name.clone()),
+                is_replaced: self.catalog.timelines.iter().any(|other| other.replaces(timeline)),
                 unpacker: None,
                 position: position(timeline, reach),
             })
@@ -91,7 +95,7 @@ impl ListedFile {
         let named = Position { group, written_ms, ..Position::default() };
         let (position, members) = head(&path, written_ms).unwrap_or((named, Vec::new()));
         let (source, unpacker) = (path.display().to_string(), etcd_file::unpacker(&path));
-        Self { path, known: Known { source, timeline: None, unpacker, position }, members }
+        Self { path, known: Known { source, unpacker, position, ..Known::default() }, members }
     }
 
     /// As opposed to a checksum beside one, or one whose beginning is damaged.
@@ -108,6 +112,11 @@ pub(crate) fn position(timeline: &Timeline, at: backup::Point) -> Position {
         index: Some(at.index),
         written_ms: at.time_ms,
     }
+}
+
+/// Where the member with this directory last saw its group's continuous backup.
+pub(crate) fn noted_location(dir: &Path) -> Option<Location> {
+    std::fs::read_to_string(dir.join(LOCATION_NOTE)).ok()?.lines().nth(1)?.parse().ok()
 }
 
 /// Whether two locations are one place, as far as that can be told.

@@ -85,7 +85,9 @@ impl Outlook {
             let whose = if *is_certain { String::new() } else { format!(" of group {cluster_id}") };
             format!("{source}{whose}, up to {}", render::time(*written_ms))
         };
-        let all = Vec::from_iter(self.plan.newer.iter().map(one));
+        let unread =
+            self.plan.not_compared.iter().map(|it| format!("perhaps {it}, which cannot be read"));
+        let all = Vec::from_iter(self.plan.newer.iter().map(one).chain(unread));
         if all.is_empty() { String::from("none is known") } else { all.join("; ") }
     }
 

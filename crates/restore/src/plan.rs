@@ -6,7 +6,7 @@ mod tests;
 
 use std::cmp::Ordering;
 
-use console::{Code, Failure};
+use console::{Code, Failure, render};
 use serde::Serialize;
 
 use crate::contents::Reach;
@@ -82,6 +82,8 @@ pub struct Plan {
     pub lost: Vec<String>,
     /// Backups that have more than the source, or may have.
     pub newer: Vec<Newer>,
+    /// Places that may have such backups, and could not be read.
+    pub not_compared: Vec<String>,
     /// What the operator must do about Milvus; none: it goes on as before.
     pub milvus_advice: Option<String>,
     pub warnings: Vec<String>,
@@ -137,6 +139,7 @@ impl Facts {
             generation: self.generation()?,
             lost: if is_guarded { self.lost() } else { Vec::new() },
             newer: newer.iter().map(|it| self.shown(it)).collect(),
+            not_compared: self.unlisted.iter().map(|(place, _)| place.clone()).collect(),
             milvus_advice: is_guarded.then(|| guards::garbage_collection(&self.milvus_roots)),
             warnings,
             is_guarded,
@@ -183,7 +186,13 @@ impl Facts {
         } else {
             format!("restore {} instead", known.source)
         };
-        if self.is_behind(known) {
+        if self.is_behind(known) && matches!(self.wanted, Wanted::Named | Wanted::Time { .. }) {
+            // They may hold the very mistake that this restore is to take back.
+            format!(
+                "{name} has later writes, up to {written_ms} ms, which this restore leaves out: \
+                 only if you want them, {instead}"
+            )
+        } else if self.is_behind(known) {
             format!("{name} has later writes, up to {written_ms} ms: to keep them, {instead}")
         } else {
             format!(
@@ -229,7 +238,7 @@ impl Facts {
     fn lost(&self) -> Vec<String> {
         let mut lost = vec![match self.position.written_ms {
             0 => String::from("any write after the last one in this source, which has no time"),
-            written_ms => format!("any write after {written_ms} ms"),
+            written_ms => format!("any write after {}", render::time(written_ms)),
         }];
         if let Some(reach) = self.reach.as_ref().filter(|reach| reach.entries_lost > 0) {
             let Reach { entries_lost, last_index, .. } = reach;

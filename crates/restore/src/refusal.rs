@@ -45,6 +45,11 @@ pub enum Refusal {
     )]
     EtcdAndBackups { etcd: PathBuf, restore: String },
     #[error(
+        "{0} has etcd's data, which may be newer than this source. To take it over, start `quorate \
+         standalone`; to restore in its place, move it out of the volume and repeat this command"
+    )]
+    EtcdInTheWay(PathBuf),
+    #[error(
         "{own} has no data, and etcd's files beside it are stale: stop Milvus and run `quorate \
          backup restore SOURCE {target}`. To take them over again, delete {note}; Milvus then \
          deletes every file that is newer"

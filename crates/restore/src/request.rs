@@ -37,6 +37,8 @@ pub(crate) struct Places {
     pub(crate) locations: Vec<Location>,
     /// What empty members see at their `backup.to`, which this process may be unable to read.
     pub(crate) reported: Vec<FindBackupsResponse>,
+    /// The data that the restore is to replace.
+    pub(crate) replaced: Option<Known>,
 }
 
 impl Request {
@@ -136,13 +138,16 @@ impl Outlook {
 async fn gather(read: &Read, places: &Places, facts: &mut Facts) -> Vec<Listing> {
     let mut listings = read.beside.clone();
     for location in &places.locations {
-        if !listings.iter().any(|it| it.error.is_none() && is_same(&it.location, location)) {
+        let listed = listings.iter().find(|it| is_same(&it.location, location));
+        let error = if let Some(listed) = listed {
+            listed.error.clone()
+        } else {
             let listing = Listing::of(location).await;
-            facts.unlisted.extend(listing.error.clone().map(|why| (location.to_string(), why)));
-            listings.push(listing);
-        }
+            listings.push_mut(listing).error.clone()
+        };
+        facts.unlisted.extend(error.map(|why| (location.to_string(), why)));
     }
-    facts.known = listings.iter().flat_map(Listing::known).collect();
+    facts.known = listings.iter().flat_map(Listing::known).chain(places.replaced.clone()).collect();
     let listed = listings.iter().filter(|it| it.error.is_none());
     let mut seen = Vec::from_iter(listed.map(|it| it.location.to_string()));
     // One member that can read a place is enough.

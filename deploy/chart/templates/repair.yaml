@@ -72,6 +72,9 @@ spec:
             {{- if .Values.repair.confirmed }}
             - --yes
             {{- end }}
+          {{- if include "quorate.bucket" . }}
+          {{- include "quorate.bucketEnv" . | nindent 10 }}
+          {{- end }}
           env:
             {{- include "quorate.env" . | default "[]" | nindent 12 }}
           volumeMounts:

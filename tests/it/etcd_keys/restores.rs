@@ -169,16 +169,18 @@ fn a_source_is_compared_with_the_place_where_the_target_has_its_backup() {
 fn a_survivor_that_has_less_than_the_backup_is_recovered_only_with_consent() {
     let mut group = Group::found(None, back_up);
     write(&mut group, 1, "k1");
+    wait_for("the note of its backup", || group.file("1/continuous-backup").exists());
     group.member(1).stop();
     group.agreed();
     write(&mut group, 2, "k2");
     [2, 3].into_iter().for_each(|member| group.member(member).wipe());
     let recover = "member recover --data-dir 1 --yes";
+    group.says(recover, 7, "has later writes");
+    fs::remove_file(group.file("1/continuous-backup")).unwrap();
     group.says(&format!("{recover} --backup-to backups"), 7, "has later writes");
     group.start(&[2]);
     group.says(recover, 7, "has later writes");
     assert_eq!(group.must(&format!("{recover} --accept-loss"))["generation"], 1);
-    assert_eq!(group.must("backup restore backups --dry-run")["generation"], 1, "not noted there");
 }
 
 #[test]
@@ -255,5 +257,63 @@ fn neither_a_stranger_nor_a_wrong_clock_makes_a_volume_old() {
     machine.refuses("last backup");
     let advice = last_line(&mut machine);
     follow(&machine.0, &advice, "old data is in");
+    let again =
+        "backup restore 1/quorate.before-* --data-dir 1 --backup-dir backups --replace-volume";
+    shell(&machine.0, &format!("q {again} --dry-run"), 0, "1/quorate has later writes");
     assert_eq!(Vec::from_iter(machine.start().kvs.into_iter().map(|it| it.key)), ["k1", "k2"]);
+}
+
+#[test]
+fn the_same_members_are_those_at_the_end_of_the_backup() {
+    let mut group = alone_with_a_backup();
+    write(&mut group, 1, "k1");
+    back_up(group.add(None));
+    group.start(&[2]);
+    group.must(&format!("member add {}", group.listed(&[2])));
+    wait_for("the backup to name both", || {
+        let plan = group.run("backup restore backups --same-members --dry-run");
+        String::from_utf8_lossy(&plan.stderr).contains(&group.listed(&[1, 2]))
+    });
+}
+
+#[test]
+fn a_test_restore_beside_a_group_that_goes_on_neither_stops_nor_replaces_it() {
+    let mut real = Machine::new(Group::default());
+    real.start();
+    write(&mut real.0, 1, "k1");
+    let (mut test, backups) = (Machine::new(Group::default()), real.path("backups"));
+    let flags = &mut test.0.member(1).flags;
+    flags.retain(|flag| !flag.starts_with("--backup-dir"));
+    flags.push(format!("--backup-dir={}", backups.display()));
+    test.0.must(&format!("backup restore {0} --data-dir 1 --backup-dir {0}", backups.display()));
+    test.start();
+    write(&mut real.0, 1, "k2");
+    real.0.member(1).stop();
+    write(&mut test.0, 1, "k-test");
+    wait_for("its file", || test.0.member(1).log().contains(".snap keys=2"));
+    test.0.member(1).stop();
+    assert_eq!(real.start().count, 2);
+
+    // A write that the backup lacks is not replaced without consent.
+    real.0.member(1).stop();
+    let timeline = entry(backups.join("continuous"), "g0");
+    shell(
+        &real.0,
+        &format!("mkdir -p old/continuous; cp -a {} old/continuous", timeline.display()),
+        0,
+        "",
+    );
+    real.start();
+    write(&mut real.0, 1, "k3");
+    real.0.member(1).stop();
+    let replace = "backup restore old --data-dir 1 --backup-dir old --replace-volume";
+    real.0.says(replace, 7, "1/quorate has later writes");
+
+    // Once it is lost, each of the two gets a command that works.
+    fs::remove_dir_all(real.path("1")).unwrap();
+    real.refuses("--timeline g1");
+    let advice = last_line(&mut real);
+    let command = advice.split('`').find(|it| it.contains("--timeline g0")).unwrap();
+    follow(&real.0, &format!("`{command}`"), "restored as group");
+    assert_eq!(real.start().count, 3);
 }

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
 use super::joining::Owner;
@@ -31,7 +31,7 @@ impl Uploader {
     ) -> Result<Infallible, Error> {
         loop {
             let due = *self.next_check.lock();
-            sleep_until(due).await;
+            drop(timeout_at(due, self.source.regrouped()).await);
             let (begun, period) = (Instant::now(), period(self.policy));
             self.note_answer();
             let checked = self.check(own, &listed).await;

@@ -72,6 +72,17 @@ pub trait Source: Send + Sync {
         false
     }
 
+    /// The index by which its voters last changed. Only a snapshot names them, so a restore into
+    /// the same members needs one from then on.
+    fn regrouped_at(&self) -> u64 {
+        0
+    }
+
+    /// Resolves when that has risen.
+    async fn regrouped(&self) {
+        std::future::pending().await
+    }
+
     /// Log time.
     fn now_ms(&self) -> u64;
 

@@ -116,7 +116,9 @@ impl Uploader {
 
     async fn renew(&self, timeline: &Timeline) -> Result<(), Error> {
         let is_rested = *self.next_snapshot.lock() <= Instant::now();
-        if !is_rested || !plan::is_snapshot_due(timeline, self.policy) {
+        let newest = timeline.snapshots.last();
+        let is_regrouped = newest.is_some_and(|it| it.end.index < self.source.regrouped_at());
+        if !is_rested || !(is_regrouped || plan::is_snapshot_due(timeline, self.policy)) {
             return Ok(());
         }
         let (at, frozen) = self.freeze().await?;

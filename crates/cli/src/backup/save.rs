@@ -103,7 +103,10 @@ pub(crate) async fn run(arguments: Save, global: &Global, output: &Output) -> Re
         (file.display().to_string(), [surplus, deleted.unwrap_or_default()].concat());
     warn_if_importing(at, global, output).await;
     output.show(&Saved { file, index, bytes, deleted }, |Saved { file, deleted, .. }| {
-        let reach = at.map_or_else(|| format!("index {index}"), |at| format!("revision {at}"));
+        let reach = at.map_or_else(
+            || format!("index {index}"),
+            |at| format!("revision {}", render::revision(at)),
+        );
         let deleted: String = deleted.iter().map(|old| format!("\ndeleted {old}")).collect();
         format!("saved {file} up to {reach}, {}{deleted}", render::bytes(bytes))
     })

@@ -144,9 +144,10 @@ impl Backup {
         let mut warnings = since.unwrap_or_default();
         if let Some(revision) = keys.lost(b"").map(|(_, loss)| loss.revision.0).min() {
             warnings.push(format!(
-                "in this state, collections of Milvus lack the keys that revision {revision} \
+                "in this state, collections of Milvus lack the keys that revision {} \
                  deleted: `--at {}` is the state before that",
-                revision.saturating_sub(1)
+                Revision(revision),
+                Revision(revision.saturating_sub(1))
             ));
         }
         for (name, user) in self.state.users() {

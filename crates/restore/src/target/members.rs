@@ -69,6 +69,7 @@ pub async fn restore(
     output: &Output,
 ) -> Result<(), Failure> {
     let read = request.read(output).await?;
+    let is_of_source = matches!(members, Members::OfSource);
     let (members, record) = (members.resolve(&read, output)?, read.record());
     let is_last = request.is_dry_run || members.is_empty();
     let operator = connect_to(&founders::addresses(&members, global), global)?;
@@ -112,7 +113,7 @@ pub async fn restore(
     if let Some(damage) = damage.get() {
         return Err(Failure::new(Code::Integrity, damage.to_string()));
     }
-    let group = NewGroup::of(answer.map_err(not_restored)?, true);
+    let group = NewGroup::of(answer.map_err(|error| not_restored(error, is_of_source))?, true);
     drop(progress);
     founders::warn_if_fragile(voters, output);
     output.show(&Restored { outlook, group }, Restored::result)
@@ -215,7 +216,12 @@ fn had_no_effect(error: &client::Error) -> bool {
         || matches!(error.kind(), ErrorKind::Precondition | ErrorKind::Invalid)
 }
 
-fn not_restored(error: client::Error) -> Failure {
+fn not_restored(error: client::Error, is_of_source: bool) -> Failure {
+    if is_of_source && matches!(error.reason(), Some("MEMBER_UNREACHABLE" | "OTHER_MEMBER")) {
+        let remedy = "start that member, or list the present ones as N=PEER,CLIENT in place of \
+            --same-members";
+        return Failure::new(Code::Conflict, format!("{error}: {remedy}"));
+    }
     if error.reason() != Some("ALREADY_BOOTSTRAPPED") {
         return error.into();
     }

@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::founders::{self, Answers};
 use crate::contents::{Contents, Reach};
 use crate::generation::Record;
-use crate::listing::Listing;
+use crate::listing::{Listing, noted_location};
 use crate::outlook::Outlook;
 use crate::plan::{Kind, Plan, Wanted};
 use crate::request::Places;
@@ -26,7 +26,7 @@ use crate::{Backup, Request};
 pub struct Options {
     /// The survivor's number, if its directory no longer says it.
     pub member: Option<u64>,
-    /// Its `backup.to`.
+    /// Its `backup.to`; none: the one that it has noted.
     pub backup_to: Option<Location>,
     /// False: it is only shown.
     pub is_confirmed: bool,
@@ -88,15 +88,17 @@ pub async fn recover(
         drop(progress);
         return recovery.done_before(request, &read, kept, output);
     }
-    let place = options.backup_to.clone().unwrap_or_else(|| Location::Directory(folder_of(dir)));
+    let backup_to = options.backup_to.clone().or_else(|| noted_location(dir));
+    let place = backup_to.clone().unwrap_or_else(|| Location::Directory(folder_of(dir)));
     read.beside.push(Listing::of(&place).await);
-    // A bucket that is lost too must not keep the survivor from being recovered.
-    let record = match read.beside.iter().any(|it| it.error.is_some()) {
+    // A backup that is lost too must not keep the survivor from being recovered.
+    let record = match read.beside.iter().any(|it| it.error.is_some() || it.is_empty()) {
         true => Record::Folder(folder_of(dir)),
         false => read.record(),
     };
-    let locations = Vec::from_iter(options.backup_to.clone());
-    let places = Places { locations, reported: recovery.ask_others(global).await.reported };
+    let locations = Vec::from_iter(backup_to);
+    let places =
+        Places { locations, reported: recovery.ask_others(global).await.reported, replaced: None };
     drop(progress);
     let outlook = request.plan(&read, &places, &record, output).await?;
     let (mut shown, consent) = (recovery.shown(&outlook), outlook.plan.check());

@@ -6,11 +6,9 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use backup::Location;
+use restore::listing::LOCATION_NOTE;
 use tokio::sync::watch;
 use tracing::{debug, warn};
-
-/// In the data directory: the timeline on one line, and the location on the next.
-const FILE: &str = "continuous-backup";
 
 pub(super) struct Note {
     data_dir: PathBuf,
@@ -21,7 +19,7 @@ pub(super) struct Note {
 
 impl Note {
     pub(super) fn read(data_dir: &Path, location: &Location) -> Self {
-        let text = fs::read_to_string(data_dir.join(FILE)).unwrap_or_default();
+        let text = fs::read_to_string(data_dir.join(LOCATION_NOTE)).unwrap_or_default();
         let timeline = text.strip_suffix(&format!("\n{location}\n")).unwrap_or_default();
         let timeline = watch::Sender::new(timeline.to_owned());
         Self { data_dir: data_dir.to_owned(), location: location.clone(), timeline }
@@ -36,7 +34,8 @@ impl Note {
         if self.timeline.send_replace(timeline.to_owned()) == timeline {
             return;
         }
-        let (file, text) = (self.data_dir.join(FILE), format!("{timeline}\n{}\n", self.location));
+        let (file, text) =
+            (self.data_dir.join(LOCATION_NOTE), format!("{timeline}\n{}\n", self.location));
         let written = net::host::spawn_blocking(move || fs::write(file, text)).await;
         if let Err(error) = written.map_err(io::Error::other).and_then(|written| written) {
             debug!(%error, "cannot note the continuous backup in the data directory");

@@ -15,8 +15,8 @@ use coordinator::forward::{Forwarded, Reply};
 use coordinator::verdict::findings::{Reason, Verdict};
 use net::background;
 use proto::members::asked::Call;
+use raft::Export;
 use raft::offline::open_snapshot;
-use raft::{Export, Member};
 use restore::backup_dir;
 use restore::target::volume::{self, LAST_BACKUP};
 use state::State;
@@ -28,6 +28,7 @@ use tracing::{error, info, warn};
 use super::Options;
 use crate::continuous::findings::add_vanished;
 use crate::continuous::source::{confirmed_view, export, has_data};
+use crate::continuous::voters;
 
 const LOOK: Duration = Duration::from_millis(250);
 const LOOK_FOR_NOTE: Duration = Duration::from_secs(1);
@@ -68,7 +69,7 @@ impl Backups {
                 continue;
             }
             // After a loss of the volume, only a backup says that there are other members.
-            let voters = voters(core);
+            let voters = voters::of(core);
             let is_regrouped = known_voters.replace(voters.clone()).is_some_and(|it| it != voters);
             if !is_regrouped && since.elapsed() < pause {
                 continue;
@@ -187,10 +188,6 @@ impl Place {
             }
         }
     }
-}
-
-fn voters(core: &Core) -> Vec<Member> {
-    core.raft.status().members.into_iter().filter(|it| it.voter).map(|it| it.member).collect()
 }
 
 /// The backups of one group. Its methods block.

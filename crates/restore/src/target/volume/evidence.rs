@@ -122,35 +122,49 @@ impl Evidence {
     }
 
     /// Only a descendant can be one: a restore has chosen against the backups of its ancestors, and
-    /// those of a stranger say nothing. Times decide only where both groups have gone on, as after
-    /// a test restore.
+    /// those of a stranger say nothing. It does not count if the volume's own group has gone on
+    /// after that restore, which was then only a test.
     fn has_successor(&self, volume: &Standing) -> bool {
         let own = &volume.position;
         let has_taken_over = |place: &Listing, other: &Timeline| {
-            let mut timelines =
-                place.catalog.timelines.iter().filter(|it| own.is_of(&it.cluster_id));
             let end = position(other, other.end().unwrap_or_default());
             let may_succeed = !other.knows_predecessors() && other.generation > own.generation;
+            let ours = || place.catalog.timelines.iter().filter(|it| own.is_of(&it.cluster_id));
+            let went_on = |it: &Timeline| {
+                (1..it.end().unwrap_or_default().time_ms).contains(&other.restored_ms())
+            };
             (end.succeeds(own) || may_succeed)
-                && (end.written_ms > own.written_ms || timelines.any(|it| other.replaces(it)))
+                && (ours().any(|it| other.replaces(it))
+                    || (end.written_ms > own.written_ms && !ours().any(went_on)))
         };
         let is_in =
             |place: &Listing| place.catalog.timelines.iter().any(|it| has_taken_over(place, it));
         self.places().any(is_in) || self.has_file_of_successor(own)
     }
 
+    /// For groups without a timeline here. A file does not say when its group was restored.
     fn has_file_of_successor(&self, own: &Position) -> bool {
         let files =
             || self.dir.files.iter().filter(|it| it.is_backup()).map(|it| &it.known.position);
         let saved = files().filter(|it| it.is_of(&own.group)).map(|it| it.written_ms);
-        let saved_ms = saved.filter(|ms| *ms <= wall_ms()).max();
+        let went_on_ms = saved.chain([own.written_ms]).filter(|ms| *ms <= wall_ms()).max();
+        let has_timeline = |file: &Position| {
+            self.places().flat_map(|it| &it.catalog.timelines).any(|it| file.is_of(&it.cluster_id))
+        };
         // Neither a compressed file nor one from below level 7 names its ancestors.
         let may_succeed = |it: &Position| {
             let generation = it.index.map_or(self.restored_generation, |_| it.generation);
             it.ancestors.is_empty() && generation > own.generation && !it.is_related_to(own)
         };
-        files().any(|it| (it.succeeds(own) || may_succeed(it)) && Some(it.written_ms) > saved_ms)
+        let mut later = files().filter(|it| Some(it.written_ms) > went_on_ms);
+        later.any(|it| (it.succeeds(own) || may_succeed(it)) && !has_timeline(it))
     }
+}
+
+/// The data that a volume has, as one more source that a restore is compared with.
+pub(super) fn known(own: &Path) -> Option<Known> {
+    let position = Standing::of(own)?.position;
+    Some(Known { source: own.display().to_string(), position, ..Known::default() })
 }
 
 impl Standing {

@@ -1,6 +1,8 @@
 //! Restores any source into the volume of `standalone`, as a group of one.
 
+use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
+use std::{fs, io};
 
 use backup::Location;
 use console::{Failure, Output, Progress};
@@ -8,7 +10,7 @@ use raft::Member;
 use raft::offline::has_group;
 use serde::Serialize;
 
-use super::{Setup, Volume};
+use super::{Setup, Volume, evidence, own_dir};
 use crate::Refusal;
 use crate::advice::quoted;
 use crate::generation::Record;
@@ -36,7 +38,7 @@ pub async fn restore(
     replaces: bool,
     output: &Output,
 ) -> Result<(), Failure> {
-    let request = &setup.request;
+    let (request, had_backup_dir) = (&setup.request, backup_dir.exists());
     let volume =
         if request.is_dry_run { None } else { Some(Volume::lock(setup, backup_dir).await?) };
     volume.as_ref().map_or(Ok(()), |volume| volume.check_restore(replaces))?;
@@ -45,7 +47,9 @@ pub async fn restore(
     let dir = Location::Directory(backup_dir.to_owned());
     let record = Record::at(&dir);
     let locations = [dir].into_iter().chain(setup.backup_to.clone()).collect();
-    let places = Places { locations, ..Places::default() };
+    let replaced =
+        own_dir(&setup.root).ok().filter(|_| replaces).and_then(|own| evidence::known(&own));
+    let places = Places { locations, replaced, ..Places::default() };
     let outlook = request.plan(&read, &places, &record, output).await?;
     outlook.announce(request.is_dry_run, output)?;
     let (backup, generation) = (request.beginning(&read, output)?, outlook.plan.generation);
@@ -55,6 +59,10 @@ pub async fn restore(
     let (progress, had_data) = (Progress::spinner(output, "restoring"), has_group(&volume.own));
     let seed = backup.into_seed(generation).map_err(Refusal::io(&volume.own))?;
     let cluster_id = volume.found(seed, &volume.etcd.witness())?;
+    let made = [&*volume.own].into_iter().chain((!had_backup_dir).then_some(backup_dir));
+    for dir in made {
+        hand_over(dir, &setup.root).map_err(Refusal::io(dir))?;
+    }
     drop(progress);
     let old_files = had_data.then(|| volume.aside(&cluster_id).display().to_string());
     output.show(&Restored { outlook, cluster_id, old_files }, |it| {
@@ -69,6 +77,9 @@ impl Volume {
         if has_group(&self.own) && !(replaces && self.own != self.setup.root) {
             return Err(Refusal::HasData(self.own.clone()));
         }
+        if self.backups.is_empty() && self.etcd.has_member() && !self.etcd.note.exists() {
+            return Err(Refusal::EtcdInTheWay(self.etcd.member.clone()));
+        }
         let source = quoted(&self.setup.request.source.to_string_lossy());
         let target = self.setup.flags(&self.backup_dir);
         self.check_no_current_etcd(&format!("`quorate backup restore {source} {target}`"))?;
@@ -82,4 +93,17 @@ impl Volume {
         self.running_member(members)
             .map_or(Ok(()), |other| Err(Refusal::GroupRuns { member, other }))
     }
+}
+
+/// Gives what root has just made to the owner of the volume, who could not start on it otherwise.
+fn hand_over(made: &Path, volume: &Path) -> io::Result<()> {
+    let owner = fs::metadata(volume)?;
+    if !rustix::process::geteuid().is_root() || owner.uid() == 0 {
+        return Ok(());
+    }
+    // From the inside out: once a folder is theirs, they could swap what is in it.
+    if fs::symlink_metadata(made)?.is_dir() {
+        fs::read_dir(made)?.try_for_each(|entry| hand_over(&entry?.path(), volume))?;
+    }
+    lchown(made, Some(owner.uid()), Some(owner.gid()))
 }
