@@ -9,7 +9,7 @@ import pytest
 
 from harness.backups import One, Three, until_backed_up
 from harness.command_line import Typed
-from harness.groups import Quorate
+from harness.groups import Group, Quorate
 from harness.omission import LeftOut
 from harness.paths import ETCDCTL, ROOT
 from harness.processes import Processes, tool
@@ -24,6 +24,10 @@ def ctl(group: Quorate, *arguments: str) -> str:
     return tool(ETCDCTL, f"--endpoints={group.endpoints}", *arguments)
 
 
+def has_leader(group: Quorate, _endpoints: str = "") -> bool:
+    return group.ask("rg", "list").returncode == 0
+
+
 class Early(Three):
     """The first release has no etcd port."""
 
@@ -31,12 +35,6 @@ class Early(Three):
         given = super().environment(member)
         del given["QUORATE_ETCD_LISTEN"]
         return given
-
-    def writable(self, endpoints: str = "") -> bool:
-        return self.ask("rg", "list").returncode == 0
-
-    def caught_up(self, member: int) -> None:
-        wait_for("equal states", 30, lambda: self.ask("member", "witness").returncode == 0)
 
 
 def saved_by(old: Path, processes: Processes, work: Path) -> tuple[list[Path], list[str]]:
@@ -52,17 +50,20 @@ def saved_by(old: Path, processes: Processes, work: Path) -> tuple[list[Path], l
     with patch.dict(os.environ, LAB_QUORATE=str(old)):
         group.start()
         group.order("rg", "create", "kept")
+        wait_for("the etcd port", 30, lambda: not keys or Group.writable(group))
         for key in keys:
             ctl(group, "put", key, key)
         if group.settings:
             until_backed_up(lambda: group.order("status", "-o", "json"))
-        group.caught_up(1)
+        wait_for("equal states", 30, lambda: group.ask("member", "witness").returncode == 0)
         group.order("snapshot", "take")
         group.order("snapshot", "save", str(sources[0]))
         group.stop()
     return sources, keys
 
 
+# A group at the level of the first release serves no keys, also after a restore.
+@patch.object(Quorate, "writable", has_leader)
 def test_the_backups_of_a_release_are_restored(
     pytestconfig: pytest.Config, processes: Processes, work: Path
 ) -> None:
@@ -85,6 +86,7 @@ def test_the_backups_of_a_release_are_restored(
 
 def has_everything(group: Quorate, keys: list[str]) -> None:
     group.start()
-    assert ctl(group, "get", "--prefix", "key-", "--print-value-only").split() == keys
+    if keys:
+        assert ctl(group, "get", "--prefix", "key-", "--print-value-only").split() == keys
     assert "kept" in [it["name"] for it in json.loads(group.order("rg", "list", "-o", "json"))]
     group.stop()

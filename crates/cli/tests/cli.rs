@@ -47,11 +47,11 @@ fn file(text: &str) -> tempfile::NamedTempFile {
 }
 
 #[test]
-fn help_begins_with_the_dozen_commands_for_milvus() {
+fn help_begins_with_the_commands_for_milvus() {
     let help = ended(&mut command(&["--help"])).stdout;
     let (top, _rest) = help.split_once("Administer the group:").expect("the fifth heading");
-    assert_eq!(top.lines().filter(|line| line.starts_with("  ")).count(), 12, "{top}");
-    for text in ["Milvus' etcd", "Run:\n  standalone", "  milvus", "  health", "  snapshot"] {
+    assert_eq!(top.lines().filter(|line| line.starts_with("  ")).count(), 11, "{top}");
+    for text in ["Milvus' etcd", "Run:\n  standalone", "  milvus", "  health", "  backup"] {
         assert!(top.contains(text), "{top}");
     }
     assert!(help.contains("--coordinators") && !help.contains("bench-query"), "{help}");

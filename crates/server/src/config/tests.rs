@@ -244,7 +244,9 @@ fn a_value_in_literal_quotes_is_refused_with_the_reason() {
             assert!(flag.expect_err("refused").to_string().contains("quotes"));
         }
     }
-    for value in ["\"", "/volume/anna's", "./\"data\""] {
+    // Half a pair of quotes cannot be meant as a directory either.
+    with_variable("QUORATE_DATA_DIR", "\"/volume").expect_err("refused");
+    for value in ["/volume/anna's", "./\"data\""] {
         with_variable("QUORATE_DATA_DIR", value).expect("accepted");
     }
 }
