@@ -20,8 +20,8 @@ pub(crate) struct Recover {
     /// Do it. Without this flag the command only shows what may be lost, and ends with 4.
     #[arg(long)]
     yes: bool,
-    /// The group's continuous backup, which may have more than the survivor; default: the one that the
-    /// survivor has noted.
+    /// The group's continuous backup, which may have more than the survivor; default: the one that
+    /// the survivor has noted.
     #[arg(long, value_name = "LOCATION")]
     backup_to: Option<String>,
     /// The survivor's configuration file, if that has backup.to.
