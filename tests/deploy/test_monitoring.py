@@ -54,7 +54,7 @@ def test_every_alert_fires_when_it_should() -> None:
 
 def test_alert_and_dashboard_have_every_note_that_fails_health_for_milvus() -> None:
     source = (ROOT / "crates/cli/src/health.rs").read_text()
-    reasons = set(re.findall(r'^ +"(milvus_\w+)",$', source, re.M))
+    reasons = set(re.findall(r'(?:^ +|= )"(milvus_\w+)"[,;]$', source, re.M))
     (pattern,) = re.findall(r'reason=~"(.*?)"', RULES["QuorateMilvusUnhealthy"])
     # That one is a warning, which QuorateWarning has.
     assert {it for it in reasons if not re.fullmatch(pattern, it)} == {"milvus_segments_lost"}

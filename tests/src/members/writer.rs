@@ -71,6 +71,8 @@ impl Writer {
                     writes.lock().unwrap().push(Write { key, ended: Instant::now() });
                 } else {
                     failures.fetch_add(1, Ordering::Relaxed);
+                    // While its runtime shuts down, a put fails without ever waiting.
+                    tokio::task::yield_now().await;
                 }
             }
         });
