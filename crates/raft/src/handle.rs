@@ -129,6 +129,11 @@ impl Handle {
         self.replica.leadership.subscribe()
     }
 
+    /// The index of the last change of members that this one has applied.
+    pub fn members_changed_at(&self) -> watch::Receiver<u64> {
+        self.replica.status.members_changed_at.subscribe()
+    }
+
     /// For how long the log has been waiting for the disk, once that is 2 s or more.
     #[must_use]
     pub fn disk_stall(&self) -> Option<Duration> {

@@ -35,6 +35,8 @@ pub(crate) struct MemberStatus {
     ring: Mutex<Ring>,
     seats: Mutex<Seats>,
     pub(crate) applied: watch::Sender<Option<Position>>,
+    /// Index of the last change of members that was applied.
+    pub(crate) members_changed_at: watch::Sender<u64>,
     pub(crate) fault: watch::Sender<Option<Fault>>,
     pub(crate) suspect: AtomicBool,
 }
@@ -45,6 +47,7 @@ impl Default for MemberStatus {
             ring: Mutex::default(),
             seats: Mutex::default(),
             applied: watch::Sender::new(None),
+            members_changed_at: watch::Sender::new(0),
             fault: watch::Sender::new(None),
             suspect: AtomicBool::new(false),
         }
@@ -91,6 +94,7 @@ impl MemberStatus {
             seats.present = applied.clone();
         }
         seats.applied = Some((index, applied));
+        self.members_changed_at.send_replace(index);
     }
 
     /// Takes over the members that raft goes by. They may be older than those known: a change that

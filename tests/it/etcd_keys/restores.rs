@@ -266,14 +266,33 @@ fn neither_a_stranger_nor_a_wrong_clock_makes_a_volume_old() {
 #[test]
 fn the_same_members_are_those_at_the_end_of_the_backup() {
     let mut group = alone_with_a_backup();
+    let until_named = |group: &Group, members: &[u8]| {
+        wait_for("the backup to name them", || {
+            let plan = group.run("backup restore backups --same-members --dry-run");
+            String::from_utf8_lossy(&plan.stderr).contains(&group.listed(members))
+        });
+    };
     write(&mut group, 1, "k1");
     back_up(group.add(None));
     group.start(&[2]);
     group.must(&format!("member add {}", group.listed(&[2])));
-    wait_for("the backup to name both", || {
-        let plan = group.run("backup restore backups --same-members --dry-run");
-        String::from_utf8_lossy(&plan.stderr).contains(&group.listed(&[1, 2]))
-    });
+    until_named(&group, &[1, 2]);
+
+    // No process that uploads has seen the next change happen.
+    let flags = [1, 2].map(|number| group.member(number).flags.clone());
+    for number in [1, 2] {
+        group.member(number).stop();
+        group.member(number).flags.retain(|flag| !flag.starts_with("--backup-"));
+    }
+    group.add(None);
+    group.start(&[1, 2, 3]);
+    group.must(&format!("member add {}", group.listed(&[3])));
+    for (number, flags) in [1, 2].into_iter().zip(flags) {
+        group.member(number).stop();
+        group.member(number).flags = flags;
+        group.start(&[number]);
+    }
+    until_named(&group, &[1, 2, 3]);
 }
 
 #[test]

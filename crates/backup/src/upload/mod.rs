@@ -72,7 +72,7 @@ pub trait Source: Send + Sync {
         false
     }
 
-    /// The index by which its voters last changed. Only a snapshot names them, so a restore into
+    /// The index by which its members last changed. Only a snapshot names them, so a restore into
     /// the same members needs one from then on.
     fn regrouped_at(&self) -> u64 {
         0

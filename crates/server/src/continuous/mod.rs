@@ -4,7 +4,6 @@
 pub(crate) mod findings;
 mod note;
 pub(crate) mod source;
-pub(crate) mod voters;
 
 use std::fmt;
 use std::panic::AssertUnwindSafe;
@@ -39,7 +38,6 @@ pub(crate) struct Continuous {
     config: BackupConfig,
     /// None: it makes no backup.
     note: Option<Arc<Note>>,
-    regrouped_at: watch::Sender<u64>,
     /// Weak, since it holds the core, which holds this door.
     uploader: watch::Sender<Weak<Uploader>>,
 }
@@ -53,12 +51,7 @@ impl fmt::Debug for Continuous {
 impl Continuous {
     pub(crate) fn new(config: &Config) -> Self {
         let note = config.backup.to.as_ref().map(|to| Arc::new(Note::read(&config.data_dir, to)));
-        Self {
-            config: config.backup.clone(),
-            note,
-            regrouped_at: watch::Sender::default(),
-            uploader: watch::Sender::default(),
-        }
+        Self { config: config.backup.clone(), note, uploader: watch::Sender::default() }
     }
 
     /// Returns only if there is no backup to make.
@@ -76,8 +69,7 @@ impl Continuous {
             }
             note.warn_of_same_disk();
         };
-        let regrouped = voters::follow(&core, &self.regrouped_at);
-        tokio::join!(noted, regrouped, self.upload(&core, Repository::open(to), note, rolled_back));
+        tokio::join!(noted, self.upload(&core, Repository::open(to), note, rolled_back));
     }
 
     async fn upload(
@@ -93,7 +85,6 @@ impl Continuous {
                 core: Arc::clone(core),
                 rolled_back: rolled_back.clone(),
                 note: Arc::clone(note),
-                regrouped_at: self.regrouped_at.subscribe(),
             });
             let uploader = Arc::new(Uploader::new(repository.clone(), member, self.config.policy));
             self.uploader.send_replace(Arc::downgrade(&uploader));

@@ -8,7 +8,6 @@ use coordinator::{Core, ancestry, limits};
 use futures::{StreamExt, TryStreamExt};
 use raft::{AppliedEntry, Export, PastError};
 use state::State;
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::note::Note;
@@ -18,7 +17,6 @@ pub(super) struct Member {
     /// Of a `standalone`, which must not serve an old volume.
     pub(super) rolled_back: Option<CancellationToken>,
     pub(super) note: Arc<Note>,
-    pub(super) regrouped_at: watch::Receiver<u64>,
 }
 
 #[tonic::async_trait]
@@ -50,13 +48,11 @@ impl Source for Member {
     }
 
     fn regrouped_at(&self) -> u64 {
-        *self.regrouped_at.borrow()
+        *self.core.raft.members_changed_at().borrow()
     }
 
     async fn regrouped(&self) {
-        let mut later = self.regrouped_at.clone();
-        later.mark_unchanged();
-        if later.changed().await.is_err() {
+        if self.core.raft.members_changed_at().changed().await.is_err() {
             std::future::pending().await
         }
     }

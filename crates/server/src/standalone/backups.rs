@@ -28,7 +28,6 @@ use tracing::{error, info, warn};
 use super::Options;
 use crate::continuous::findings::add_vanished;
 use crate::continuous::source::{confirmed_view, export, has_data};
-use crate::continuous::voters;
 
 const LOOK: Duration = Duration::from_millis(250);
 const LOOK_FOR_NOTE: Duration = Duration::from_secs(1);
@@ -69,7 +68,8 @@ impl Backups {
                 continue;
             }
             // After a loss of the volume, only a backup says that there are other members.
-            let voters = voters::of(core);
+            let members = core.raft.status().members.into_iter();
+            let voters = Vec::from_iter(members.filter(|it| it.voter).map(|it| it.member));
             let is_regrouped = known_voters.replace(voters.clone()).is_some_and(|it| it != voters);
             if !is_regrouped && since.elapsed() < pause {
                 continue;
