@@ -23,16 +23,16 @@ struct Record<'a> {
     value: &'a [u8],
 }
 
-/// A sentence on the dropped collections of each Milvus, and one on the compacted ones.
+/// For each Milvus, a sentence on what it has dropped, compacted and created, and one on its users.
 #[must_use]
 pub fn warnings(then: &Keys, later: &Keys) -> Vec<String> {
-    let of_root = |root| [dropped(then, later, root), compacted(then, later, root)];
-    then.milvus_roots().flat_map(of_root).flatten().take(2 * ROOTS_MAX).collect()
+    let sentences = [dropped, compacted, created, changed_users];
+    let of_root = |root| sentences.map(|sentence| sentence(then, later, root));
+    then.milvus_roots().flat_map(of_root).flatten().take(sentences.len() * ROOTS_MAX).collect()
 }
 
 /// A sentence on what the Milvus with this meta root has created since, which vanishes.
-#[must_use]
-pub fn created(then: &Keys, later: &Keys, root: &[u8]) -> Option<String> {
+pub(crate) fn created(then: &Keys, later: &Keys, root: &[u8]) -> Option<String> {
     let mut known = then.living_collections(root);
     known.extend(then.lost_collections(root));
     let mut collections = later.living_collections(root);
@@ -57,8 +57,7 @@ pub fn created(then: &Keys, later: &Keys, root: &[u8]) -> Option<String> {
 }
 
 /// A sentence on the users of that Milvus that were changed or removed since.
-#[must_use]
-pub fn changed_users(then: &Keys, later: &Keys, root: &[u8]) -> Option<String> {
+pub(crate) fn changed_users(then: &Keys, later: &Keys, root: &[u8]) -> Option<String> {
     // Milvus never removes its user `root`.
     records(later, root, USERS).next()?;
     let changed = records(then, root, USERS)

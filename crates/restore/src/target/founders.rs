@@ -66,16 +66,14 @@ pub async fn existing(
     let read = Some(ReadOptions { consistency: Consistency::Stale.into(), min_revision: 0 });
     let found = operator.list_members(ListMembersRequest { read }).await?;
     let cluster_id = found.header.unwrap_or_default().cluster_id;
-    let text = |number, peer: &str, client: &str| format!("{number}={peer},{client}");
-    let has = found.members.iter();
-    let has: Vec<_> =
-        has.map(|one| text(one.member, &one.peer_address, &one.client_address)).collect();
-    let mut listed =
-        members.iter().map(|one| text(one.member, &one.peer_address, &one.client_address));
+    let has = Vec::from_iter(found.members.into_iter().map(|it| {
+        let (peer_address, client_address) = (it.peer_address, it.client_address);
+        words(&MemberAddress { member: it.member, peer_address, client_address })
+    }));
     if has.is_empty() {
         return Ok(None);
     }
-    if has.len() != members.len() || !listed.all(|one| has.contains(&one)) {
+    if has.len() != members.len() || !members.iter().all(|it| has.contains(&words(it))) {
         return conflict(format!(
             "group {cluster_id} exists with other members, {}: `quorate member add`, `remove` and \
              `update` change them (ALREADY_BOOTSTRAPPED)",
