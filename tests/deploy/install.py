@@ -20,13 +20,17 @@ def helm(folder: Path) -> None:
     conda_forge(folder, "kubernetes-helm==4.2.0")
 
 
+def kubectl(folder: Path) -> None:
+    conda_forge(folder, "kubernetes-client==1.34.3")
+
+
 def compose(folder: Path) -> None:
     conda_forge(folder, "docker-compose==5.5.1")
 
 
 if __name__ == "__main__":
     usual = [helm] if shutil.which("micromamba") else []
-    more = [helm, etcd, compose, kubernetes] if "--all" in sys.argv[2:] else usual
+    more = [helm, etcd, compose, kubernetes, kubectl] if "--all" in sys.argv[2:] else usual
     install(Path(__file__), programs, *more)
     if "--all" in sys.argv[2:]:
         install_pkg(Path(sys.argv[1]).absolute())

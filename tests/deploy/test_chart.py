@@ -14,9 +14,10 @@ from harness.backups import until_backed_up
 from harness.checks import Failed
 from harness.groups import Quorate
 from harness.kubernetes import ApiServer
+from harness.paths import ROOT, TOOLS
 from hosts import Site
 from programs import run
-from samples import FORMER_SAMPLES, Tree, by_kind, resources
+from samples import FORMER_SAMPLES, SAMPLES, Tree, by_kind, documented, resources
 
 BUCKET = "s3://backups/quorate?endpoint=http://127.0.0.1:9000&region=here"
 CONTINUOUS = f"--set=continuousBackup.to={BUCKET}"
@@ -142,6 +143,31 @@ def test_a_real_api_server_takes_install_upgrade_and_uninstall(site: Site) -> No
         server.ask("POST", f"{jobs}?fieldValidation=Strict", from_bucket, 201)
         run(*helm, "uninstall", "meta")
         server.ask("GET", f"/api/v1/namespaces/{name}/persistentvolumeclaims/meta-backups")
+
+
+@pytest.mark.slow
+def test_the_documented_commands_start_a_new_restore_job_each_time(site: Site) -> None:
+    group = Quorate(site.processes, site.folder / "store", False)
+    group.start()
+    server = ApiServer(group)
+    access = site.folder / "kubeconfig"
+    cluster = {"server": "https://127.0.0.1:6443", "certificate-authority": str(server.certificate)}
+    config = {
+        "clusters": [{"name": "lab", "cluster": cluster}],
+        "users": [{"name": "lab", "user": {"token": server.token}}],
+        "contexts": [{"name": "lab", "context": {"cluster": "lab", "user": "lab"}}],
+        "current-context": "lab",
+    }
+    access.write_text(json.dumps(config))
+    path = f"PATH={TOOLS}/kubectl/usr/bin:{HELM.parent}:/usr/bin:/bin"
+    shell = ["env", path, f"HOME={site.folder}", f"KUBECONFIG={access}", "bash", "-eo", "pipefail"]
+    run(*shell, "-c", f"helm install quorate {CHART}")
+    jobs = set()
+    for folder, begin in 2 * [(SAMPLES / "kubernetes", "kubectl replace"), (ROOT, "helm get")]:
+        run(*shell, "-c", f"cd {folder}; {begin} {' '.join(documented(begin))}")
+        job = server.ask("GET", "/apis/batch/v1/namespaces/default/jobs/quorate-restore")
+        jobs.add(job["metadata"]["uid"])
+    assert len(jobs) == 4
 
 
 @pytest.mark.slow
