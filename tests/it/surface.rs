@@ -8,10 +8,11 @@ use prost_types::FileDescriptorSet;
 use tests::processes::quorate;
 use tests::surface::{Lines, of_binary, of_protocol, of_sources};
 
-const RELEASED: [&str; 3] = [
+const RELEASED: [&str; 4] = [
     include_str!("../data/released/7415df3/surface.list"),
     include_str!("../data/released/fc1860a/surface.list"),
     include_str!("../data/released/a194edb/surface.list"),
+    include_str!("../data/released/fe9651f/surface.list"),
 ];
 
 const CLIENT: &str = "../crates/quorate-client/src";

@@ -356,9 +356,13 @@ fn a_port_in_use_leaves_the_volume_to_etcd() {
 
 #[test]
 fn a_released_volume_opens_whole_and_its_backup_is_restored() {
+    opens_and_is_restored(include_bytes!("../../data/released/a194edb/standalone.tar.zst"));
+    opens_and_is_restored(include_bytes!("../../data/released/fe9651f/standalone.tar.zst"));
+}
+
+fn opens_and_is_restored(archive: &[u8]) {
     let mut machine = Machine::new(Group::default());
-    let archive = include_bytes!("../../data/released/a194edb/standalone.tar.zst");
-    tar::Archive::new(zstd::Decoder::new(&archive[..]).unwrap()).unpack(machine.path("")).unwrap();
+    tar::Archive::new(zstd::Decoder::new(archive).unwrap()).unpack(machine.path("")).unwrap();
     fs::rename(machine.path("volume"), machine.path("1")).unwrap();
     fs::copy(machine.backups().into_iter().max().unwrap(), machine.path("kept")).unwrap();
     let then = fs::read_to_string(machine.path("keys.txt")).unwrap();
