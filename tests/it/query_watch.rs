@@ -7,7 +7,7 @@ use tests::harness::{Group, wait_for};
 use tonic::Streaming;
 
 use crate::history::page;
-use crate::query_node::{Query, QueryNode};
+use crate::query_node::{Behaviour, Query, QueryNode, by_id, spec};
 
 async fn watch(query: &mut Query, from_revision: u64) -> Streaming<v1::WatchShardLeadersResponse> {
     let request = v1::WatchShardLeadersRequest { proxy: String::from("proxy-1"), from_revision };
@@ -123,5 +123,69 @@ async fn reports_checkers_and_health_say_what_is() {
     let balance = query.placement.get_balance_status(v1::GetBalanceStatusRequest::default()).await;
     assert!(balance.unwrap().into_inner().active);
     group.check().await;
+    group.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn proxies_are_told_of_every_way_in_which_a_name_comes_to_mean_another_collection() {
+    use v1::catalog_change::Change;
+
+    let group = Group::start(1).await;
+    let (mut query, operator) = (Query::connect(&group).await, group.operator());
+    query.collection(1, &["one"], &[]).await;
+    query.collection(2, &["two"], &[]).await;
+    let alias =
+        |collection| v1::SetAliasRequest { alias: "live".into(), collection, ..Default::default() };
+    let from = operator.set_alias(alias(by_id(1))).await.unwrap().receipt.unwrap().revision;
+    let mut stream = watch(&mut query, from).await;
+    let mut renamed = async || {
+        let message = told(&mut stream, |it| !it.collection_ids.is_empty()).await;
+        assert_eq!(message.collection_ids, message.renamed_ids);
+        message.renamed_ids
+    };
+    operator.set_alias(alias(by_id(2))).await.unwrap();
+    assert_eq!(renamed().await, [1]);
+    operator.set_alias(alias(None)).await.unwrap();
+    assert_eq!(renamed().await, [2]);
+    let rename =
+        v1::RenameCollectionRequest { write: None, collection: by_id(1), name: "x".into() };
+    operator.rename_collection(rename).await.unwrap();
+    assert_eq!(renamed().await, [1]);
+    let put = v1::CollectionSpec { name: "y".into(), ..spec(2, &[]) };
+    query.put(vec![Change::Collection(put)]).await.unwrap();
+    assert_eq!(renamed().await, [2]);
+    query.put(vec![Change::DropCollection(1)]).await.unwrap();
+    assert_eq!(renamed().await, [1]);
+    let missed = watch(&mut query, from).await.message().await.unwrap().unwrap();
+    assert_eq!(missed.renamed_ids, [1, 2]);
+    group.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_next_leader_that_repeats_its_first_acknowledgement_takes_over() {
+    let group = Group::start(1).await;
+    let mut query = Query::connect(&group).await;
+    query.collection(1, &["one"], &[]).await;
+    let old = QueryNode::start(&group, "old").await;
+    query.load(1, 1).await.unwrap();
+    query.loaded(1).await;
+    // It has room for the channel alone, and holds back its acknowledgement of that.
+    let small = Behaviour { memory_bytes: 500, cpus: 4, ..Behaviour::default() };
+    let next = QueryNode::start_as(&group, "next", small).await;
+    next.change(|it| it.slow = true);
+    old.change(|it| it.stopping = true);
+    wait_for("the hand-over to begin", || async { (next.told() == 1).then_some(()) }).await;
+    let _other = QueryNode::start(&group, "other").await;
+    let before = query.leaders(1, false).await.unwrap().target_version;
+    query.collection(1, &["one"], &[11]).await;
+    let leaders = async || query.leaders(1, true).await.unwrap();
+    wait_for("a new target", || async { (leaders().await.target_version > before).then_some(()) })
+        .await;
+    next.change(|it| it.slow = false);
+    wait_for("the hand-over to end", || async {
+        let leader = leaders().await.shards[0].leaders.first().cloned()?;
+        (leader.node_id == next.id && leader.serviceable).then_some(())
+    })
+    .await;
     group.end().await;
 }

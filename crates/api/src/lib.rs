@@ -18,6 +18,7 @@ pub mod collections;
 pub mod convert;
 mod elements;
 pub mod events;
+pub mod garbage;
 mod health;
 pub mod issued;
 pub mod key_space;

@@ -9,6 +9,7 @@ use proto::v1::browse_service_server::BrowseServiceServer;
 use proto::v1::channel_service_server::ChannelServiceServer;
 use proto::v1::collection_service_server::CollectionServiceServer;
 use proto::v1::event_service_server::EventServiceServer;
+use proto::v1::garbage_service_server::GarbageServiceServer;
 use proto::v1::history_service_server::HistoryServiceServer;
 use proto::v1::key_space_service_server::KeySpaceServiceServer;
 use proto::v1::milvus_service_server::MilvusServiceServer;
@@ -23,7 +24,7 @@ use super::placement::{self, resource_groups};
 use super::{
     ApiContext, admin, channels, collections, events, maintenance, nodes, roles, status, users,
 };
-use crate::{elements, health, key_space, limits, milvus, past};
+use crate::{elements, garbage, health, key_space, limits, milvus, past};
 
 /// What an operator needs to look at a fenced member, save its data and lift the fence.
 const WHILE_FENCED: &str = "Identify GetVersion GetCaller GetStatus ListMembers GetWitness
@@ -79,6 +80,10 @@ pub(crate) fn services(api: &Arc<ApiContext>) -> Routes {
         .add_service(placement.max_decoding_message_size(max))
         .add_service(keys.max_decoding_message_size(limits::IMPORT_MESSAGE_BYTES_MAX))
         .add_service(MilvusServiceServer::new(milvus::Inspector::new(Arc::clone(api))))
+        .add_service(
+            GarbageServiceServer::new(garbage::Garbage(Arc::clone(api)))
+                .max_decoding_message_size(max),
+        )
         .add_service(UserServiceServer::new(users::Users(Arc::clone(api))))
         .add_service(HistoryServiceServer::new(past::History(Arc::clone(api))))
         .add_service(maintenance::service(Arc::clone(api)))

@@ -19,12 +19,18 @@ const TABLE: Table = &[
     ]),
     ("quorate.v1.CollectionService", &[
         (READ, "ListCollections ListDatabases DescribeCollection ListSegments GetLoadProgress
-            GetPartitionStates GetShardLeaders WatchShardLeaders GetShardView ListReplicas"),
+            GetPartitionStates GetShardLeaders WatchShardLeaders GetShardView ListReplicas
+            ListSuspects"),
         (WORKER, "PublishSegments AllocateIds"),
         (OPERATE, "PutCatalog LoadCollection ReleaseCollection UpdateLoad SyncPartition
-            RefreshTarget"),
+            RefreshTarget CreateCollection RenameCollection SetAlias DropCollection
+            RetryQuarantined"),
     ]),
     ("quorate.v1.EventService", &[(READ, "Watch ListEvents")]),
+    ("quorate.v1.GarbageService", &[
+        (READ, "ListGarbage"),
+        (WORKER, "ConfirmGarbage ReportStoredSegments"),
+    ]),
     ("quorate.v1.HistoryService", &[(READ, "GetTimeline FindMoment CompareMoments")]),
     ("quorate.v1.KeySpaceService", &[
         (READ, "DescribeKeySpace"),

@@ -10,8 +10,8 @@ use console::{EXIT_CODES, Failure, Global, Moment, plain};
 use lab::{bench, dev, query_bench};
 
 use crate::{
-    channel, cleaner, collection, completions, config, events, explain, health, help, log, member,
-    moves, node, past, placement, plan, replica, resource_group, serve, settings, snapshot,
+    channel, cleaner, collection, completions, config, events, explain, garbage, health, help, log,
+    member, moves, node, past, placement, plan, replica, resource_group, serve, settings, snapshot,
     standalone, version, worker,
 };
 
@@ -116,6 +116,9 @@ pub(crate) enum Command {
     /// Manage cleaners, which remove what former owners left behind.
     #[command(subcommand)]
     Cleaner(cleaner::Cleaner),
+    /// Show which files of your own workers may be deleted.
+    #[command(subcommand)]
+    Garbage(garbage::Garbage),
     /// Explain why something is where it is, and what would change that.
     #[command(subcommand)]
     Explain(explain::Explain),

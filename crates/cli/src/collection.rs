@@ -1,6 +1,8 @@
 //! `collection ...`: the catalogue and what of it is served.
 
+mod edits;
 mod loads;
+mod suspects;
 mod wait;
 
 use std::collections::BTreeMap;
@@ -8,11 +10,10 @@ use std::io::IsTerminal as _;
 
 use clap::Subcommand;
 use client::Operator;
-use client::proto::catalog_change::Change;
 use client::proto::{
-    CatalogChange, CollectionRef, CollectionSummary, DescribeCollectionRequest,
-    DescribeCollectionResponse, GetLoadProgressRequest, GetShardLeadersRequest,
-    ListCollectionsRequest, LoadProgress, LoadStatus, PutCatalogRequest, RefreshTargetRequest,
+    CollectionRef, CollectionSummary, DescribeCollectionRequest, DescribeCollectionResponse,
+    GetLoadProgressRequest, GetShardLeadersRequest, ListCollectionsRequest, LoadProgress,
+    LoadStatus, RefreshTargetRequest, RetryQuarantinedRequest,
 };
 use console::{Failure, Global, Output, columns, connect, pairs, render, table};
 use serde_json::{Value, json};
@@ -74,11 +75,22 @@ pub(crate) enum Collection {
         /// Id or name of the collection.
         collection: String,
     },
-    /// Drop a collection from the catalogue; release it first.
-    Drop {
+    /// List the items that were being loaded when a node died, and those in quarantine.
+    Suspects {
+        /// Id or name of the collection; default: all.
+        collection: Option<String>,
+    },
+    /// Try the quarantined items of a collection again now, each alone on one node.
+    Retry {
         /// Id or name of the collection.
         collection: String,
     },
+    /// Give a collection another name.
+    Rename(edits::Rename),
+    /// Point an alias at a collection, also if it meant another one; or remove it.
+    Alias(edits::Alias),
+    /// Drop a collection from the catalogue; release it first.
+    Drop(edits::Drop),
 }
 
 /// A collection by id when `text` is a number, else by name in the default database, or
@@ -124,12 +136,17 @@ pub(crate) async fn run(
             let request = RefreshTargetRequest { write: None, collection };
             operator.refresh_target(request).await?.receipt
         }
-        Collection::Drop { collection } => {
-            let id = Names::new(&operator, global).collection_id(&collection).await?;
-            let change = CatalogChange { change: Some(Change::DropCollection(id)) };
-            let request = PutCatalogRequest { write: None, changes: vec![change] };
-            operator.put_catalog(request).await?.receipt
+        Collection::Suspects { collection } => {
+            return suspects::list(&operator, collection.as_deref(), global, output).await;
         }
+        Collection::Retry { collection } => {
+            let collection = Some(collection_ref(&collection));
+            let request = RetryQuarantinedRequest { write: None, collection };
+            operator.retry_quarantined(request).await?.receipt
+        }
+        Collection::Rename(rename) => rename.run(&operator, global).await?,
+        Collection::Alias(alias) => alias.run(&operator, global).await?,
+        Collection::Drop(drop) => drop.run(&operator, global, output).await?,
     };
     show_receipt(output, receipt)
 }

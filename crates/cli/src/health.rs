@@ -69,6 +69,9 @@ pub(crate) struct Health {
 pub(crate) struct Verdict {
     verdict: Grade,
     findings: Vec<Finding>,
+    /// What is printed for people: one line for each cause. Older members send none.
+    #[serde(skip)]
+    causes: Vec<Finding>,
     #[serde(skip)]
     links: Vec<Link>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -82,7 +85,7 @@ struct Link {
     round_trip_us: Option<u64>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 struct Finding {
     reason: String,
     severity: Grade,
@@ -128,7 +131,7 @@ pub(crate) async fn run(
         // A loss says why there is no Milvus, and has the remedy.
         let is_lost = verdict.findings.iter().any(|it| it.reason == SEGMENTS_LOST);
         if described.clusters.is_empty() && !is_lost {
-            verdict.findings.push(Finding {
+            verdict.add(Finding {
                 reason: ROLE_MISSING.into(),
                 severity: Grade::Note,
                 text: described.remarks.join("; "),
@@ -208,7 +211,10 @@ impl Verdict {
                     round_trip_us,
                 };
                 let findings = answer.findings.into_iter().map(Finding::from).collect();
+                let mut causes = Vec::from_iter(answer.causes.into_iter().map(Finding::from));
+                causes.sort_by_key(|finding| finding.severity);
                 Ok(Self {
+                    causes,
                     links: answer.links.into_iter().map(link).collect(),
                     backup: answer.backup.map(Into::into),
                     ..Self::of(findings)
@@ -223,19 +229,30 @@ impl Verdict {
 
     /// Adds what the command has found by itself.
     pub(crate) fn with(mut self, arguments: &Strictness) -> Self {
-        self.findings.extend(arguments.mixed.clone().map(|text| Finding {
+        let Some(text) = arguments.mixed.clone() else { return self };
+        self.add(Finding {
             reason: String::from("old_member_running"),
             severity: Grade::Unwell,
             text,
             remedy: String::from("leave one group behind these addresses: etcd clients use both"),
-        }));
-        Self { links: self.links, backup: self.backup, ..Self::of(self.findings) }
+        });
+        self
+    }
+
+    fn add(&mut self, finding: Finding) {
+        self.verdict = self.verdict.min(finding.severity);
+        if !self.causes.is_empty() {
+            self.causes.push(finding.clone());
+            self.causes.sort_by_key(|finding| finding.severity);
+        }
+        self.findings.push(finding);
+        self.findings.sort_by_key(|finding| finding.severity);
     }
 
     fn of(mut findings: Vec<Finding>) -> Self {
         findings.sort_by_key(|finding| finding.severity);
         let verdict = findings.iter().map(|one| one.severity).fold(Grade::Healthy, Grade::min);
-        Self { verdict, findings, links: Vec::new(), backup: None }
+        Self { verdict, findings, causes: Vec::new(), links: Vec::new(), backup: None }
     }
 
     /// Why it is not healthy; empty if there are only warnings.
@@ -252,7 +269,8 @@ impl Verdict {
 
     fn text_under(&self, if_healthy: &str) -> String {
         let head = (self.verdict == Grade::Healthy).then(|| String::from(if_healthy));
-        let lines = self.findings.iter().map(|Finding { severity, text, remedy, .. }| {
+        let told = if self.causes.is_empty() { &self.findings } else { &self.causes };
+        let lines = told.iter().map(|Finding { severity, text, remedy, .. }| {
             format!("{}: {text}\n  remedy: {remedy}", <&str>::from(*severity))
         });
         render::moments(&head.into_iter().chain(lines).collect::<Vec<_>>().join("\n"))

@@ -23,6 +23,7 @@ pub(crate) const GROUPS: [(&str, &[&str]); 7] = [
             "move",
             "pin",
             "cleaner",
+            "garbage",
             "explain",
         ],
     ),

@@ -16,6 +16,7 @@ mod drain;
 mod events;
 mod explain;
 mod explain_item;
+mod garbage;
 mod health;
 mod help;
 mod key_flags;
@@ -91,6 +92,7 @@ async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         Command::Status(status) => status::run(status, &global, &output).await,
         Command::Node(node) => node::run(node, &global, &output).await,
         Command::Channel(channel) => channel::run(channel, &global, &output).await,
+        Command::Garbage(garbage) => garbage::run(garbage, &global, &output).await,
         Command::Cleaner(cleaner) => cleaner::run(cleaner, &global, &output).await,
         Command::Explain(explain) => explain::run(explain, &global, &output).await,
         Command::Events(events) => events::run(events, &global, &output).await,

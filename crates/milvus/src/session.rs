@@ -11,7 +11,7 @@ use state::ids::{Address, Incarnation, NodeId, NodeName, Text};
 use state::node::{Node, NodeStatus, Registration, Role};
 
 /// The label of nodes that run Milvus; its value is the root of their cluster in the key space.
-pub const LABEL: &str = "milvus";
+pub const LABEL: &str = state::items::suspects::MILVUS_LABEL;
 
 /// Major and minor number of the Milvus whose query coordinator we can be.
 const SERVED: (u32, u32) = (2, 3);

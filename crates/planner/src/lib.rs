@@ -3,7 +3,7 @@
 //! It has two halves. [`channels`] gives data channels to workers: [`plan`] runs its stages
 //! `repair`, `drain`, `join` and `balance`. [`serving`] gives what collections serve to query
 //! nodes: [`plan_query`] runs `groups` and `replicas`, and when nobody has to change places any
-//! more `returns`, `channels`, `segments`, `index`, `pins`, `drain` and `balance`.
+//! more `returns`, `trials`, `channels`, `segments`, `index`, `pins`, `drain` and `balance`.
 //!
 //! A new stage is a module of its half with one function, called in the `mod.rs` there where its
 //! turn is. It gets what earlier stages left of the budget, and reports why it left what it left.
@@ -24,7 +24,8 @@ pub use channels::{
 };
 pub use serving::{
     Asked, Filled, ItemCandidate, ItemExplanation, LoadWait, Outlook, Pace, QueryPlan, QueryReport,
-    QueryStage, QueryWaiting, QueryWhy, Shifted, explain_item, explain_load, group_to_join,
-    has_query_work, old_nodes, outlook, plan_query, unreadable_without,
+    QueryStage, QueryWaiting, QueryWhy, Shifted, WaitCause, bytes_without_room, explain_hand_over,
+    explain_item, explain_load, explain_suspect, group_to_join, has_query_work, old_nodes, outlook,
+    plan_query, unreadable_without,
 };
 pub use view::{Budget, Plan, View};

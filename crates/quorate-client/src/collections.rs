@@ -27,11 +27,23 @@ reads! { CollectionServiceClient:
     get_shard_view(GetShardViewRequest) -> GetShardViewResponse;
     /// One page of the replicas.
     list_replicas(ListReplicasRequest) -> ListReplicasResponse;
+    /// Items that were being loaded when a node died.
+    list_suspects(ListSuspectsRequest) -> ListSuspectsResponse;
 }
 
 writes! { CollectionServiceClient:
     /// Changes the catalogue, all or none.
     put_catalog(PutCatalogRequest) -> PutCatalogResponse;
+    /// Creates a collection, changes nothing if it is there already, or refuses.
+    create_collection(CreateCollectionRequest) -> CreateCollectionResponse;
+    /// Changes the name of a collection, and nothing else.
+    rename_collection(RenameCollectionRequest) -> RenameCollectionResponse;
+    /// Points an alias at a collection, or removes it.
+    set_alias(SetAliasRequest) -> SetAliasResponse;
+    /// Releases and drops a collection, if asked with its data channels.
+    drop_collection(DropCollectionRequest) -> DropCollectionResponse;
+    /// Has the quarantined items of a collection tried again now.
+    retry_quarantined(RetryQuarantinedRequest) -> RetryQuarantinedResponse;
     /// Changes the segments and the position of a channel, if the claim names its owner. Workers
     /// use [`crate::agent::SessionHandle::publish`], which keeps the sequence.
     publish_segments(PublishSegmentsRequest) -> PublishSegmentsResponse;

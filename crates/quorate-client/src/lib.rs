@@ -16,6 +16,7 @@ pub mod demo;
 mod endpoints;
 mod error;
 mod events;
+mod garbage;
 mod groups;
 mod history;
 mod key_space;

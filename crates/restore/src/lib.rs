@@ -5,6 +5,7 @@
 pub mod advice;
 pub mod backup_dir;
 pub mod contents;
+mod files;
 mod generation;
 pub mod guards;
 pub mod known;

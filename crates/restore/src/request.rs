@@ -9,6 +9,7 @@ use coordinator::clock::wall_ms;
 use proto::v1::FindBackupsResponse;
 
 use crate::contents::Reach;
+use crate::files;
 use crate::generation::Record;
 use crate::known::Known;
 use crate::listing::{Listing, is_same};
@@ -16,6 +17,7 @@ use crate::outlook::Outlook;
 use crate::plan::{Facts, Wanted};
 use crate::source::{self, Read, etcd};
 use crate::{Backup, guards};
+use state::epoch::Timestamp;
 
 /// What all commands that restore are given.
 #[derive(Debug, Clone, Default)]
@@ -82,7 +84,21 @@ impl Request {
             None => later_state(&read.backup, &listings, &mut facts.known).await,
         };
         facts.warnings.extend(read.backup.warnings(later.as_ref()));
+        facts.warnings.extend(self.deleted_files(&read.backup, later.as_ref()));
         Ok(Outlook::of(read, facts.plan()?))
+    }
+
+    fn deleted_files(&self, backup: &Backup, later: Option<&Backup>) -> Option<String> {
+        let asked = match self.at {
+            Some(Moment::Time(ms)) => ms,
+            Some(Moment::Ago(ago)) => {
+                wall_ms().saturating_sub(ago.as_millis().try_into().unwrap_or(u64::MAX))
+            }
+            Some(Moment::Revision(_)) | None => 0,
+        };
+        let at = Timestamp(backup.written_ms().max(asked));
+        let later = later.map(|it| (it.state(), Timestamp(it.written_ms())));
+        files::warning((backup.state(), at), later, Timestamp(wall_ms()))
     }
 
     pub(crate) fn facts(&self, read: &Read) -> Facts {

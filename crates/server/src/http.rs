@@ -135,7 +135,7 @@ async fn metrics(State(api): State<Arc<ApiContext>>) -> Response {
 /// adds the verdict, which never changes the code: a restart of this member would not mend it.
 async fn ready(State(api): State<Arc<ApiContext>>, RawQuery(query): RawQuery) -> Response {
     let verdict = if is_verbose(query.as_deref()) {
-        verdict_text(verdict::probed(&api.core).await)
+        verdict_text(&verdict::probed(&api.core).await)
     } else {
         String::new()
     };
@@ -161,9 +161,9 @@ async fn ready(State(api): State<Arc<ApiContext>>, RawQuery(query): RawQuery) ->
     (code, input::visible(&body).into_owned()).into_response()
 }
 
-fn verdict_text(verdict: Verdict) -> String {
+fn verdict_text(verdict: &Verdict) -> String {
     let head = format!("verdict: {}\n", verdict.severity().map_or("healthy", Severity::name));
-    let lines = verdict.into_findings().map(|Finding { reason, text, remedy }| {
+    let lines = verdict.causes().map(|Finding { reason, text, remedy }| {
         format!("{} ({}): {text}\n  remedy: {remedy}\n", reason.severity().name(), reason.name())
     });
     std::iter::once(head).chain(lines).collect()

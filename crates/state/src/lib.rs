@@ -10,8 +10,9 @@
 //! Where is what: `machine` has commands, events, outcomes and the state itself, `base` ids, bounds
 //! and the encoding. `workers` and `channels` are about those who consume data; `catalog`, `loads`,
 //! `groups` and `items` about collections that are searched, with what the four share in `serving`.
-//! `overrides` are the wishes of operators: pins, pauses, plans. `settings` has the table of all
-//! settings, `keys` the key space, `access` the users, and `auth` their rights on keys.
+//! `garbage` is what they no longer need. `overrides` are the wishes of operators: pins, pauses,
+//! plans. `settings` has the table of all settings, `keys` the key space, `access` the users, and
+//! `auth` their rights on keys.
 #![no_std]
 #![cfg_attr(not(feature = "internals"), expect(unreachable_pub, reason = "public through it"))]
 #![deny(
@@ -31,6 +32,7 @@ pub mod catalog;
 mod channels;
 #[doc(hidden)]
 pub mod fuzz;
+pub mod garbage;
 pub mod groups;
 #[cfg(feature = "internals")]
 pub mod internals;

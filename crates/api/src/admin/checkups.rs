@@ -29,10 +29,11 @@ pub async fn findings(
             backup;
         v1::BackupStatus { location, timeline, lag_ms, through_ms, error, forks }
     });
+    let causes = verdict.causes().map(wire).chain(past::asked().map(|_| caveat())).collect();
     let findings =
         verdict.into_findings().map(wire).chain(past::asked().map(|_| caveat())).collect();
     let links = if past::asked().is_none() { links(api) } else { Vec::new() };
-    Ok(v1::ListFindingsResponse { header: Some(header), findings, links, backup })
+    Ok(v1::ListFindingsResponse { header: Some(header), findings, links, backup, causes })
 }
 
 fn links(api: &ApiContext) -> Vec<v1::MemberLink> {

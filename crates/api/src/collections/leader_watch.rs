@@ -1,7 +1,7 @@
-//! Tells proxies which collections have other shard leaders, or are loaded or released, from the
-//! history of any member. What a proxy missed it is told at once, or to drop everything.
+//! Tells proxies which collections have other shard leaders or names, or are loaded or released,
+//! from the history of any member. What a proxy missed it is told at once, or to drop everything.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,6 +10,7 @@ use std::time::Duration;
 use coordinator::history::{After, Recorded};
 use proto::v1;
 use state::State;
+use state::catalog::CatalogChange;
 use state::epoch::Revision;
 use state::event::Event;
 use state::ids::{CollectionId, NodeName, Shard};
@@ -86,7 +87,12 @@ async fn tell(api: &ApiContext, from: u64, out: &Sender) -> Result<(), Status> {
     let from = if from == 0 { before.revision() } else { Revision(from) };
     // What happened before this stream cannot be compared with what was: all of it is told.
     let first = match missed(api, from, before.revision()) {
-        Some(records) => Told::Collections(candidates(&before, &before, &records)),
+        Some(records) => {
+            let renamed = BTreeSet::from_iter(put_or_dropped(&records).into_keys());
+            let mut found = candidates(&before, &before, &records);
+            found.extend(&renamed);
+            Told::Collections { found, renamed }
+        }
         None => Told::Everything,
     };
     send(out, before.revision(), first).await?;
@@ -111,7 +117,11 @@ async fn tell(api: &ApiContext, from: u64, out: &Sender) -> Result<(), Status> {
             Some(records) => {
                 let mut found = candidates(&before, &after, &records);
                 found.retain(|collection| !same(&before, &after, *collection));
-                Told::Collections(found)
+                let mut put = put_or_dropped(&records);
+                put.retain(|collection, puts| has_lost_a_name(&before, &after, *collection, *puts));
+                let renamed = BTreeSet::from_iter(put.into_keys());
+                found.extend(&renamed);
+                Told::Collections { found, renamed }
             }
             None => Told::Everything,
         };
@@ -124,23 +134,27 @@ async fn tell(api: &ApiContext, from: u64, out: &Sender) -> Result<(), Status> {
 }
 
 enum Told {
-    Collections(BTreeSet<CollectionId>),
+    /// `renamed` is a part of `found`.
+    Collections {
+        found: BTreeSet<CollectionId>,
+        renamed: BTreeSet<CollectionId>,
+    },
     Everything,
 }
 
 impl Told {
     fn is_something(&self) -> bool {
         match self {
-            Self::Collections(found) => !found.is_empty(),
+            Self::Collections { found, .. } => !found.is_empty(),
             Self::Everything => true,
         }
     }
 }
 
 async fn send(out: &Sender, revision: Revision, told: Told) -> Result<(), Status> {
-    let (found, everything) = match told {
-        Told::Collections(found) => (found, false),
-        Told::Everything => (BTreeSet::new(), true),
+    let (found, renamed, everything) = match told {
+        Told::Collections { found, renamed } => (found, renamed, false),
+        Told::Everything => (BTreeSet::new(), BTreeSet::new(), true),
     };
     let ids: Vec<u64> = found.into_iter().map(|collection| collection.0).collect();
     let mut pieces: Vec<&[u64]> = ids.chunks(COLLECTIONS_MAX).collect();
@@ -150,7 +164,10 @@ async fn send(out: &Sender, revision: Revision, told: Told) -> Result<(), Status
     for piece in pieces {
         let collection_ids = piece.to_vec();
         let revision = revision.0;
-        let message = v1::WatchShardLeadersResponse { revision, collection_ids, everything };
+        let mut renamed_ids = piece.to_vec();
+        renamed_ids.retain(|id| renamed.contains(&CollectionId(*id)));
+        let message =
+            v1::WatchShardLeadersResponse { revision, collection_ids, everything, renamed_ids };
         let closed = |_| Status::cancelled("the proxy is gone");
         out.send(Ok(message)).await.map_err(closed)?;
     }
@@ -169,6 +186,35 @@ fn missed(api: &ApiContext, from: Revision, to: Revision) -> Option<Vec<Recorded
     }
     records.retain(|recorded| recorded.record.revision <= to);
     Some(records)
+}
+
+/// How often these records put or drop each collection.
+fn put_or_dropped(records: &[Recorded]) -> BTreeMap<CollectionId, usize> {
+    let events = records.iter().flat_map(|recorded| &recorded.record.events);
+    let changes = events.filter_map(|event| match event {
+        Event::Query(QueryEvent::CatalogChanged { changes }) => Some(changes.iter()),
+        _ => None,
+    });
+    let collections = changes.flatten().filter_map(|change| match change {
+        CatalogChange::Collection(spec) => Some(spec.collection),
+        CatalogChange::DropCollection { collection } => Some(*collection),
+        CatalogChange::Database { .. }
+        | CatalogChange::Partition { .. }
+        | CatalogChange::DropPartition { .. }
+        | CatalogChange::Segments { .. }
+        | CatalogChange::Metadata { .. } => None,
+    });
+    let mut counts = BTreeMap::new();
+    collections.for_each(|collection| *counts.entry(collection).or_default() += 1);
+    counts
+}
+
+/// Whether a name that it had may now mean something else. A proxy can have read a name that came
+/// and went between the two states, so every doubt counts.
+fn has_lost_a_name(before: &State, after: &State, collection: CollectionId, puts: usize) -> bool {
+    let Some(old) = before.collection(collection) else { return puts > 1 };
+    let mut names = old.aliases.iter().chain([&old.name]);
+    puts > 1 || names.any(|name| after.collection_named(&old.database, name) != Some(collection))
 }
 
 /// Collections of which these records may have changed what a proxy keeps.
@@ -212,6 +258,7 @@ fn candidate(
                 found.extend(of(key.replica));
             }
         }
+        QueryEvent::ItemFailed { key, .. } => found.extend(of(key.replica)),
         QueryEvent::ViewAcked { shard, .. } => found.extend(of(shard.replica)),
         _ => {}
     }

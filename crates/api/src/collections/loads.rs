@@ -43,6 +43,7 @@ pub fn progress(
         collection_id: collection.0,
         status: load_status(load.map(AsRef::as_ref)).into(),
         percent: state.progress(collection).unwrap_or_default(),
+        leaving_copies: u64::try_from(state.leaving_of(collection).count()).unwrap_or(u64::MAX),
         ..v1::LoadProgress::default()
     };
     if let Some(failed) = state.failed_load(collection) {

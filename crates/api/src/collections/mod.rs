@@ -1,10 +1,13 @@
 //! CollectionService: the catalogue, loads, and where collections are served.
 
 pub mod databases;
+mod edits;
 pub mod leader_watch;
 pub mod leaders;
 pub mod loads;
 pub mod segments;
+mod summaries;
+pub mod suspects;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -18,7 +21,7 @@ use state::command::Command;
 use state::event::Event;
 use state::ids::{CollectionId, PartitionId, ReplicaId, Text};
 use state::limits;
-use state::loads::{Load, LoadRequest, LoadUpdate};
+use state::loads::{LoadRequest, LoadUpdate};
 use state::outcome::Outcome;
 use state::overrides::reason::Deed;
 use state::serving::command::QueryCommand;
@@ -27,6 +30,7 @@ use state::settings::Setting;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
+use self::summaries::{describe, summary};
 use super::convert::spelling::{self, Spelling};
 use super::convert::{self, catalog, replicas};
 use super::read::page_rows;
@@ -113,45 +117,6 @@ impl Collections {
 
 type Header = Option<v1::ReadHeader>;
 
-fn summary(state: &State, id: CollectionId) -> Option<v1::CollectionSummary> {
-    let collection = state.collection(id)?;
-    let load = state.load(id).map(AsRef::as_ref);
-    let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-    Some(v1::CollectionSummary {
-        collection_id: id.0,
-        name: collection.name.to_string(),
-        database: collection.database.to_string(),
-        channels: number(collection.channels.len()),
-        partitions: number(collection.partitions.len()),
-        status: loads::load_status(load).into(),
-        percent: state.progress(id).unwrap_or_default(),
-        replica_number: load.map_or(0, |load| load.replica_number),
-        readable: load.is_some_and(|load| state.is_readable(load)),
-    })
-}
-
-fn describe(
-    state: &State,
-    id: CollectionId,
-    load: Option<&Load>,
-) -> v1::DescribeCollectionResponse {
-    let spec = state.collection(id).map(|found| catalog::collection_spec(id, found));
-    let mut answer = v1::DescribeCollectionResponse { spec, ..Default::default() };
-    for (_, segment) in state.segments_of(id).filter(|(_, segment)| segment.is_present()) {
-        answer.segments += 1;
-        answer.rows = answer.rows.saturating_add(segment.rows);
-        answer.bytes = answer.bytes.saturating_add(segment.bytes);
-    }
-    let Some(load) = load else { return answer };
-    let target =
-        |target: &_, counted: fn(&_) -> u32| replicas::target(state, load, target, counted);
-    answer.next = load.next.as_ref().map(|next| target(next, |shard| shard.next));
-    answer.current = load.current.as_ref().map(|current| target(current, |shard| shard.current));
-    let found = load.replicas.iter().filter_map(|replica| state.replica(*replica));
-    answer.replicas = found.map(|replica| replicas::replica(state, replica)).collect();
-    answer
-}
-
 fn load_request(
     collection: CollectionId,
     request: &v1::LoadCollectionRequest,
@@ -198,6 +163,38 @@ impl CollectionService for Collections {
         let changes = catalog::changes(request.changes)?;
         let receipt = self.write(request.write, QueryCommand::PutCatalog { changes }).await?;
         Ok(Response::new(v1::PutCatalogResponse { receipt }))
+    }
+
+    async fn create_collection(
+        &self,
+        request: Request<v1::CreateCollectionRequest>,
+    ) -> Result<Response<v1::CreateCollectionResponse>, Status> {
+        let receipt = self.create(request.into_inner()).await?;
+        Ok(Response::new(v1::CreateCollectionResponse { receipt }))
+    }
+
+    async fn rename_collection(
+        &self,
+        request: Request<v1::RenameCollectionRequest>,
+    ) -> Result<Response<v1::RenameCollectionResponse>, Status> {
+        let receipt = self.rename(request.into_inner()).await?;
+        Ok(Response::new(v1::RenameCollectionResponse { receipt }))
+    }
+
+    async fn set_alias(
+        &self,
+        request: Request<v1::SetAliasRequest>,
+    ) -> Result<Response<v1::SetAliasResponse>, Status> {
+        let receipt = self.alias(request.into_inner()).await?;
+        Ok(Response::new(v1::SetAliasResponse { receipt }))
+    }
+
+    async fn drop_collection(
+        &self,
+        request: Request<v1::DropCollectionRequest>,
+    ) -> Result<Response<v1::DropCollectionResponse>, Status> {
+        let receipt = self.remove(request.into_inner()).await?;
+        Ok(Response::new(v1::DropCollectionResponse { receipt }))
     }
 
     async fn publish_segments(
@@ -353,6 +350,27 @@ impl CollectionService for Collections {
         let refresh = QueryCommand::RefreshTarget { collection };
         let receipt = self.write(request.write, refresh).await?;
         Ok(Response::new(v1::RefreshTargetResponse { receipt }))
+    }
+
+    async fn retry_quarantined(
+        &self,
+        request: Request<v1::RetryQuarantinedRequest>,
+    ) -> Result<Response<v1::RetryQuarantinedResponse>, Status> {
+        let request = request.into_inner();
+        let collection = self.meant(request.collection.as_ref()).await?;
+        let retry = QueryCommand::RetryQuarantined { collection };
+        let receipt = self.write(request.write, retry).await?;
+        Ok(Response::new(v1::RetryQuarantinedResponse { receipt }))
+    }
+
+    async fn list_suspects(
+        &self,
+        request: Request<v1::ListSuspectsRequest>,
+    ) -> Result<Response<v1::ListSuspectsResponse>, Status> {
+        let request = request.into_inner();
+        let (view, header) = self.read(request.read.as_ref()).await?;
+        let id = request.collection.map(|meant| find(&view.state, Some(&meant))).transpose()?;
+        Ok(Response::new(v1::ListSuspectsResponse { header, ..suspects::list(&view.state, id) }))
     }
 
     async fn get_load_progress(

@@ -7,7 +7,7 @@ use state::State;
 use state::catalog::{Collection, Growing, PRESENT, Segment};
 use state::ids::{CollectionId, NodeId, SegmentId};
 use state::items::counts::Needed;
-use state::items::{ItemKey, Place, ShardKey};
+use state::items::{Item, ItemKey, Place, ShardKey};
 use state::loads::Load;
 use tonic::Status;
 
@@ -31,7 +31,6 @@ struct Listing<'a> {
     id: CollectionId,
     collection: &'a Collection,
     load: Option<&'a Load>,
-    holders: Vec<(state::ids::ReplicaId, Vec<NodeId>)>,
 }
 
 /// A page of what a request asks for, and the token of the next one.
@@ -46,13 +45,7 @@ pub fn page(
     let id = collections::known(state, id)?;
     let Some(collection) = state.collection(id) else { return Ok((Vec::new(), String::new())) };
     let load = state.load(id).map(AsRef::as_ref);
-    // Copies that wait to be released are looked for only while there are any.
-    let mut holders = Vec::new();
-    if state.leaving_count() > 0 {
-        let replicas = load.into_iter().flat_map(|load| &load.replicas);
-        holders.extend(replicas.map(|replica| (*replica, state.holders(*replica).collect())));
-    }
-    let listing = Listing { state, id, collection, load, holders };
+    let listing = Listing { state, id, collection, load };
     if !request.segment_ids.is_empty() {
         catalog::at_most("segment_ids", request.segment_ids.len(), ROWS_MAX)?;
         return Ok((listing.named(&request.segment_ids)?, String::new()));
@@ -187,13 +180,8 @@ impl Listing<'_> {
                 }
             }
         }
-        for (replica, nodes) in &self.holders {
-            let key = ItemKey::segment(*replica, segment);
-            for node in nodes {
-                if let Some(leaving) = self.state.leaving(*node, key) {
-                    copies.push(copy(*replica, *node, "leaving", leaving.epoch.0));
-                }
-            }
+        for (of, leaving) in self.state.leaving_copies_of(self.id, Item::Segment(segment)) {
+            copies.push(copy(of.key.replica, of.node, "leaving", leaving.epoch.0));
         }
         copies
     }

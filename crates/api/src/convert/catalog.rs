@@ -194,7 +194,8 @@ fn partition(field: &str, given: &v1::Partition) -> Result<(PartitionId, Text), 
     Ok((partition, name(&format!("{field}.name"), &given.name)?))
 }
 
-fn collection(field: &str, given: v1::CollectionSpec) -> Result<CollectionSpec, Status> {
+/// A collection to be put or created.
+pub fn collection(field: &str, given: v1::CollectionSpec) -> Result<CollectionSpec, Status> {
     let at = |name: &str| format!("{field}.{name}");
     if given.schema.len() > limits::SCHEMA_BYTES_MAX {
         let allowed = format!("at most {} bytes are allowed", limits::SCHEMA_BYTES_MAX);

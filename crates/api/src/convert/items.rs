@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use proto::v1;
 use proto::v1::item_key::Item as Wire;
 use state::State;
-use state::catalog::{IndexState, SegmentLevel};
+use state::catalog::SegmentKey;
 use state::epoch::{AssignmentEpoch, Revision};
 use state::ids::{ChannelName, NodeId, ReplicaId, SegmentId, Shard, Text};
 use state::items::activity::ITEM_LOAD_MAX;
@@ -88,15 +88,16 @@ pub fn directive(
     }
     let Item::Segment(segment) = key.item else { return Some(directive) };
     directive.channel = state.told_channel(node, key).map(ToString::to_string).unwrap_or_default();
-    if let Some(found) = collection.and_then(|collection| state.segment(collection, segment)) {
+    let key = collection.map(|collection| SegmentKey { collection, segment });
+    if let Some(found) = key.and_then(|key| state.told_segment(key, told.epoch)) {
         directive.partition_id = found.partition.0;
         directive.rows = found.rows;
         directive.bytes = found.bytes;
-        directive.level_zero = found.level == SegmentLevel::L0;
-        directive.indexed = found.index == IndexState::Built;
-    }
-    if let Some(collection) = collection.filter(|_| !told.release) {
-        directive.metadata = state.segment_metadata(collection, segment).to_vec().into();
+        directive.level_zero = found.holds_deletions;
+        directive.indexed = found.is_indexed;
+        if !told.release {
+            directive.metadata = found.metadata.to_vec().into();
+        }
     }
     Some(directive)
 }

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::mem::take;
 
 use state::State;
-use state::catalog::CatalogChange;
+use state::catalog::edit::CollectionEdit;
+use state::catalog::{CatalogChange, CollectionSpec};
 use state::groups::GroupConfig;
 use state::ids::{CollectionId, GroupName, PartitionId, Text};
 use state::serving::command::QueryCommand;
@@ -79,6 +80,7 @@ impl<'a> Spelling<'a> {
                 }
                 Ok(())
             }
+            QueryCommand::EditCollection(edit) => self.edit(edit),
             QueryCommand::DropGroup { name } => self.group(name),
             QueryCommand::TransferNodes { from, to, .. }
             | QueryCommand::TransferReplicas { from, to, .. } => {
@@ -111,20 +113,38 @@ impl<'a> Spelling<'a> {
                 self.database(name)?;
                 self.groups(&mut properties.groups)
             }
-            CatalogChange::Collection(spec) => {
-                self.database(&mut spec.database)?;
-                for name in spec.aliases.iter_mut().chain([&mut spec.name]) {
-                    self.collection(&spec.database, name)?;
-                }
-                for (partition, name) in &mut spec.partitions {
-                    self.partition(spec.collection, *partition, name)?;
-                }
-                self.groups(&mut spec.groups)
-            }
+            CatalogChange::Collection(spec) => self.spec(spec),
             CatalogChange::Partition { collection, partition, name } => {
                 self.partition(*collection, *partition, name)
             }
             _ => Ok(()),
+        }
+    }
+
+    fn spec(&self, spec: &mut CollectionSpec) -> Result<(), Status> {
+        self.database(&mut spec.database)?;
+        for name in spec.aliases.iter_mut().chain([&mut spec.name]) {
+            self.collection(&spec.database, name)?;
+        }
+        for (partition, name) in &mut spec.partitions {
+            self.partition(spec.collection, *partition, name)?;
+        }
+        self.groups(&mut spec.groups)
+    }
+
+    fn edit(&self, edit: &mut CollectionEdit) -> Result<(), Status> {
+        match edit {
+            CollectionEdit::Create(spec) => self.spec(spec),
+            CollectionEdit::Rename { collection, name }
+            | CollectionEdit::SetAlias { collection, alias: name } => {
+                let database = self.state.collection(*collection).map(|it| it.database.clone());
+                self.collection(&database.unwrap_or_default(), name)
+            }
+            CollectionEdit::RemoveAlias { database, alias } => {
+                self.database(database)?;
+                self.collection(database, alias)
+            }
+            CollectionEdit::Drop { .. } => Ok(()),
         }
     }
 

@@ -11,7 +11,7 @@ use proto::v1::item_key::Item as Wire;
 use state::epoch::{AssignmentEpoch, Revision};
 use state::ids::{NodeId, ReplicaId};
 use state::items::counts::Told;
-use state::items::{Item, ItemAck, ItemKey, ItemResult, ShardKey, ViewAck};
+use state::items::{Item, ItemAck, ItemKey, ItemResult, Place, ShardKey, ViewAck};
 use state::{DenseMap, State};
 
 use crate::convert::items;
@@ -30,6 +30,8 @@ struct Channel {
     /// The newest view it was told of, and the newest it said it knows.
     noticed: Revision,
     known: Revision,
+    /// Whether it has said that it has loaded the channel. Before, it could not use a notice.
+    is_loaded: bool,
 }
 
 /// The set a stream holds.
@@ -122,17 +124,18 @@ impl ItemOutbox {
         if let Some(name) = state.told_channel(node, key) {
             let (noticed, known) = (Revision::default(), Revision::default());
             let name = name.to_string();
-            self.channels.insert(key, Channel { name, epoch, noticed, known });
+            self.channels.insert(key, Channel { name, epoch, noticed, known, is_loaded: false });
         } else if told.release {
             self.nameless.push(ItemAck { key, epoch, result: ItemResult::Released });
         }
     }
 
-    /// Views that the node was not told of, of the shards that it leads.
+    /// Views that the node was not told of, of the shards that it leads or is ready to take over.
     fn notices(&mut self, state: &State, node: NodeId) -> Vec<v1::ViewNotice> {
         let mut notices = Vec::new();
         for (key, channel) in &mut self.channels {
-            let Some(shard) = led(state, node, *key) else { continue };
+            let next = || taken_over(state, node, *key).filter(|_| channel.is_loaded);
+            let Some(shard) = led(state, node, *key).or_else(next) else { continue };
             let changed = state.shard_view(shard).changed;
             if channel.noticed < changed {
                 channel.noticed = changed;
@@ -151,6 +154,21 @@ impl ItemOutbox {
         let key = ItemKey::channel(ack.shard.replica, ack.shard.shard);
         if let Some(channel) = self.channels.get_mut(&key) {
             channel.known = channel.known.max(ack.revision);
+        }
+    }
+
+    /// The node says that it has loaded an item. Of a channel, the views that it has acknowledged
+    /// since count as well: it repeats this with the view that it first had.
+    ///
+    /// 1. A channel moves to the node, which acknowledges it with view 10.
+    /// 2. The hand-over waits for the deletions. Meanwhile a leader must come to know view 12.
+    /// 3. Unless the node is told of view 12, and its answer counts, it never takes over.
+    pub fn loaded(&mut self, ack: &mut ItemAck) {
+        let channel = self.channels.get_mut(&ack.key).filter(|it| it.epoch == ack.epoch);
+        if let (Some(channel), ItemResult::Loaded { view }) = (channel, &mut ack.result) {
+            channel.is_loaded = true;
+            channel.noticed = channel.noticed.max(*view);
+            *view = channel.known.max(*view);
         }
     }
 
@@ -188,6 +206,13 @@ fn led(state: &State, node: NodeId, key: ItemKey) -> Option<ShardKey> {
     let Item::Channel(shard) = key.item else { return None };
     let shard = ShardKey { replica: key.replica, shard };
     (state.shard_leader(shard) == Some(node)).then_some(shard)
+}
+
+/// The shard of a channel, if it is moving to this node.
+fn taken_over(state: &State, node: NodeId, key: ItemKey) -> Option<ShardKey> {
+    let Item::Channel(shard) = key.item else { return None };
+    let is_moving = matches!(state.item(key)?.place, Place::Moving { to, .. } if to == node);
+    is_moving.then_some(ShardKey { replica: key.replica, shard })
 }
 
 fn key_bytes(key: Option<&v1::ItemKey>) -> usize {

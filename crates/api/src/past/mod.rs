@@ -39,7 +39,7 @@ const CALLS: &str = "GetStatus GetSettings ListChannels DescribeChannel FindOwne
     ListNodes DescribeNode ForecastDrain ListCheckers GetBalanceStatus GetDistribution
     CheckDistribution ListPins PlanBalance Explain ListTasks CheckHealth ListFindings
     ListResourceGroups DescribeResourceGroup DescribeMilvus ListMilvusProcesses ListMilvusChannels
-    ListMilvusCollections GetMilvusSpace ListKeys DescribeKey ListNodeItems";
+    ListMilvusCollections GetMilvusSpace ListKeys DescribeKey ListNodeItems ListSuspects";
 
 struct Scope {
     revision: Revision,

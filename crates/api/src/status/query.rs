@@ -106,8 +106,11 @@ const fn code(rejection: &QueryRejection) -> Code {
         | QueryRejection::NodeNotFound { .. }
         | QueryRejection::PlanGone { .. } => Code::NotFound,
         QueryRejection::OutOfSequence { .. } => Code::Aborted,
-        QueryRejection::GroupExists { .. } => Code::AlreadyExists,
+        QueryRejection::GroupExists { .. } | QueryRejection::CollectionExists { .. } => {
+            Code::AlreadyExists
+        }
         QueryRejection::GroupLimit { .. }
+        | QueryRejection::GarbageFull { .. }
         | QueryRejection::StreamingNodesNotEnough { .. }
         | QueryRejection::SegmentTooLarge { .. }
         | QueryRejection::MemoryNotEnough { .. } => Code::ResourceExhausted,
@@ -119,6 +122,7 @@ const fn code(rejection: &QueryRejection) -> Code {
         | QueryRejection::GroupNodesNotEnough { .. }
         | QueryRejection::GroupInUse { .. }
         | QueryRejection::StillLoaded { .. }
+        | QueryRejection::NotGarbage { .. }
         | QueryRejection::PinRefused { .. }
         | QueryRejection::PlanStale { .. } => Code::FailedPrecondition,
     }

@@ -117,6 +117,8 @@ impl Concerned {
                 }
             }
             QueryEvent::ItemsServed { keys, .. } => self.served(state, keys),
+            // If it was being served, its shard has another view, or no leader.
+            QueryEvent::ItemFailed { key, .. } => self.nodes.extend(state.holders(key.replica)),
             QueryEvent::ViewAcked { shard, .. } => self.nodes.extend(state.holders(shard.replica)),
             QueryEvent::ReplicaRemoved { replica } => self.nodes.extend(state.holders(*replica)),
             QueryEvent::NextTargetSet { collection, .. }
@@ -130,7 +132,8 @@ impl Concerned {
         }
     }
 
-    /// Leaders learn where segments are. A new leader, or none, changes what others may release.
+    /// Leaders learn where segments are, as do the nodes that are taking over from them. A new
+    /// leader, or none, changes what others may release.
     fn served(&mut self, state: &State, keys: &[ItemKey]) {
         let mut last = None;
         for key in keys {
@@ -147,6 +150,9 @@ impl Concerned {
                 self.nodes.extend(state.holders(key.replica));
             }
             self.nodes.extend(leaders.into_iter().flatten());
+            let channels = state.items_of(key.replica);
+            let channels = channels.take_while(|(key, _)| matches!(key.item, Item::Channel(_)));
+            self.nodes.extend(channels.filter_map(|(_, item)| item.place.loading()));
         }
     }
 

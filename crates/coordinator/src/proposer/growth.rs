@@ -6,6 +6,7 @@
 use state::access::AccessCommand;
 use state::auth::AuthChange;
 use state::catalog::CatalogChange;
+use state::catalog::edit::CollectionEdit;
 use state::command::Command;
 use state::keys::command::{KeysCommand, Operation};
 use state::keys::import::Step;
@@ -104,7 +105,9 @@ fn of_query(command: &QueryCommand) -> bool {
             CatalogChange::Segments { put, grow, .. } => !(put.is_empty() && grow.is_empty()),
             CatalogChange::DropPartition { .. } | CatalogChange::DropCollection { .. } => false,
         }),
+        QueryCommand::EditCollection(edit) => matches!(**edit, CollectionEdit::Create(_)),
         QueryCommand::Publish(_)
+        | QueryCommand::ReportStored { .. }
         | QueryCommand::AllocateIds { .. }
         | QueryCommand::Load(_)
         | QueryCommand::CreateGroup { .. } => true,
@@ -125,6 +128,8 @@ fn of_query(command: &QueryCommand) -> bool {
         | QueryCommand::Restart { .. }
         | QueryCommand::Reclaim { .. }
         | QueryCommand::ItemLoads { .. }
+        | QueryCommand::RetryQuarantined { .. }
+        | QueryCommand::ConfirmGarbage { .. }
         | QueryCommand::Timeout(_)
         | QueryCommand::SetSwitch { .. } => false,
     }

@@ -10,7 +10,7 @@ use state::node::DownCause;
 
 use super::samples::register;
 use crate::history::ended::EndedSessions;
-use crate::verdict::findings::{Reason, Severity, Verdict};
+use crate::verdict::findings::{Reason, Severity, Shared, Verdict};
 use crate::verdict::members::{self, Answers};
 use crate::verdict::serving;
 
@@ -167,4 +167,22 @@ fn a_fight_for_a_name_hides_no_dead_worker_and_both_findings_end() {
     assert_eq!(at(60_000), at(0), "workers that back off take a minute for a turn");
     assert_eq!(at(70_000), [Reason::WorkerDead]);
     assert_eq!(at(3_600_000), []);
+}
+
+#[test]
+fn collections_with_the_same_cause_share_a_line_and_hide_no_other_cause() {
+    let mut verdict = Verdict::default();
+    for (id, cause) in (0..250).map(|it| (it / 2 + 1, "room")).chain([(999, "view")]) {
+        let (collection, name) = (state::ids::CollectionId(id), &format!("c{id}"));
+        let shared = Shared { cause: cause.into(), collection, name, missing_bytes: 4 };
+        verdict.add_shared(Reason::HandOffStalled, shared, || (format!("{name}: {cause}"), ""));
+    }
+    let lines = Vec::from_iter(verdict.causes().map(|it| it.text));
+    let many = "c1: room; the same goes for 124 more collections, such as c2, c3, c4, c5, c6; \
+        in all, 1000 bytes are missing";
+    assert_eq!(lines, [many, "c999: view"]);
+    assert_eq!(
+        (verdict.count(Reason::HandOffStalled), verdict.into_findings().count()),
+        (251, 101)
+    );
 }

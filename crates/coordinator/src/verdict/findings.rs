@@ -1,13 +1,17 @@
 //! What a verdict consists of: the reasons there are, how grave each is, and what was found.
 //! Names of reasons are labels of metrics and values in JSON: they must stay.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use state::ids::CollectionId;
 
 use super::explanations::{keys, members, milvus, query_coordinator, workers};
 use crate::manual::Explanation;
 
 /// Findings of one reason that are put into words; further ones are only counted.
 const LISTED_MAX: usize = 100;
+/// Further collections that are named in the line of a cause.
+const NAMED_MAX: usize = 5;
 
 /// How grave a finding is, least first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,9 +112,15 @@ reasons! {
     Learner "learner" Warning members::LEARNER,
     TwoVoters "two_voters" Warning members::TWO_VOTERS,
     WorkerRestarting "worker_restarting" Warning workers::WORKER_RESTARTING,
+    ItemQuarantined "item_quarantined" Warning workers::ITEM_QUARANTINED,
     ReplicaIncomplete "replica_incomplete" Warning workers::REPLICA_INCOMPLETE,
     ReplicasShareZone "replicas_share_zone" Warning workers::REPLICAS_SHARE_ZONE,
     LoadFailing "load_failing" Warning workers::LOAD_FAILING,
+    HandOffStalled "hand_off_stalled" Warning workers::HAND_OFF_STALLED,
+    HandOverStalled "hand_over_stalled" Warning workers::HAND_OVER_STALLED,
+    GarbageFull "garbage_full" Warning workers::GARBAGE_FULL,
+    GarbageUnconfirmed "garbage_unconfirmed" Warning workers::GARBAGE_UNCONFIRMED,
+    BackupOutlastsFiles "backup_outlasts_files" Warning workers::BACKUP_OUTLASTS_FILES,
     MilvusHandover "milvus_handover" Warning query_coordinator::MILVUS_HANDOVER,
     CatalogueStale "catalogue_stale" Warning query_coordinator::CATALOGUE_STALE,
     MilvusUpgrading "milvus_upgrading" Warning query_coordinator::MILVUS_UPGRADING,
@@ -131,6 +141,7 @@ reasons! {
     MilvusCheckpointHeld "milvus_checkpoint_held" Note milvus::MILVUS_CHECKPOINT_HELD,
     MilvusCheckpointStalled "milvus_checkpoint_stalled" Note milvus::MILVUS_CHECKPOINT_STALLED,
     MilvusRecovering "milvus_recovering" Note milvus::MILVUS_RECOVERING,
+    HandOffSlow "hand_off_slow" Note workers::HAND_OFF_SLOW,
     DiskWasStalled "disk_was_stalled" Note members::DISK_WAS_STALLED,
     CallerTurnedAway "caller_turned_away" Note members::CALLER_TURNED_AWAY,
     MilvusNeedsConsent "milvus_needs_consent" Note milvus::MILVUS_NEEDS_CONSENT,
@@ -156,10 +167,53 @@ pub struct Verdict {
     pub backup: Option<proto::members::Backup>,
 }
 
+/// A finding about one collection, which others may have for the same cause.
+#[derive(Debug)]
+pub struct Shared<'a> {
+    /// Findings of one reason are told in one line if this is the same.
+    pub cause: String,
+    pub collection: CollectionId,
+    pub name: &'a str,
+    pub missing_bytes: u64,
+}
+
 #[derive(Debug, Default)]
 struct Found {
     count: usize,
     listed: Vec<Finding>,
+    /// In the order in which they were found.
+    causes: Vec<Cause>,
+    /// Findings whose cause is not among those.
+    unlisted: usize,
+}
+
+#[derive(Debug)]
+struct Cause {
+    /// None: nothing else can share it.
+    key: Option<String>,
+    first: Finding,
+    collections: BTreeSet<CollectionId>,
+    /// Of the first few after the first.
+    names: Vec<String>,
+    missing_bytes: u64,
+}
+
+impl Cause {
+    fn finding(&self) -> Finding {
+        let mut finding = self.first.clone();
+        let (others, names) = (self.collections.len().saturating_sub(1), self.names.join(", "));
+        let likewise = match others {
+            0 => return finding,
+            1..=NAMED_MAX => format!("; the same goes for {names}"),
+            _ => format!("; the same goes for {others} more collections, such as {names}"),
+        };
+        finding.text.push_str(&likewise);
+        if self.missing_bytes > 0 {
+            finding.text =
+                format!("{}; in all, {} bytes are missing", finding.text, self.missing_bytes);
+        }
+        finding
+    }
 }
 
 impl Verdict {
@@ -169,12 +223,59 @@ impl Verdict {
         T: Into<String>,
         R: Into<String>,
     {
+        self.record(reason, None, words);
+    }
+
+    /// The same for a finding that many collections may have.
+    pub fn add_shared<T, R>(
+        &mut self,
+        reason: Reason,
+        of: Shared<'_>,
+        words: impl FnOnce() -> (T, R),
+    ) where
+        T: Into<String>,
+        R: Into<String>,
+    {
+        self.record(reason, Some(of), words);
+    }
+
+    fn record<T, R>(
+        &mut self,
+        reason: Reason,
+        of: Option<Shared<'_>>,
+        words: impl FnOnce() -> (T, R),
+    ) where
+        T: Into<String>,
+        R: Into<String>,
+    {
         let found = self.found.entry(reason).or_default();
         found.count += 1;
-        if found.count <= LISTED_MAX {
-            let (text, remedy) = words();
-            found.listed.push(Finding { reason, text: text.into(), remedy: remedy.into() });
+        let has_room = found.causes.len() < LISTED_MAX;
+        let key = of.as_ref().map(|it| &it.cause);
+        let known = found.causes.iter_mut().find(|it| key.is_some() && it.key.as_ref() == key);
+        let is_first = known.is_none() && has_room;
+        match known.zip(of.as_ref()) {
+            Some((cause, of)) => {
+                cause.missing_bytes = cause.missing_bytes.saturating_add(of.missing_bytes);
+                if cause.collections.insert(of.collection) && cause.names.len() < NAMED_MAX {
+                    cause.names.push(of.name.to_owned());
+                }
+            }
+            None => found.unlisted += usize::from(!has_room),
         }
+        if found.count > LISTED_MAX && !is_first {
+            return;
+        }
+        let (text, remedy) = words();
+        let first = Finding { reason, text: text.into(), remedy: remedy.into() };
+        found.listed.extend((found.count <= LISTED_MAX).then(|| first.clone()));
+        found.causes.extend(is_first.then(|| Cause {
+            first,
+            collections: of.iter().map(|it| it.collection).collect(),
+            names: Vec::new(),
+            missing_bytes: of.as_ref().map_or(0, |it| it.missing_bytes),
+            key: of.map(|it| it.cause),
+        }));
     }
 
     /// For whoever knows more about this reason than the one who found it.
@@ -198,13 +299,20 @@ impl Verdict {
 
     /// The findings, gravest first.
     pub fn into_findings(self) -> impl Iterator<Item = Finding> {
-        self.found.into_iter().flat_map(|(reason, Found { count, listed })| {
-            let more = (count > LISTED_MAX).then(|| Finding {
-                reason,
-                text: format!("and {} more", count - LISTED_MAX),
-                remedy: String::from("as for those above"),
-            });
-            listed.into_iter().chain(more)
+        self.found.into_iter().flat_map(|(reason, Found { count, listed, .. })| {
+            listed.into_iter().chain(more(reason, count.saturating_sub(LISTED_MAX)))
         })
     }
+
+    /// The same, but one for all collections that have the same cause.
+    pub fn causes(&self) -> impl Iterator<Item = Finding> {
+        self.found.iter().flat_map(|(reason, found)| {
+            found.causes.iter().map(Cause::finding).chain(more(*reason, found.unlisted))
+        })
+    }
+}
+
+fn more(reason: Reason, count: usize) -> Option<Finding> {
+    let remedy = String::from("as for those above");
+    (count > 0).then(|| Finding { reason, text: format!("and {count} more"), remedy })
 }

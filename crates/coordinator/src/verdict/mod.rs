@@ -9,6 +9,7 @@ pub mod members;
 mod security;
 pub(crate) mod serving;
 mod stalls;
+mod waits;
 
 use std::time::Duration;
 

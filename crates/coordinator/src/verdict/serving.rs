@@ -1,17 +1,18 @@
 //! Findings about workers and what they serve. Every scrape comes here: it may visit loads,
-//! replicas and nodes, but never segments, items or data channels.
+//! replicas and nodes, but never segments, items or data channels. `waits` has those that must.
 
 use std::collections::BTreeMap;
 
 use state::State;
 use state::epoch::Timestamp;
-use state::ids::NodeId;
+use state::ids::{CollectionId, NodeId};
 use state::loads::Load;
 use state::loads::replica::{Replica, ReplicaPhase};
 use state::node::{NodeStatus, Registration, Role};
 use state::settings::Setting;
 
-use super::findings::{Reason, Verdict};
+use super::findings::{Reason, Shared, Verdict};
+use super::waits;
 use crate::history::ended::{CONTEST_OVER_MS, EndedSessions};
 
 /// How long a dead worker is a finding. Nobody says that a worker is not meant to come back, so the
@@ -22,7 +23,11 @@ pub(crate) fn loads(state: &State, now: Timestamp, verdict: &mut Verdict) {
     for load in state.loads() {
         collection(state, load, now, verdict);
         zones(state, load, verdict);
+        waits::hand_off(state, load, now, verdict);
     }
+    waits::hand_overs(state, now, verdict);
+    waits::quarantined(state, verdict);
+    waits::garbage(state, now, verdict);
 }
 
 pub(crate) fn judge(state: &State, ended: &EndedSessions, now: Timestamp, verdict: &mut Verdict) {
@@ -53,20 +58,24 @@ pub(crate) fn judge(state: &State, ended: &EndedSessions, now: Timestamp, verdic
 
 fn collection(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict) {
     let id = load.collection;
-    let named = || name_of(state, load);
+    let named = || name_of(state, id);
+    // A quarantine is a cause of its own, which no further node would end.
+    let is_quarantined = || state.suspects_of(id).any(|(_, it)| it.failed_trials > 0);
     // The cause is not looked for here: that visits segments.
     let explain =
         || format!("`quorate explain collection {}` names the cause and its remedy", id.0);
     let readable = state.is_readable(load);
     if load.current.is_some() && !readable {
-        verdict.add(Reason::CollectionUnreadable, || {
+        add(state, verdict, (Reason::CollectionUnreadable, id), &is_quarantined(), || {
             (format!("{} is loaded but cannot be read", named()), explain())
         });
     }
     if let Some(trouble) =
         state.staying_replicas(load.collection).find_map(|it| state.trouble_of(it.replica))
     {
-        verdict.add(Reason::LoadFailing, || {
+        // Errors of one kind differ in the ids and paths that they name.
+        let kind = trouble.as_str().split(':').nth(1).unwrap_or("").replace(char::is_numeric, "");
+        add(state, verdict, (Reason::LoadFailing, id), &kind, || {
             let full = state
                 .staying_replicas(load.collection)
                 .flat_map(|replica| state.usable_nodes(replica));
@@ -80,7 +89,7 @@ fn collection(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict)
     }
     for replica in state.staying_replicas(load.collection) {
         if is_stranded(state, load, replica) {
-            verdict.add(Reason::ReplicaWithoutNode, || {
+            add(state, verdict, (Reason::ReplicaWithoutNode, id), &replica.group, || {
                 let group = planner::group_to_join(state, &replica.group);
                 let text = format!("replica {} of {} has no node", replica.replica, named());
                 (text, format!("let a query node join {group}, or load fewer replicas"))
@@ -89,7 +98,7 @@ fn collection(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict)
             && replica.phase == ReplicaPhase::Serving
             && !state.serves_current(replica)
         {
-            verdict.add(Reason::ReplicaIncomplete, || {
+            add(state, verdict, (Reason::ReplicaIncomplete, id), &is_quarantined(), || {
                 let id = replica.replica;
                 (format!("replica {id} of {} cannot be read; another one can", named()), explain())
             });
@@ -97,8 +106,18 @@ fn collection(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict)
     }
 }
 
-fn name_of(state: &State, load: &Load) -> String {
-    let id = load.collection;
+fn add<R: Into<String>>(
+    state: &State,
+    verdict: &mut Verdict,
+    (reason, collection): (Reason, CollectionId),
+    cause: &impl ToString,
+    words: impl FnOnce() -> (String, R),
+) {
+    let (cause, name) = (cause.to_string(), &name_of(state, collection));
+    verdict.add_shared(reason, Shared { cause, collection, name, missing_bytes: 0 }, words);
+}
+
+pub(super) fn name_of(state: &State, id: CollectionId) -> String {
     format!("{id} {:?}", state.collection(id).map_or("", |it| it.name.as_str()))
 }
 
@@ -119,10 +138,16 @@ fn zones(state: &State, load: &Load, verdict: &mut Verdict) {
         }
     });
     let Some(problem) = problem else { return };
-    verdict.add(Reason::ReplicasShareZone, || {
+    add(state, verdict, (Reason::ReplicasShareZone, load.collection), &"", || {
         let remedy = "label all query nodes, and give each replica a zone in its resource group \
             with a quarter more memory than it needs; the copies then move by themselves";
-        (format!("the replicas of {} are not kept apart: {problem}", name_of(state, load)), remedy)
+        (
+            format!(
+                "the replicas of {} are not kept apart: {problem}",
+                name_of(state, load.collection)
+            ),
+            remedy,
+        )
     });
 }
 

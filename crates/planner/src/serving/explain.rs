@@ -164,6 +164,9 @@ fn waits(
         Place::Serving { on }
             if state.group_of(on).is_none() && !replica.streaming.contains(&on) =>
         {
+            if let Some(wait) = super::stalls::explain_suspect(state, key) {
+                return (format!("{on} is to be emptied, but {}", wait.what), wait.unblock);
+            }
             let open = candidates.iter().any(|one| one.refused.is_empty() && one.node != on);
             if open {
                 return (

@@ -22,6 +22,7 @@ use state::overrides::switch::Checker;
 use super::refused::{Refused, candidates};
 use super::remedy::{after_failure, group_to_join, nodes_to_join};
 use super::report::QueryWhy;
+use super::stalls::explain_suspect;
 use super::{returns, segments};
 
 /// Items looked at for their candidates: one that nobody may get tells of all like it.
@@ -30,15 +31,57 @@ const ITEMS_LOOKED_AT: usize = 16;
 /// What a load waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoadWait {
+    /// Of which kind.
+    pub cause: WaitCause,
     /// What.
     pub what: String,
     /// What would end it.
     pub unblock: String,
 }
 
+/// The kinds of things that a load can wait for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WaitCause {
+    /// A worker that has announced a restart.
+    Restart,
+    /// A node that may get the item, or that answers.
+    Node,
+    /// Memory.
+    Room,
+    /// The end of a checker's pause.
+    Pause,
+    /// The index of a segment.
+    Index,
+    /// The next attempt after a load that failed.
+    Failure,
+    /// The turn of a suspect to be loaded alone.
+    Trial,
+    /// The end of a quarantine.
+    Quarantine,
+    /// Loads that are under way, or about to be.
+    Loading,
+    /// A shard leader's acknowledgement of its view.
+    View,
+}
+
 impl LoadWait {
-    fn new(what: String, unblock: impl Into<String>) -> Self {
-        Self { what, unblock: unblock.into() }
+    pub(super) fn new(cause: WaitCause, what: String, unblock: impl Into<String>) -> Self {
+        Self { cause, what, unblock: unblock.into() }
+    }
+}
+
+impl WaitCause {
+    const fn of(why: &QueryWhy) -> Self {
+        match why {
+            QueryWhy::Restarting { .. } => Self::Restart,
+            QueryWhy::IndexBuilding => Self::Index,
+            QueryWhy::NoRoom { .. } | QueryWhy::Exhausted { .. } => Self::Room,
+            QueryWhy::CoolingDown { .. } | QueryWhy::Failing { .. } => Self::Failure,
+            QueryWhy::Suspect { .. } => Self::Trial,
+            QueryWhy::Quarantined { .. } => Self::Quarantine,
+            QueryWhy::Busy => Self::Loading,
+            _ => Self::Node,
+        }
     }
 }
 
@@ -52,22 +95,42 @@ pub fn explain_load(state: &State, load: &Load, now: Timestamp) -> Option<LoadWa
         current || load.next.is_some() && !state.serves_next(replica)
     };
     let behind: Vec<_> = kept.filter(behind).collect();
-    let stages = [restarting, no_node, lacking, loading, not_known];
+    let stages = [quarantined, restarting, no_node, lacking, loading, not_known];
     stages
         .iter()
         .find_map(|stage| behind.iter().find_map(|replica| stage(state, load, replica, now)))
 }
 
+/// First, because nothing else that is done for the load would complete it.
+fn quarantined(state: &State, load: &Load, replica: &Replica, _: Timestamp) -> Option<LoadWait> {
+    let failed = state.suspects_of(load.collection).filter(|(_, it)| it.failed_trials > 0);
+    let mut keys = failed.map(|(of, _)| ItemKey { replica: replica.replica, item: of.item });
+    let key = keys.find(|key| state.item(*key).is_none() && state.needed(*key).any())?;
+    explain_suspect(state, key)
+}
+
 fn restarting(state: &State, _: &Load, replica: &Replica, _: Timestamp) -> Option<LoadWait> {
     let why = returns::restart(state, replica.replica, None)?;
-    Some(LoadWait::new(format!("{}: {why}", replica.replica), unblock(&why, "")))
+    Some(LoadWait::new(
+        WaitCause::Restart,
+        format!("{}: {why}", replica.replica),
+        unblock(&why, ""),
+    ))
 }
 
 /// Why an item gets no node although one could have it.
 pub(super) fn withheld(state: &State, key: ItemKey) -> Option<LoadWait> {
     let index = || segments::awaits_index(state, key).then_some(QueryWhy::IndexBuilding);
-    let why = returns::restart(state, key.replica, Some(key.item)).or_else(index)?;
-    Some(LoadWait::new(format!("{key}: {why}"), unblock(&why, "")))
+    let Some(why) = returns::restart(state, key.replica, Some(key.item)).or_else(index) else {
+        let wait = explain_suspect(state, key)?;
+        // Before its first trial, it may also wait for what any item can wait for.
+        let replica = state.replica(key.replica).filter(|_| wait.cause == WaitCause::Trial);
+        let other = replica.and_then(|replica| nobody(state, replica, key, state.now()));
+        return other
+            .filter(|it| matches!(it.cause, WaitCause::Room | WaitCause::Node))
+            .or(Some(wait));
+    };
+    Some(LoadWait::new(WaitCause::of(&why), format!("{key}: {why}"), unblock(&why, "")))
 }
 
 fn no_node(state: &State, _: &Load, replica: &Replica, _: Timestamp) -> Option<LoadWait> {
@@ -79,10 +142,12 @@ fn no_node(state: &State, _: &Load, replica: &Replica, _: Timestamp) -> Option<L
     let nodes = group_to_join(state, group);
     Some(match members {
         0 => LoadWait::new(
+            WaitCause::Node,
             format!("{id}: resource group {group} has no node"),
             format!("a query node joins {nodes}{}", thaw(state)),
         ),
         members => LoadWait::new(
+            WaitCause::Node,
             format!("{id} may use none of the {members} nodes of resource group {group}"),
             format!("a query node joins {nodes}, or one releases what it has of other replicas"),
         ),
@@ -141,16 +206,29 @@ fn lacking(state: &State, load: &Load, replica: &Replica, now: Timestamp) -> Opt
     };
     if !state.is_active(checker) {
         let what = format!("{first} gets no node while the {checker} checker is paused");
-        return Some(LoadWait::new(what, format!("`quorate checker activate {checker}`")));
+        return Some(LoadWait::new(
+            WaitCause::Pause,
+            what,
+            format!("`quorate checker activate {checker}`"),
+        ));
     }
     Some(told.unwrap_or_else(|| {
         let what = format!("{count} items of {} are about to get a node", replica.replica);
-        LoadWait::new(format!("{what}, {first} first"), "the leader's next decisions")
+        LoadWait::new(
+            WaitCause::Loading,
+            format!("{what}, {first} first"),
+            "the leader's next decisions",
+        )
     }))
 }
 
 /// Why no node may get the item; none: one may.
-fn nobody(state: &State, replica: &Replica, key: ItemKey, now: Timestamp) -> Option<LoadWait> {
+pub(super) fn nobody(
+    state: &State,
+    replica: &Replica,
+    key: ItemKey,
+    now: Timestamp,
+) -> Option<LoadWait> {
     let leader = state.deletions_leader(key);
     let mut refused = Refused::default();
     for node in leader.map_or_else(|| candidates(state, replica, key.item), |leader| vec![leader]) {
@@ -168,14 +246,14 @@ fn nobody(state: &State, replica: &Replica, key: ItemKey, now: Timestamp) -> Opt
             "a node with room for all deletions of the shard joins {nodes}, or \
              {leader} gets room"
         );
-        return Some(LoadWait::new(what, unblock));
+        return Some(LoadWait::new(WaitCause::Room, what, unblock));
     }
     let failed = state.trouble(key).map_or_else(String::new, |trouble| {
         format!("; {} failed: {}", trouble.node, trouble.reason)
     });
     let mend = after_failure(state, replica, key, now).filter(|_| why != QueryWhy::Busy);
     let unblock = mend.unwrap_or_else(|| unblock(&why, &nodes));
-    Some(LoadWait::new(format!("{key}: {why}{failed}"), unblock))
+    Some(LoadWait::new(WaitCause::of(&why), format!("{key}: {why}{failed}"), unblock))
 }
 
 /// What would end it that no node may get an item.
@@ -215,7 +293,7 @@ fn loading(state: &State, _: &Load, replica: &Replica, _: Timestamp) -> Option<L
     let most = nodes.iter().max_by_key(|(node, count)| (**count, Reverse(**node)));
     let most = most.map_or_else(String::new, |(node, count)| format!("{count} of them by {node}"));
     let what = format!("{count} items are being loaded, {most}; {key} for longest, since {since}");
-    Some(LoadWait::new(what, "the nodes report them as served"))
+    Some(LoadWait::new(WaitCause::Loading, what, "the nodes report them as served"))
 }
 
 fn not_known(state: &State, load: &Load, replica: &Replica, _: Timestamp) -> Option<LoadWait> {
@@ -224,7 +302,11 @@ fn not_known(state: &State, load: &Load, replica: &Replica, _: Timestamp) -> Opt
         let key = ShardKey { replica: replica.replica, shard };
         let item = ItemKey { replica: replica.replica, item: Item::Channel(shard) };
         let Some(leader) = state.shard_leader(key) else {
-            return Some(LoadWait::new(format!("nobody leads {item}"), "its channel gets a node"));
+            return Some(LoadWait::new(
+                WaitCause::Node,
+                format!("nobody leads {item}"),
+                "its channel gets a node",
+            ));
         };
         let view = state.shard_view(key);
         let needed = if load.next.is_some() { view.must.max(view.prepared) } else { view.must };
@@ -234,6 +316,7 @@ fn not_known(state: &State, load: &Load, replica: &Replica, _: Timestamp) -> Opt
                 "{leader} leads {item} and knows it up to revision {acked}; {needed} is needed"
             );
             return Some(LoadWait::new(
+                WaitCause::View,
                 what,
                 format!("{leader} acknowledges the view of its shard"),
             ));

@@ -11,6 +11,7 @@ use state::overrides::switch::Checker;
 
 use super::drain;
 use super::nodes::Nodes;
+use super::refused::Refused;
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
 use crate::view::View;
 
@@ -55,6 +56,13 @@ pub(super) fn index(
         }
         if !nodes.has_slot(on) {
             report.waits(waits(QueryWhy::Busy));
+            continue;
+        }
+        let apart = state.keeps_suspects_apart(key, on, now);
+        if let Err(reason) = apart.and_then(|()| nodes.allows_trial(key, replica, on)) {
+            let mut refused = Refused::default();
+            refused.add(reason);
+            report.waits(waits(refused.why(state, key, replica, 0)));
             continue;
         }
         let bytes = state.item_bytes(key);

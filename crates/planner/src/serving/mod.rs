@@ -1,5 +1,5 @@
 //! What collections serve: which query node has which channels and segments. Stages in fixed order:
-//! who belongs where (`groups`, `replicas`), then where items go (`returns`, `channels`,
+//! who belongs where (`groups`, `replicas`), then where items go (`returns`, `trials`, `channels`,
 //! `segments`, `index`, `pins`, `drain`, `balance`). Each is bounded and says why it left the rest.
 
 mod balance;
@@ -25,7 +25,9 @@ mod reported;
 mod returns;
 mod segments;
 mod settled;
+mod stalls;
 mod stops;
+mod trials;
 mod urgent;
 mod zones;
 
@@ -41,10 +43,11 @@ use state::settings::Setting;
 
 pub use balance::old_nodes;
 pub use explain::{ItemCandidate, ItemExplanation, explain_item};
-pub use explain_load::{LoadWait, explain_load};
+pub use explain_load::{LoadWait, WaitCause, explain_load};
 pub use outlook::{Asked, Filled, Outlook, Pace, Shifted, outlook};
 pub use remedy::group_to_join;
 pub use report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
+pub use stalls::{bytes_without_room, explain_hand_over, explain_suspect};
 pub use stops::unreadable_without;
 
 use crate::view::{Budget, View};
@@ -72,7 +75,10 @@ pub fn plan_query(view: &View<'_>, budget: &Budget) -> QueryPlan {
     let moves_max = budget.moves_max.min(limits::MOVES_MAX);
     let mut report = QueryReport::new(view.state.revision(), view.time());
     let basis = Basis { term: view.term, revision: view.state.revision() };
-    let mut steps = groups::groups(view, &mut report);
+    let mut steps = trials::verdicts(view);
+    if steps.is_empty() {
+        steps = groups::groups(view, &mut report);
+    }
     if steps.is_empty() {
         steps = replicas::replicas(view, moves_max, &mut report);
     }
@@ -103,6 +109,8 @@ pub fn has_query_work(state: &State) -> bool {
 fn items(view: &View<'_>, moves_max: usize, report: &mut QueryReport) -> Vec<ItemMove> {
     let mut nodes = Nodes::new(view);
     let mut moves = returns::returns(view, &mut nodes, moves_max, report);
+    let room = moves_max.saturating_sub(moves.len());
+    moves.extend(trials::trials(view, &mut nodes, room, report));
     let room = moves_max.saturating_sub(moves.len());
     moves.extend(channels::channels(view, &mut nodes, room, report));
     let room = moves_max.saturating_sub(moves.len());

@@ -18,7 +18,7 @@ use state::settings::Setting;
 
 use super::refused::{Refused, candidates};
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
-use super::settled;
+use super::{settled, trials};
 use crate::view::View;
 
 /// A node in a plan.
@@ -33,6 +33,8 @@ struct Load<'a> {
     share: Option<u64>,
     /// Loads it may still be given.
     slots: u64,
+    /// Whether this plan has given it anything.
+    is_given: bool,
     /// Channels it will have.
     channels: u64,
     /// The reported load of the items it will have, as a share of all bytes.
@@ -61,6 +63,10 @@ pub(super) struct Nodes<'a> {
     wide: BTreeMap<(GroupName, bool), Ranking>,
     /// What leaders have to take beside their channel, by collection and shard.
     deletions: BTreeMap<CollectionId, BTreeMap<Shard, u64>>,
+    /// Resource groups in which a suspect is being tried, or a node is being freed for one.
+    trying: BTreeSet<GroupName>,
+    /// The suspects that this plan has given a node.
+    tried: BTreeSet<(CollectionId, Item)>,
     /// Memory of all placed items.
     total_bytes: u64,
     /// Until when the segments of a replica wait for further workers that have kept them.
@@ -87,6 +93,7 @@ impl<'a> Nodes<'a> {
                 usable: state.usable_bytes(node.node),
                 share: None,
                 busy: 0,
+                is_given: false,
                 slots: state.loads_max(node.node).saturating_sub(loading),
                 channels: items.map_or(0, |items| u64::from(items.channels)),
             };
@@ -100,6 +107,11 @@ impl<'a> Nodes<'a> {
         let mut nodes = Self {
             total_bytes: loads.keys().map(|it| state.held_bytes(*it)).fold(0, u64::saturating_add),
             gathering: BTreeMap::new(),
+            trying: state
+                .trials()
+                .filter_map(|(_, key)| Some(state.replica(key.replica)?.group.clone()))
+                .collect(),
+            tried: BTreeSet::new(),
             state,
             now: view.time(),
             loads,
@@ -341,6 +353,48 @@ impl<'a> Nodes<'a> {
         self.given.insert(key);
         self.take(node, key.item, bytes);
         self.add_load(node, self.state.item_load(key));
+        if let Some(replica) = self.state.suspect(key).and(self.state.replica(key.replica)) {
+            self.trying.insert(replica.group.clone());
+            self.tried.insert((replica.collection, key.item));
+            self.reserve(node);
+        }
+    }
+
+    /// The node gets nothing more in this plan.
+    pub(super) fn reserve(&mut self, node: NodeId) {
+        self.loads.entry(node).and_modify(|load| load.slots = 0);
+    }
+
+    /// False: the group has a trial already.
+    pub(super) fn claim_trial(&mut self, group: &GroupName) -> bool {
+        self.trying.insert(group.clone())
+    }
+
+    /// Takes back a claim that came to nothing.
+    pub(super) fn yield_trial(&mut self, group: &GroupName) {
+        self.trying.remove(group);
+    }
+
+    /// Whether the item may be loaded there as far as suspects are concerned.
+    pub(super) fn allows_trial(
+        &self,
+        key: ItemKey,
+        replica: &Replica,
+        node: NodeId,
+    ) -> Result<(), NotItemCandidate> {
+        let Some(suspect) = self.state.suspect(key) else { return Ok(()) };
+        let until = trials::ready_at(suspect);
+        if self.now < until {
+            return Err(NotItemCandidate::Quarantined { until });
+        }
+        // The trial of a channel includes its deletions. Beside any other, the state refuses them.
+        let has_turn = !self.trying.contains(&replica.group) || self.state.trial_on(node).is_some();
+        let is_fit = |load: &Load<'_>| !load.is_given && load.node.silent_ms == 0;
+        let is_tried = self.tried.contains(&(replica.collection, key.item));
+        if has_turn && !is_tried && self.loads.get(&node).is_some_and(is_fit) {
+            return Ok(());
+        }
+        Err(NotItemCandidate::AwaitsTurn)
     }
 
     /// Later stages of this plan leave the item alone.
@@ -357,6 +411,7 @@ impl<'a> Nodes<'a> {
         let Some(load) = self.loads.get_mut(&node) else { return };
         load.used = load.used.saturating_add(bytes);
         load.slots = load.slots.saturating_sub(1);
+        load.is_given = true;
         if matches!(item, Item::Channel(_)) {
             load.channels = load.channels.saturating_add(1);
         }
@@ -376,7 +431,7 @@ impl<'a> Nodes<'a> {
         }
         match load.usable.map(|usable| usable.saturating_sub(load.used)) {
             Some(free) if free < bytes => Err(NotItemCandidate::NoRoom { free }),
-            _ => Ok(()),
+            _ => self.allows_trial(key, replica, node),
         }
     }
 

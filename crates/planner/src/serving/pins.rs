@@ -57,6 +57,7 @@ fn comes(view: &View<'_>, key: ItemKey, pin: &Pin) -> Option<bool> {
         Err(NotItemCandidate::NotUp
             | NotItemCandidate::NotMember
             | NotItemCandidate::Silent { .. }
+            | NotItemCandidate::Quarantined { .. }
             | NotItemCandidate::NoRoom { .. })
     ))
 }

@@ -13,6 +13,7 @@ use state::loads::replica::{Members, Replica};
 use state::settings::Setting;
 
 use super::report::QueryWhy;
+use super::trials::held_until;
 
 /// Nodes that may get items of this kind of the replica.
 pub(super) fn candidates(state: &State, replica: &Replica, item: Item) -> Vec<NodeId> {
@@ -35,6 +36,9 @@ pub(super) struct Refused {
     exhausted: Option<Timestamp>,
     silent: Option<Timestamp>,
     free: Option<u64>,
+    /// The item is a suspect, and some node could have it but for that.
+    suspect: bool,
+    quarantined: Option<Timestamp>,
 }
 
 impl Refused {
@@ -48,7 +52,9 @@ impl Refused {
             }
             NotItemCandidate::Silent { until } => self.silent = earliest(self.silent, until),
             NotItemCandidate::CoolingDown { until } => self.cooling = earliest(self.cooling, until),
-            NotItemCandidate::Busy { .. } => self.busy = true,
+            NotItemCandidate::Busy { .. } | NotItemCandidate::OnTrial => self.busy = true,
+            NotItemCandidate::AwaitsTurn | NotItemCandidate::NotIdle { .. } => self.suspect = true,
+            NotItemCandidate::Quarantined { until } => self.quarantined = Some(until),
             NotItemCandidate::NoRoom { free } => self.free = self.free.max(Some(free)),
         }
     }
@@ -61,6 +67,12 @@ impl Refused {
         replica: &Replica,
         bytes: u64,
     ) -> QueryWhy {
+        if let Some((until, suspect)) = self.quarantined.zip(state.suspect(key)) {
+            return held_until(suspect, until);
+        }
+        if self.suspect || (self.busy && state.suspect(key).is_some()) {
+            return QueryWhy::Suspect { until: None };
+        }
         if self.busy {
             return QueryWhy::Busy;
         }

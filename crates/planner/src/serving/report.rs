@@ -20,6 +20,8 @@ pub enum QueryStage {
     Groups,
     /// Which nodes a replica may use.
     Replicas,
+    /// Suspects that nobody serves.
+    Trials,
     /// Channels that nobody serves.
     Channels,
     /// Segments that nobody serves.
@@ -45,6 +47,7 @@ impl QueryStage {
         match self {
             Self::Groups => "groups",
             Self::Replicas => "replicas",
+            Self::Trials => "trials",
             Self::Channels => "channels",
             Self::Segments => "segments",
             Self::Leaders => "leaders",
@@ -185,6 +188,16 @@ pub enum QueryWhy {
         /// The end of the wait.
         until: Timestamp,
     },
+    /// A node died while loading it, so it is only loaded alone.
+    Suspect {
+        /// When that is next considered; none: once a node is free for it.
+        until: Option<Timestamp>,
+    },
+    /// A node died while loading nothing else.
+    Quarantined {
+        /// The next trial.
+        until: Timestamp,
+    },
     /// A new segment waits for its index.
     IndexBuilding,
     /// Load is evened out only while every node is of a newer version.
@@ -284,6 +297,8 @@ impl QueryReport {
         | QueryWhy::Resized { until }
         | QueryWhy::MemoryJumped { until }
         | QueryWhy::Returning { until }
+        | QueryWhy::Quarantined { until }
+        | QueryWhy::Suspect { until: Some(until) }
         | QueryWhy::Rests { until } = waiting.why
         {
             self.wake_at = self.wake_at.into_iter().chain([until]).min();
@@ -351,11 +366,8 @@ impl fmt::Display for QueryWhy {
             Self::GroupShort { group, missing } => {
                 write!(f, "group {group} is {missing} nodes short; no other group has spare nodes")
             }
-            Self::ReplicaShort { missing } => {
-                write!(
-                    f,
-                    "{missing} more nodes are needed; other replicas use all nodes of its group"
-                )
+            Self::ReplicaShort { missing: n } => {
+                write!(f, "{n} more nodes are needed; other replicas use all nodes of its group")
             }
             Self::Awaited { group } => {
                 write!(f, "it is loaded first; balancing of resource group {group} follows")
@@ -373,6 +385,8 @@ impl fmt::Display for QueryWhy {
                 write!(f, "{worker} is restarting, and keeps its place until {until}")
             }
             Self::Returning { until } => write!(f, "more workers may return until {until}"),
+            Self::Suspect { .. } => f.write_str("a node died loading it, so it waits to be alone"),
+            Self::Quarantined { until } => write!(f, "it is quarantined until {until}"),
             Self::IndexBuilding => f.write_str("its index is not built yet, see wait_for_index"),
             Self::OldVersion { node } => {
                 write!(f, "{node} runs a version below balance_version_min")

@@ -1537,7 +1537,8 @@ pub struct ItemAck {
     #[prost(uint64, tag = "5")]
     pub view_revision: u64,
 }
-/// This node leads the shard and knows its view up to this revision. It gets no verdict: send it once, and again on each new stream.
+/// This node leads the shard or is taking it over, and knows its view up to this revision. It gets no verdict: send it once, and
+/// again on each new stream.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ViewAck {
     #[prost(uint64, tag = "1")]
@@ -1648,6 +1649,9 @@ pub struct Registered {
     /// The longest wait for a restart that the group grants. 0: none, so drain instead.
     #[prost(uint64, tag = "8")]
     pub restart_wait_max_ms: u64,
+    /// The group takes FAILED for a segment that this node serves, and then moves only that segment.
+    #[prost(bool, tag = "9")]
+    pub accepts_broken_segments: bool,
 }
 /// The report with this seq renewed the session, and what it says is recorded.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1656,11 +1660,13 @@ pub struct Renewed {
     pub acks: ::prost::alloc::vec::Vec<AckVerdict>,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<ItemVerdict>,
-    /// Both as in Registered: settings can change during a session.
+    /// These three as in Registered: they can change during a session.
     #[prost(uint64, tag = "3")]
     pub stale_read_ms: u64,
     #[prost(uint64, tag = "4")]
     pub restart_wait_max_ms: u64,
+    #[prost(bool, tag = "5")]
+    pub accepts_broken_segments: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ItemVerdict {
@@ -1706,10 +1712,12 @@ pub struct Directives {
     /// Items no longer desired (deltas only).
     #[prost(message, repeated, tag = "8")]
     pub items_gone: ::prost::alloc::vec::Vec<ItemKey>,
-    /// Shards that this node leads whose view is another, or all of them in a full set.
+    /// Shards that this node leads whose view is another, or all of them in a full set; also those that it has acknowledged as loaded
+    /// and is taking over.
     #[prost(message, repeated, tag = "9")]
     pub views: ::prost::alloc::vec::Vec<ViewNotice>,
 }
+/// Under one epoch only `release` and `low_priority` can change.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ItemDirective {
     #[prost(message, optional, tag = "1")]
@@ -1748,7 +1756,7 @@ pub struct ItemDirective {
     #[prost(bytes = "bytes", tag = "13")]
     pub metadata: ::prost::bytes::Bytes,
 }
-/// The view of a shard that this node leads; fetched with GetShardView, then acknowledged.
+/// The view of a shard that this node leads or is taking over; fetched with GetShardView, then acknowledged.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ViewNotice {
     #[prost(uint64, tag = "1")]
@@ -2113,7 +2121,7 @@ pub enum ItemResult {
     Unspecified = 0,
     Loaded = 1,
     Released = 2,
-    /// Not loaded; nothing of it is left here.
+    /// Not loaded, or it broke while it was served under this epoch; nothing of it is left here.
     Failed = 3,
     /// The same: no memory or disk is left here.
     Exhausted = 4,
@@ -4841,6 +4849,68 @@ pub struct PutCatalogResponse {
     pub receipt: ::core::option::Option<WriteReceipt>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateCollectionRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    /// It is there already if the collection with this id has this name, database and channels, and all else that is set here.
+    #[prost(message, optional, tag = "2")]
+    pub spec: ::core::option::Option<CollectionSpec>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateCollectionResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenameCollectionRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(message, optional, tag = "2")]
+    pub collection: ::core::option::Option<CollectionRef>,
+    /// 1 to 256 bytes; no other collection of the database may have it as a name or alias.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenameCollectionResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetAliasRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    /// 1 to 256 bytes; not the name of a collection.
+    #[prost(string, tag = "2")]
+    pub alias: ::prost::alloc::string::String,
+    /// Unset: the alias is removed.
+    #[prost(message, optional, tag = "3")]
+    pub collection: ::core::option::Option<CollectionRef>,
+    /// Of an alias that is to be removed; empty: the default database.
+    #[prost(string, tag = "4")]
+    pub database: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetAliasResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DropCollectionRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(message, optional, tag = "2")]
+    pub collection: ::core::option::Option<CollectionRef>,
+    /// Also drop the data channels that have the names of its channels.
+    #[prost(bool, tag = "3")]
+    pub with_channels: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DropCollectionResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PublishSegmentsRequest {
     #[prost(message, optional, tag = "1")]
     pub write: ::core::option::Option<WriteOptions>,
@@ -5162,6 +5232,76 @@ pub struct RefreshTargetResponse {
     #[prost(message, optional, tag = "1")]
     pub receipt: ::core::option::Option<WriteReceipt>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetryQuarantinedRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    #[prost(message, optional, tag = "2")]
+    pub collection: ::core::option::Option<CollectionRef>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetryQuarantinedResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSuspectsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    /// Unset: of all collections.
+    #[prost(message, optional, tag = "2")]
+    pub collection: ::core::option::Option<CollectionRef>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListSuspectsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    /// At most 1,000; quarantined ones first.
+    #[prost(message, repeated, tag = "2")]
+    pub suspects: ::prost::alloc::vec::Vec<Suspect>,
+    #[prost(uint64, tag = "3")]
+    pub total: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Suspect {
+    #[prost(uint64, tag = "1")]
+    pub collection_id: u64,
+    /// Log time until which no node gets it; 0: it is not quarantined, and waits to be tried alone.
+    #[prost(uint64, tag = "4")]
+    pub quarantined_until_ms: u64,
+    /// How often a node died while it loaded nothing else.
+    #[prost(uint32, tag = "5")]
+    pub failed_trials: u32,
+    /// The last few, oldest first.
+    #[prost(message, repeated, tag = "6")]
+    pub deaths: ::prost::alloc::vec::Vec<Death>,
+    #[prost(oneof = "suspect::Item", tags = "2, 3")]
+    pub item: ::core::option::Option<suspect::Item>,
+}
+/// Nested message and enum types in `Suspect`.
+pub mod suspect {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Item {
+        #[prost(string, tag = "2")]
+        Channel(::prost::alloc::string::String),
+        #[prost(uint64, tag = "3")]
+        SegmentId(u64),
+    }
+}
+/// The end of a worker's session without a goodbye.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Death {
+    #[prost(string, tag = "1")]
+    pub worker: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub at_ms: u64,
+    /// exited, expired or replaced.
+    #[prost(string, tag = "3")]
+    pub cause: ::prost::alloc::string::String,
+    /// How many other items it was loading.
+    #[prost(uint32, tag = "4")]
+    pub other_loads: u32,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LoadProgress {
     #[prost(uint64, tag = "1")]
@@ -5194,6 +5334,9 @@ pub struct LoadProgress {
     /// Some replica serves every shard of the current target.
     #[prost(bool, tag = "13")]
     pub readable: bool,
+    /// Copies that nodes still hold and are to release. After a release, wait until this is 0.
+    #[prost(uint64, tag = "14")]
+    pub leaving_copies: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PartitionProgress {
@@ -5297,6 +5440,10 @@ pub struct WatchShardLeadersResponse {
     /// Drop everything: what happened meanwhile is no longer known.
     #[prost(bool, tag = "3")]
     pub everything: bool,
+    /// Those of `collection_ids` that have lost a name or an alias, or were dropped. What was found under any of their names may not
+    /// be used any more, not even for stale reads.
+    #[prost(uint64, repeated, tag = "4")]
+    pub renamed_ids: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetShardViewRequest {
@@ -5664,6 +5811,76 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("quorate.v1.CollectionService", "PutCatalog"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
+        /// Creates a collection, changes nothing if it is there already, or refuses with COLLECTION_EXISTS. Level 9, as are the next three.
+        pub async fn create_collection(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateCollectionRequest>,
+        ) -> std::result::Result<tonic::Response<super::CreateCollectionResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.CollectionService/CreateCollection",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.CollectionService", "CreateCollection"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Changes the name and nothing else.
+        pub async fn rename_collection(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RenameCollectionRequest>,
+        ) -> std::result::Result<tonic::Response<super::RenameCollectionResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.CollectionService/RenameCollection",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.CollectionService", "RenameCollection"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Points an alias at a collection, in one step also if it pointed at another; or removes it.
+        pub async fn set_alias(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetAliasRequest>,
+        ) -> std::result::Result<tonic::Response<super::SetAliasResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.CollectionService/SetAlias");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.CollectionService", "SetAlias"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Releases a collection and removes it from the catalogue, in one step.
+        pub async fn drop_collection(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DropCollectionRequest>,
+        ) -> std::result::Result<tonic::Response<super::DropCollectionResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.CollectionService/DropCollection",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.CollectionService", "DropCollection"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
         /// For the owner of a data channel: changes the segments of that channel and its position, all or none.
         pub async fn publish_segments(
             &mut self,
@@ -5854,6 +6071,41 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("quorate.v1.CollectionService", "RefreshTarget"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
+        /// Has quarantined items of a collection tried again now, each alone on one node. Level 9.
+        pub async fn retry_quarantined(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RetryQuarantinedRequest>,
+        ) -> std::result::Result<tonic::Response<super::RetryQuarantinedResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.CollectionService/RetryQuarantined",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.CollectionService", "RetryQuarantined"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Items that were being loaded when a node died, and have not been loaded since.
+        pub async fn list_suspects(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSuspectsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListSuspectsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.CollectionService/ListSuspects");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.CollectionService", "ListSuspects"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
         /// How far loads are, and why one does not go on.
         pub async fn get_load_progress(
             &mut self,
@@ -5907,7 +6159,7 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("quorate.v1.CollectionService", "GetShardLeaders"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
-        /// For proxies: tells which collections have other shard leaders, or are loaded or released. A
+        /// For proxies: tells which collections have other shard leaders or names, or are loaded or released. A
         /// registered proxy keeps this open and drops what it cached of each; when the stream breaks, all,
         /// except for stale reads.
         /// The first message says from which revision on it tells: what was read at an earlier one is not
@@ -5985,6 +6237,26 @@ pub mod collection_service_server {
             &self,
             request: tonic::Request<super::PutCatalogRequest>,
         ) -> std::result::Result<tonic::Response<super::PutCatalogResponse>, tonic::Status>;
+        /// Creates a collection, changes nothing if it is there already, or refuses with COLLECTION_EXISTS. Level 9, as are the next three.
+        async fn create_collection(
+            &self,
+            request: tonic::Request<super::CreateCollectionRequest>,
+        ) -> std::result::Result<tonic::Response<super::CreateCollectionResponse>, tonic::Status>;
+        /// Changes the name and nothing else.
+        async fn rename_collection(
+            &self,
+            request: tonic::Request<super::RenameCollectionRequest>,
+        ) -> std::result::Result<tonic::Response<super::RenameCollectionResponse>, tonic::Status>;
+        /// Points an alias at a collection, in one step also if it pointed at another; or removes it.
+        async fn set_alias(
+            &self,
+            request: tonic::Request<super::SetAliasRequest>,
+        ) -> std::result::Result<tonic::Response<super::SetAliasResponse>, tonic::Status>;
+        /// Releases a collection and removes it from the catalogue, in one step.
+        async fn drop_collection(
+            &self,
+            request: tonic::Request<super::DropCollectionRequest>,
+        ) -> std::result::Result<tonic::Response<super::DropCollectionResponse>, tonic::Status>;
         /// For the owner of a data channel: changes the segments of that channel and its position, all or none.
         async fn publish_segments(
             &self,
@@ -6038,6 +6310,16 @@ pub mod collection_service_server {
             &self,
             request: tonic::Request<super::RefreshTargetRequest>,
         ) -> std::result::Result<tonic::Response<super::RefreshTargetResponse>, tonic::Status>;
+        /// Has quarantined items of a collection tried again now, each alone on one node. Level 9.
+        async fn retry_quarantined(
+            &self,
+            request: tonic::Request<super::RetryQuarantinedRequest>,
+        ) -> std::result::Result<tonic::Response<super::RetryQuarantinedResponse>, tonic::Status>;
+        /// Items that were being loaded when a node died, and have not been loaded since.
+        async fn list_suspects(
+            &self,
+            request: tonic::Request<super::ListSuspectsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListSuspectsResponse>, tonic::Status>;
         /// How far loads are, and why one does not go on.
         async fn get_load_progress(
             &self,
@@ -6057,7 +6339,7 @@ pub mod collection_service_server {
                 Item = std::result::Result<super::WatchShardLeadersResponse, tonic::Status>,
             > + std::marker::Send
             + 'static;
-        /// For proxies: tells which collections have other shard leaders, or are loaded or released. A
+        /// For proxies: tells which collections have other shard leaders or names, or are loaded or released. A
         /// registered proxy keeps this open and drops what it cached of each; when the stream breaks, all,
         /// except for stale reads.
         /// The first message says from which revision on it tells: what was read at an earlier one is not
@@ -6177,6 +6459,171 @@ pub mod collection_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PutCatalogSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.CollectionService/CreateCollection" => {
+                    #[allow(non_camel_case_types)]
+                    struct CreateCollectionSvc<T: CollectionService>(pub Arc<T>);
+                    impl<T: CollectionService>
+                        tonic::server::UnaryService<super::CreateCollectionRequest>
+                        for CreateCollectionSvc<T>
+                    {
+                        type Response = super::CreateCollectionResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CreateCollectionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::create_collection(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateCollectionSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.CollectionService/RenameCollection" => {
+                    #[allow(non_camel_case_types)]
+                    struct RenameCollectionSvc<T: CollectionService>(pub Arc<T>);
+                    impl<T: CollectionService>
+                        tonic::server::UnaryService<super::RenameCollectionRequest>
+                        for RenameCollectionSvc<T>
+                    {
+                        type Response = super::RenameCollectionResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RenameCollectionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::rename_collection(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RenameCollectionSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.CollectionService/SetAlias" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetAliasSvc<T: CollectionService>(pub Arc<T>);
+                    impl<T: CollectionService> tonic::server::UnaryService<super::SetAliasRequest> for SetAliasSvc<T> {
+                        type Response = super::SetAliasResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetAliasRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::set_alias(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetAliasSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.CollectionService/DropCollection" => {
+                    #[allow(non_camel_case_types)]
+                    struct DropCollectionSvc<T: CollectionService>(pub Arc<T>);
+                    impl<T: CollectionService>
+                        tonic::server::UnaryService<super::DropCollectionRequest>
+                        for DropCollectionSvc<T>
+                    {
+                        type Response = super::DropCollectionResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DropCollectionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::drop_collection(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DropCollectionSvc(inner);
                         let (method, codec) = crate::erased::serve(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -6638,6 +7085,90 @@ pub mod collection_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RefreshTargetSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.CollectionService/RetryQuarantined" => {
+                    #[allow(non_camel_case_types)]
+                    struct RetryQuarantinedSvc<T: CollectionService>(pub Arc<T>);
+                    impl<T: CollectionService>
+                        tonic::server::UnaryService<super::RetryQuarantinedRequest>
+                        for RetryQuarantinedSvc<T>
+                    {
+                        type Response = super::RetryQuarantinedResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RetryQuarantinedRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::retry_quarantined(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RetryQuarantinedSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.CollectionService/ListSuspects" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSuspectsSvc<T: CollectionService>(pub Arc<T>);
+                    impl<T: CollectionService>
+                        tonic::server::UnaryService<super::ListSuspectsRequest>
+                        for ListSuspectsSvc<T>
+                    {
+                        type Response = super::ListSuspectsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListSuspectsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::list_suspects(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSuspectsSvc(inner);
                         let (method, codec) = crate::erased::serve(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -7348,6 +7879,9 @@ pub struct ListFindingsResponse {
     /// Absent: the asked member has no `backup.to`, or cannot learn of it from the leader.
     #[prost(message, optional, tag = "4")]
     pub backup: ::core::option::Option<BackupStatus>,
+    /// The same as `findings`, but one for all collections that suffer from the same cause.
+    #[prost(message, repeated, tag = "5")]
+    pub causes: ::prost::alloc::vec::Vec<Finding>,
 }
 /// The continuous backup, which the leader makes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10076,6 +10610,507 @@ pub mod event_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "quorate.v1.EventService";
     impl<T> tonic::server::NamedService for EventServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GarbageSegment {
+    /// The collection may have been dropped.
+    #[prost(uint64, tag = "1")]
+    pub collection_id: u64,
+    #[prost(uint64, tag = "2")]
+    pub segment_id: u64,
+    /// As it was published or reported; at most 4,096 bytes.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub metadata: ::prost::bytes::Bytes,
+    /// Empty for an orphan.
+    #[prost(string, tag = "4")]
+    pub channel: ::prost::alloc::string::String,
+    /// Log time since which no target and no copy has needed it.
+    #[prost(uint64, tag = "5")]
+    pub unneeded_since_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GarbageChannel {
+    #[prost(string, tag = "1")]
+    pub channel: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub collection_id: u64,
+    /// A published position: what the channel has before it may be deleted.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub position: ::prost::bytes::Bytes,
+    /// The collection was dropped, so all of the channel may be deleted; `position` is empty.
+    #[prost(bool, tag = "4")]
+    pub dropped: bool,
+    /// Log time since which nothing has needed that part. It identifies this entry in a confirmation.
+    #[prost(uint64, tag = "5")]
+    pub unneeded_since_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListGarbageRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    /// At most 500; 0: 500.
+    #[prost(uint32, tag = "2")]
+    pub page_size: u32,
+    #[prost(string, tag = "3")]
+    pub page_token: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListGarbageResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    #[prost(message, repeated, tag = "2")]
+    pub segments: ::prost::alloc::vec::Vec<GarbageSegment>,
+    #[prost(message, repeated, tag = "3")]
+    pub channels: ::prost::alloc::vec::Vec<GarbageChannel>,
+    /// A page may be empty and still have a next one.
+    #[prost(string, tag = "4")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The settings collect_garbage and garbage_retention_ms.
+    #[prost(bool, tag = "5")]
+    pub enabled: bool,
+    #[prost(uint64, tag = "6")]
+    pub retention_ms: u64,
+    /// Removed segments and orphans that are not confirmed, whether listed, retained or still held by a node.
+    #[prost(uint64, tag = "7")]
+    pub unconfirmed_segments: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ConfirmGarbageRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    /// As they were listed; at most 10,000 of each. Of a segment only its two ids count, of a channel its name and time.
+    #[prost(message, repeated, tag = "2")]
+    pub segments: ::prost::alloc::vec::Vec<GarbageSegment>,
+    #[prost(message, repeated, tag = "3")]
+    pub channels: ::prost::alloc::vec::Vec<GarbageChannel>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConfirmGarbageResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReportStoredSegmentsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    /// At most 500. Only the two ids and the metadata count.
+    #[prost(message, repeated, tag = "2")]
+    pub segments: ::prost::alloc::vec::Vec<GarbageSegment>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportStoredSegmentsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+/// Generated client implementations.
+pub mod garbage_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value
+    )]
+    use tonic::codegen::http::Uri;
+    use tonic::codegen::*;
+    /// Which files of segments may be deleted, and how far channels may be trimmed. It needs level 9 and the setting collect_garbage.
+    /// Something is listed once nothing has needed it for garbage_retention_ms, and stays listed until it is confirmed.
+    #[derive(Debug, Clone)]
+    pub struct GarbageServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl GarbageServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> GarbageServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> GarbageServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                    http::Request<tonic::body::Body>,
+                    Response = http::Response<
+                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    >,
+                >,
+            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
+                Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            GarbageServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// A page of what may be deleted now: segments first, then channels.
+        pub async fn list_garbage(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListGarbageRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListGarbageResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.GarbageService/ListGarbage");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.GarbageService", "ListGarbage"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Takes what was deleted off the list. What is not known is no error, so it may be repeated. If anything named is in use or
+        /// still retained, all is refused with NOT_GARBAGE.
+        pub async fn confirm_garbage(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ConfirmGarbageRequest>,
+        ) -> std::result::Result<tonic::Response<super::ConfirmGarbageResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.GarbageService/ConfirmGarbage");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.GarbageService", "ConfirmGarbage"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// Names segments that were found in storage. Those that the group does not know are orphans: never published, or published after
+        /// the moment that it was restored to. They are listed after the retention, unless they are published before.
+        pub async fn report_stored_segments(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReportStoredSegmentsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReportStoredSegmentsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.GarbageService/ReportStoredSegments",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.GarbageService", "ReportStoredSegments"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod garbage_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with GarbageServiceServer.
+    #[async_trait]
+    pub trait GarbageService: std::marker::Send + std::marker::Sync + 'static {
+        /// A page of what may be deleted now: segments first, then channels.
+        async fn list_garbage(
+            &self,
+            request: tonic::Request<super::ListGarbageRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListGarbageResponse>, tonic::Status>;
+        /// Takes what was deleted off the list. What is not known is no error, so it may be repeated. If anything named is in use or
+        /// still retained, all is refused with NOT_GARBAGE.
+        async fn confirm_garbage(
+            &self,
+            request: tonic::Request<super::ConfirmGarbageRequest>,
+        ) -> std::result::Result<tonic::Response<super::ConfirmGarbageResponse>, tonic::Status>;
+        /// Names segments that were found in storage. Those that the group does not know are orphans: never published, or published after
+        /// the moment that it was restored to. They are listed after the retention, unless they are published before.
+        async fn report_stored_segments(
+            &self,
+            request: tonic::Request<super::ReportStoredSegmentsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReportStoredSegmentsResponse>, tonic::Status>;
+    }
+    /// Which files of segments may be deleted, and how far channels may be trimmed. It needs level 9 and the setting collect_garbage.
+    /// Something is listed once nothing has needed it for garbage_retention_ms, and stays listed until it is confirmed.
+    #[derive(Debug)]
+    pub struct GarbageServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> GarbageServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for GarbageServiceServer<T>
+    where
+        T: GarbageService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/quorate.v1.GarbageService/ListGarbage" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListGarbageSvc<T: GarbageService>(pub Arc<T>);
+                    impl<T: GarbageService> tonic::server::UnaryService<super::ListGarbageRequest>
+                        for ListGarbageSvc<T>
+                    {
+                        type Response = super::ListGarbageResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListGarbageRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as GarbageService>::list_garbage(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListGarbageSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.GarbageService/ConfirmGarbage" => {
+                    #[allow(non_camel_case_types)]
+                    struct ConfirmGarbageSvc<T: GarbageService>(pub Arc<T>);
+                    impl<T: GarbageService>
+                        tonic::server::UnaryService<super::ConfirmGarbageRequest>
+                        for ConfirmGarbageSvc<T>
+                    {
+                        type Response = super::ConfirmGarbageResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ConfirmGarbageRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as GarbageService>::confirm_garbage(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ConfirmGarbageSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.GarbageService/ReportStoredSegments" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportStoredSegmentsSvc<T: GarbageService>(pub Arc<T>);
+                    impl<T: GarbageService>
+                        tonic::server::UnaryService<super::ReportStoredSegmentsRequest>
+                        for ReportStoredSegmentsSvc<T>
+                    {
+                        type Response = super::ReportStoredSegmentsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReportStoredSegmentsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as GarbageService>::report_stored_segments(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportStoredSegmentsSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => Box::pin(async move {
+                    let mut response = http::Response::new(tonic::body::Body::default());
+                    let headers = response.headers_mut();
+                    headers.insert(
+                        tonic::Status::GRPC_STATUS,
+                        (tonic::Code::Unimplemented as i32).into(),
+                    );
+                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+                    Ok(response)
+                }),
+            }
+        }
+    }
+    impl<T> Clone for GarbageServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "quorate.v1.GarbageService";
+    impl<T> tonic::server::NamedService for GarbageServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

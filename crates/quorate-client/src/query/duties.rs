@@ -40,6 +40,8 @@ pub(crate) struct QueryDuties<W> {
     wanted: WantedSet,
     views: Views,
     keeps_segments: bool,
+    /// As the group said last.
+    accepts_broken_items: bool,
     kept: Kept,
     /// When what is still kept is released.
     keep_until: Option<Instant>,
@@ -59,6 +61,7 @@ impl<W: QueryWorker> QueryDuties<W> {
     ) -> Self {
         Self {
             keeps_segments: worker.keeps_segments(),
+            accepts_broken_items: false,
             kept: Kept::default(),
             keep_until: None,
             item_loads_due: Instant::now(),
@@ -134,6 +137,7 @@ impl<W: QueryWorker> QueryDuties<W> {
         self.wanted.clear();
         self.views.clear();
         self.node = None;
+        self.accepts_broken_items = false;
     }
 
     fn fetch(&mut self, fetches: impl IntoIterator<Item = Fetch>) {
@@ -272,6 +276,7 @@ impl<W: QueryWorker> Duties for QueryDuties<W> {
     }
 
     fn renewed(&mut self, seq: u64, revision: u64, renewed: &Renewed) {
+        self.accepts_broken_items = renewed.accepts_broken_segments;
         for verdict in &renewed.items {
             self.verdict(seq, revision, verdict.clone());
         }
@@ -285,7 +290,11 @@ impl<W: QueryWorker> Duties for QueryDuties<W> {
         if self.keep_until.take_if(|until| Instant::now() >= *until).is_some() {
             self.kept.take_all().iter().for_each(|kept| self.discard(kept));
         }
-        let actions = self.ledger.retry_stuck();
+        let mut actions = self.ledger.retry_stuck();
+        if self.accepts_broken_items {
+            let broken = self.operations.worker().take_broken_items().into_iter();
+            actions.extend(broken.filter_map(|(item, reason)| self.ledger.broke(&item, reason)));
+        }
         self.begin(actions);
         let ledger = &self.ledger;
         let fetches = self.views.retry(|shard| ledger.is_held(shard));

@@ -200,6 +200,13 @@ impl Ledger {
         Ok(self.serve(item, want))
     }
 
+    /// What is served has broken: it is released, and then reported as failed under its epoch.
+    pub(crate) fn broke(&mut self, item: &ItemId, reason: String) -> Option<Action> {
+        let local = self.locals.get_mut(item).filter(|local| local.phase == Phase::Held)?;
+        local.phase = Phase::Undoing { epoch: local.held?, reason };
+        self.release(item)
+    }
+
     /// Tries again to release what could not be released.
     pub(crate) fn retry_stuck(&mut self) -> Vec<Action> {
         let stuck = self.locals.iter().filter(|(_, local)| local.stuck);

@@ -332,3 +332,15 @@ fn a_restored_group_is_obeyed_although_the_lost_one_had_come_to_a_higher_epoch()
     assert!(matches!(restored(release(5)), Ok(Some(Action::Release { .. }))));
     assert_eq!(restored(serve(9)), Ok(None));
 }
+
+#[test]
+fn what_breaks_is_released_before_it_is_reported_and_is_not_loaded_again_unasked() {
+    let mut story = Story::serving(5);
+    let Some(Action::Release { serial, .. }) = story.ledger.broke(&item(), "why".into()) else {
+        panic!("it is not released")
+    };
+    assert_eq!((story.ledger.broke(&item(), "twice".into()), story.said()), (None, None));
+    let (_, next) = story.ledger.finished(&item(), serial, Outcome::Released, &story.set);
+    assert_eq!((next, story.said()), (None, Some((5, ItemResult::Failed))));
+    story.loads(serve(9));
+}

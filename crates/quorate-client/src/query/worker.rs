@@ -91,6 +91,13 @@ pub trait QueryWorker: Send + Sync + 'static {
         None
     }
 
+    /// Served items that have broken since the last call, each with the reason. The agent releases
+    /// them, and the group loads them elsewhere. Asked for every report while the group is at level
+    /// 9 or above; must return at once.
+    fn take_broken_items(&self) -> Vec<(ItemId, String)> {
+        Vec::new()
+    }
+
     /// Whether sealed segments outlive a session; asked once. If so, nothing is stopped while no
     /// coordinator answers. Once the session is known to be over, channels and unfinished loads get
     /// `release` in place of `stop_all`, and each segment later [`Self::resume_segment`] or

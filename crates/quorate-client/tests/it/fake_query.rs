@@ -149,7 +149,7 @@ impl FakeSession {
         };
         let items = acks.iter().map(one).collect();
         let Registered { stale_read_ms, restart_wait_max_ms, .. } = self.grants;
-        let renewed = Renewed { acks: Vec::new(), items, stale_read_ms, restart_wait_max_ms };
+        let renewed = Renewed { items, stale_read_ms, restart_wait_max_ms, ..Renewed::default() };
         self.send(seq, Down::Renewed(renewed)).await;
     }
 
@@ -270,5 +270,11 @@ impl CollectionService for Service {
         read get_partition_states(GetPartitionStatesRequest)
             -> GetPartitionStatesResponse from read;
         read list_replicas(ListReplicasRequest) -> ListReplicasResponse from read;
+        read list_suspects(ListSuspectsRequest) -> ListSuspectsResponse from read;
+        write retry_quarantined(RetryQuarantinedRequest) -> RetryQuarantinedResponse from write;
+        write create_collection(CreateCollectionRequest) -> CreateCollectionResponse from write;
+        write rename_collection(RenameCollectionRequest) -> RenameCollectionResponse from write;
+        write set_alias(SetAliasRequest) -> SetAliasResponse from write;
+        write drop_collection(DropCollectionRequest) -> DropCollectionResponse from write;
     }
 }

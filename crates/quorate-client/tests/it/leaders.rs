@@ -19,7 +19,7 @@ fn operator(fakes: &[&Fake]) -> Operator {
 
 fn changed(revision: u64, collection_ids: &[u64]) -> WatchShardLeadersResponse {
     let collection_ids = collection_ids.to_vec();
-    WatchShardLeadersResponse { revision, collection_ids, everything: false }
+    WatchShardLeadersResponse { revision, collection_ids, ..Default::default() }
 }
 
 #[tokio::test]

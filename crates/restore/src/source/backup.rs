@@ -205,7 +205,7 @@ impl Backup {
         Ok(Self { members, ..Self::in_directory(dir, reach, cluster_id, past.state) })
     }
 
-    fn written_ms(&self) -> u64 {
+    pub(crate) fn written_ms(&self) -> u64 {
         self.written_ms.unwrap_or(self.state.now().0)
     }
 

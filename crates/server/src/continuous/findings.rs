@@ -5,6 +5,7 @@ use std::time::Duration;
 use backup::{EARLIER_MISSING, split_remedy};
 use coordinator::verdict::findings::{Reason, Verdict};
 use proto::members::Backup;
+use state::State;
 
 /// Beyond the interval.
 const LATE: Duration = Duration::from_millis(4_250);
@@ -61,4 +62,20 @@ pub(crate) fn add_vanished(location: &str, verdict: &mut Verdict) {
          yourself, delete {EARLIER_MISSING} there"
     );
     verdict.add(Reason::BackupVanished, || (text, remedy));
+}
+
+/// `reach`: how far back these backups go, by their configuration.
+pub(crate) fn add_reach(state: &State, whose: &str, reach: Duration, verdict: &mut Verdict) {
+    let reach_ms = u64::try_from(reach.as_millis()).unwrap_or(u64::MAX);
+    let retention_ms = state.garbage_retention_ms();
+    if state.collects_garbage() && reach_ms > retention_ms {
+        verdict.add(Reason::BackupOutlastsFiles, || {
+            let text = format!(
+                "{whose} back {} s, but files are listed for deletion after {} s",
+                reach_ms / 1_000,
+                retention_ms / 1_000
+            );
+            (text, format!("`quorate settings set garbage_retention_ms={reach_ms}`"))
+        });
+    }
 }

@@ -169,6 +169,10 @@ impl Door for Continuous {
         let backup = self.status(core, state.level()).await;
         backup.iter().for_each(|it| findings::add(it, self.config.policy.interval, verdict));
         verdict.backup = backup;
+        if self.config.to.is_some() {
+            let reach = Duration::from_millis(self.config.policy.keep_ms);
+            findings::add_reach(state, "the continuous backup reaches", reach, verdict);
+        }
         Loads::Ours
     }
 }

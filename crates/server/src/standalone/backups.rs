@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, info, warn};
 
 use super::Options;
-use crate::continuous::findings::add_vanished;
+use crate::continuous::findings::{add_reach, add_vanished};
 use crate::continuous::source::{confirmed_view, export, has_data};
 
 const LOOK: Duration = Duration::from_millis(250);
@@ -134,7 +134,9 @@ impl Door for Backups {
         None
     }
 
-    async fn judge(&self, _: &Core, _: &State, verdict: &mut Verdict) -> Loads {
+    async fn judge(&self, _: &Core, state: &State, verdict: &mut Verdict) -> Loads {
+        let reach = self.options.backup_every.saturating_mul(self.options.backup_keep.into());
+        add_reach(state, "the backup files reach", reach, verdict);
         if let Some(text) = &*self.failure.borrow() {
             verdict.add(Reason::BackupFailing, || (text, REMEDY));
         }

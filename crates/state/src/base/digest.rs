@@ -118,6 +118,11 @@ pub(crate) enum Table {
     AuthStatus,
     Accounts,
     Roles,
+    Removed,
+    FormerIndexes,
+    Trims,
+    Suspects,
+    Trials,
 }
 
 impl Table {
@@ -170,6 +175,11 @@ impl Table {
             Self::AuthStatus => 44,
             Self::Accounts => 45,
             Self::Roles => 46,
+            Self::Removed => 47,
+            Self::FormerIndexes => 48,
+            Self::Trims => 49,
+            Self::Suspects => 50,
+            Self::Trials => 51,
         }
     }
 }

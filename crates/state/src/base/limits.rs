@@ -73,6 +73,8 @@ pub const SEGMENTS_MAX: usize = 4_000_000;
 pub const CATALOG_CHANGES_MAX: usize = 10_000;
 /// Segments in all changes of one PutCatalog.
 pub const CATALOG_SEGMENTS_MAX: usize = 10_000;
+/// Stored segments that one command reports, each with its metadata.
+pub const STORED_SEGMENTS_MAX: usize = 500;
 /// Opaque schema of one collection, in bytes.
 pub const SCHEMA_BYTES_MAX: usize = 65_536;
 /// Rows of one segment.

@@ -11,6 +11,7 @@ use crate::catalog::{
 use crate::epoch::Revision;
 use crate::ids::{CollectionId, PartitionId, SegmentId, Shard, Text};
 use crate::items::counts::range_of;
+use crate::items::suspects::CollectionItem;
 use crate::items::{CopyKey, Item, Leaving};
 use crate::level;
 use crate::serving::Writer;
@@ -83,6 +84,7 @@ impl Writer<'_> {
                 let channel = Channel { name: name.clone(), since: revision };
                 new.channels.push(channel);
                 new.version = revision;
+                self.query.take_trim(self.sum, name);
             }
         }
         if old.as_deref() != Some(&new) {
@@ -123,6 +125,11 @@ impl Writer<'_> {
                 let indexed = if built { self.revision } else { old.indexed };
                 let new = Segment { index: spec.index, indexed, ..old };
                 self.query.put_segment(self.sum, &key, new);
+                if old.index == IndexState::Built {
+                    self.index_dropped(&key, &old);
+                }
+                let item = Item::Segment(spec.segment);
+                self.lift_quarantine(CollectionItem { collection: id, item });
             }
             return false;
         }
@@ -138,6 +145,7 @@ impl Writer<'_> {
             index: spec.index,
         };
         self.query.put_segment(self.sum, &key, segment);
+        self.query.take_removed(self.sum, &key);
         self.end_growing(&key);
         true
     }
@@ -176,7 +184,7 @@ impl Writer<'_> {
             let new = Segment { until, ..old };
             self.query.put_segment(self.sum, &key, new);
         } else {
-            self.query.forget_segment(self.sum, &key);
+            self.forget_segment(&key);
         }
         true
     }
@@ -216,7 +224,7 @@ impl Writer<'_> {
     fn drop_collection(&mut self, collection: CollectionId) {
         let sealed = self.query.segments.range(range_of(collection)).map(|(key, _)| *key);
         let sealed: Vec<_> = sealed.collect();
-        sealed.iter().for_each(|key| self.query.forget_segment(self.sum, key));
+        sealed.iter().for_each(|key| self.forget_segment(key));
         let growing = self.query.growing.range(range_of(collection)).map(|(key, _)| *key);
         let growing: Vec<_> = growing.collect();
         growing.iter().for_each(|key| self.query.take_growing(self.sum, key));
@@ -225,11 +233,17 @@ impl Writer<'_> {
             self.query.take_published(self.sum, shard);
         }
         self.forget_leaving_channels(collection);
-        let database = self.query.collections.get(&collection).map(|found| found.database.clone());
+        for (item, _) in self.query.suspects.clone().range(CollectionItem::all_of(collection)) {
+            self.query.take_suspect(self.sum, item);
+        }
+        let found = self.query.collections.get(&collection).cloned();
+        for channel in found.iter().flat_map(|found| &found.channels) {
+            self.channel_moved_on(collection, &channel.name);
+        }
         self.query.take_collection(self.sum, &collection);
         self.query.take_failed(self.sum, &collection);
-        if let Some(database) = database {
-            self.forget_database(&database);
+        if let Some(found) = found {
+            self.forget_database(&found.database);
         }
     }
 

@@ -1,6 +1,7 @@
 //! The catalogue: what collections, partitions, channels and segments there are. It is the source
 //! of every target. The handler that changes it is `put`.
 
+pub mod edit;
 mod evolve;
 pub mod publish;
 pub(crate) mod put;

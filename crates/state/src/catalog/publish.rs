@@ -62,7 +62,7 @@ pub struct Published {
 }
 
 impl Published {
-    fn of(&self, target: &Target) -> Option<&(Revision, Opaque)> {
+    pub(crate) fn of(&self, target: &Target) -> Option<&(Revision, Opaque)> {
         self.positions.iter().rfind(|(version, _)| *version <= target.version)
     }
 }
@@ -183,5 +183,9 @@ impl Writer<'_> {
         positions.push((revision, position.clone()));
         self.query.put_published(self.sum, &shard, Arc::new(Published { last, positions }));
         self.change_collection(shard.0, |found| found.version = revision);
+        let found = self.query.collections.get(&shard.0);
+        if let Some(channel) = found.and_then(|it| it.channel_of(shard.1)).cloned() {
+            self.channel_moved_on(shard.0, &channel);
+        }
     }
 }

@@ -11,6 +11,7 @@ use crate::catalog::{
 };
 use crate::digest::Sum;
 use crate::event::Event;
+use crate::garbage::{self, Removed};
 use crate::ids::{ChannelName, CollectionId, PartitionId, SegmentId, Text};
 use crate::level;
 use crate::limits;
@@ -47,14 +48,23 @@ pub(super) fn would_change(tx: &Tx<'_>, changes: &[CatalogChange]) -> Result<boo
     let mut trial = tx.state().query().clone();
     let unchanged = Sum::at_level(tx.state().level());
     let mut sum = unchanged;
+    let (now, revision, level) = (tx.now(), tx.revision(), tx.state().level());
+    let (collects_garbage, mut reused) = (tx.state().collects_garbage(), Vec::new());
     for change in changes {
         judge(tx, &trial, change)?;
-        let (now, revision, level) = (tx.now(), tx.revision(), tx.state().level());
-        Writer { query: &mut trial, sum: &mut sum, now, revision, level }.catalog(change);
+        reused.extend(removed_ids_in(&trial, change));
+        Writer { query: &mut trial, sum: &mut sum, now, revision, level, collects_garbage }
+            .catalog(change);
     }
     if sum == unchanged {
         return Ok(false);
     }
+    for (key, old) in reused {
+        let metadata = trial.metadata.get(&key).map_or(&[][..], |it| &it.0);
+        garbage::check_reuse(tx.state(), key, &old, metadata)?;
+    }
+    let removed = trial.unconfirmed_segments().saturating_sub(tx.state().unconfirmed_segments());
+    garbage::check_room(tx.state(), removed)?;
     let present = trial.segments.len().saturating_add(trial.growing.len());
     limit_len("segments in the catalogue", present, limits::SEGMENTS_MAX)?;
     limit_len("collections", trial.collections.len(), limits::COLLECTIONS_MAX)?;
@@ -64,6 +74,13 @@ pub(super) fn would_change(tx: &Tx<'_>, changes: &[CatalogChange]) -> Result<boo
         limit_len("databases", trial.databases.len(), limits::DATABASES_MAX)?;
     }
     Ok(true)
+}
+
+/// The segments that a change puts although they are on record as removed.
+fn removed_ids_in(query: &Serving, change: &CatalogChange) -> Vec<(SegmentKey, Arc<Removed>)> {
+    let CatalogChange::Segments { collection, put, .. } = change else { return Vec::new() };
+    let keys = put.iter().map(|it| SegmentKey { collection: *collection, segment: it.segment });
+    keys.filter_map(|key| Some((key, Arc::clone(query.removed.get(&key)?)))).collect()
 }
 
 fn segments_in(change: &CatalogChange) -> usize {
@@ -87,11 +104,14 @@ fn collection_of(change: &CatalogChange) -> Option<CollectionId> {
     }
 }
 
-pub(super) fn refuse(collection: CollectionId, problem: String) -> Rejection {
+pub(crate) fn refuse(collection: CollectionId, problem: String) -> Rejection {
     QueryRejection::Catalog { collection, problem }.into()
 }
 
-fn known(query: &Serving, collection: CollectionId) -> Result<&Arc<Collection>, Rejection> {
+pub(super) fn known(
+    query: &Serving,
+    collection: CollectionId,
+) -> Result<&Arc<Collection>, Rejection> {
     let found = query.collections.get(&collection);
     found.ok_or_else(|| QueryRejection::CollectionNotFound { collection }.into())
 }
@@ -102,7 +122,19 @@ fn judge(tx: &Tx<'_>, query: &Serving, change: &CatalogChange) -> Result<(), Rej
             replica_number(CollectionId(0), properties.replica_number)?;
             limit_len("groups", properties.groups.len(), limits::REPLICAS_MAX)
         }
-        CatalogChange::Collection(spec) => judge_collection(query, spec),
+        CatalogChange::Collection(spec) => {
+            judge_collection(query, spec)?;
+            let is_new = |name: &&ChannelName| !query.counts.channels.contains_key(*name);
+            let mut added = spec.channels.iter().filter(is_new);
+            let Some(name) = added.find(|it| tx.state().is_being_trimmed(it)) else {
+                return Ok(());
+            };
+            let problem = format!(
+                "channel {name} is listed as garbage; take another name, or wait until its \
+                 deletion is confirmed"
+            );
+            Err(refuse(spec.collection, problem))
+        }
         CatalogChange::Partition { collection, partition, name } => {
             let found = known(query, *collection)?;
             judge_partition(*collection, found, *partition, name)?;

@@ -5,10 +5,11 @@ use alloc::vec::Vec;
 
 use crate::ids::{GroupName, NodeId, ReplicaId};
 use crate::items::decision::{Arrangement, Step};
+use crate::items::suspects;
 use crate::level;
 use crate::limits;
 use crate::loads::replica::{Members, Replica};
-use crate::loads::settle::{emit, settle_replicas, users_of};
+use crate::loads::settle::{emit, prepare, settle, settle_replicas, users_of};
 use crate::node::{NodeStatus, Role};
 use crate::outcome::{Facts, Refusal, RefusedStep, limit_len};
 use crate::place::check_basis;
@@ -27,6 +28,11 @@ pub(crate) fn arrange(tx: &mut Tx<'_>, arrangement: &Arrangement) -> Handled {
             Ok(events) => {
                 touched.extend(users(tx.state(), step));
                 events.into_iter().for_each(|event| emit(tx, event));
+                // The next target may be waiting for a segment that was removed meanwhile.
+                if let Step::Quarantine { item, .. } = step {
+                    prepare(tx, item.collection, false);
+                    settle(tx, item.collection);
+                }
             }
             Err(refusal) => refused.push(RefusedStep { step: step.clone(), refusal }),
         }
@@ -45,6 +51,7 @@ fn users(state: &State, step: &Step) -> Vec<ReplicaId> {
         Step::SetMembers { replica, .. } | Step::SetStreaming { replica, .. } => {
             Vec::from([*replica])
         }
+        Step::Quarantine { .. } | Step::Excuse { .. } => Vec::new(),
     }
 }
 
@@ -69,6 +76,10 @@ fn judge(state: &State, step: &Step) -> Result<Vec<QueryEvent>, Refusal> {
             let (replica, nodes) = (*replica, nodes.clone());
             Ok(Vec::from([QueryEvent::StreamingSet { replica, nodes }]))
         }
+        Step::Quarantine { item, failed_trials, until } => {
+            Ok(Vec::from([suspects::quarantine(state, *item, *failed_trials, *until)?]))
+        }
+        Step::Excuse { item } => Ok(Vec::from([suspects::excuse(state, *item)?])),
     }
 }
 

@@ -96,15 +96,21 @@ fn is_in_force(state: &State, node: NodeId, ack: &ItemAck) -> bool {
 }
 
 impl State {
-    /// Whether a node may report as failed what it serves under this epoch: a channel that it has
-    /// lost, or anything that only an earlier generation heard of. It may have given that up after
-    /// the backup, and loading it again may fail.
+    /// Whether a node may report as failed what it serves under this epoch. Below level 9 that is
+    /// only a channel that it has lost, or anything that only an earlier generation heard of: it
+    /// may have given that up after the backup, and loading it again may fail.
     #[must_use]
     pub fn may_report_loss(&self, node: NodeId, key: ItemKey, epoch: AssignmentEpoch) -> bool {
-        let served =
-            |item: &Assignment| item.place == Place::Serving { on: node } && item.epoch == epoch;
+        let takes_any = self.level() >= level::QUARANTINE;
+        let served = |item: &Assignment| match item.place {
+            Place::Serving { on } => (on, item.epoch) == (node, epoch),
+            Place::Moving { from, held, to } => {
+                takes_any && (from, held) == (node, epoch) && to != node
+            }
+            Place::Loading { .. } => false,
+        };
         let is_led = matches!(key.item, Item::Channel(_)) && self.level() >= level::NEW_LEADERS;
-        (is_led || epoch.revision().generation() < self.revision().generation())
+        (takes_any || is_led || epoch.revision().generation() < self.revision().generation())
             && self.item(key).is_some_and(served)
     }
 }
@@ -197,6 +203,15 @@ fn failures(tx: &mut Tx<'_>, node: NodeId, acks: &[ItemAck]) -> (Vec<ItemKey>, V
 /// Counts a failed load; the node cools down for the item, longer with each failure in a row, and
 /// gets nothing at all for a while if it had no room or does not answer.
 pub(crate) fn fail(tx: &mut Tx<'_>, key: ItemKey, node: NodeId, kind: FailureKind, reason: Text) {
+    // A node that had no room, or found no file, has not shown that it survives the load.
+    let has_survived = match kind {
+        FailureKind::Other => true,
+        FailureKind::Late => tx.state().node(node).is_some_and(|it| it.silent_ms == 0),
+        FailureKind::Exhausted | FailureKind::Missing => false,
+    };
+    if has_survived && tx.state().trial_on(node) == Some(key) {
+        emit(tx, QueryEvent::ItemAcquitted { key });
+    }
     let attempts = tx.state().trouble(key).map_or(0, |trouble| trouble.attempts);
     let attempts = attempts.saturating_add(1);
     let cooldown_until = tx.now().plus_ms(tx.state().item_cooldown_ms(key, attempts));

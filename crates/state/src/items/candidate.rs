@@ -63,6 +63,20 @@ pub enum NotItemCandidate {
         /// Bytes it may still be given.
         free: u64,
     },
+    /// It is trying a suspect, and loads nothing else meanwhile.
+    OnTrial,
+    /// The item is quarantined.
+    Quarantined {
+        /// When it may be tried again.
+        until: Timestamp,
+    },
+    /// The item is a suspect, and it or another one is being tried elsewhere.
+    AwaitsTurn,
+    /// The item is a suspect, and the node is loading other items.
+    NotIdle {
+        /// How many.
+        loading: u32,
+    },
 }
 
 impl State {
@@ -109,7 +123,7 @@ impl State {
         }
         match self.free_bytes(node.node) {
             Some(free) if free < bytes() => Err(NotItemCandidate::NoRoom { free }),
-            _ => Ok(()),
+            _ => self.keeps_suspects_apart(key, node.node, now),
         }
     }
 

@@ -9,7 +9,7 @@ use crate::DenseMap;
 use crate::catalog::{Segment, SegmentKey};
 use crate::epoch::{AssignmentEpoch, Timestamp};
 use crate::ids::{ChannelName, CollectionId, GroupName, NodeId, ReplicaId, Shard, Text};
-use crate::items::{CopyKey, ItemKey, ShardKey};
+use crate::items::{CopyKey, Item, ItemKey, ShardKey};
 use crate::loads::Load;
 use crate::maps::Change;
 
@@ -159,6 +159,14 @@ pub(crate) struct Counts {
     /// Next targets that the catalogue has left behind, by the time they were made.
     pub(crate) preparing: OrdSet<(Timestamp, CollectionId)>,
     pub(crate) leaving: OrdMap<ShardKey, OrdSet<CopyKey>>,
+    /// All copies that wait to be released, by what they are copies of.
+    pub(crate) leaving_items: OrdSet<(CollectionId, Item, ReplicaId, NodeId)>,
+    /// Removed segments that have no copy, by the time since which that is so.
+    pub(crate) unneeded: OrdSet<(Timestamp, SegmentKey)>,
+    /// Channels by the times of their marks.
+    pub(crate) marks: OrdMap<Timestamp, OrdSet<ChannelName>>,
+    /// Channels that have moved on since their last mark, by the time since which that is so.
+    pub(crate) behind: OrdSet<(Timestamp, ChannelName)>,
     /// Items for which a node cools down.
     pub(crate) cooling: OrdMap<NodeId, OrdSet<ItemKey>>,
     /// Items whose index was finished after they were loaded.

@@ -6,12 +6,13 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::decision::{Basis, Cause};
-use crate::epoch::AssignmentEpoch;
+use crate::epoch::{AssignmentEpoch, Timestamp};
 use crate::ids::{GroupName, NodeId, ReplicaId};
 use crate::items::ItemKey;
+use crate::items::suspects::CollectionItem;
 use crate::loads::replica::Members;
 
-/// One change of who belongs where.
+/// One change of who belongs where, or of what may be placed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
     /// The node is in this group from now on.
@@ -29,6 +30,15 @@ pub enum Step {
         /// Which nodes, ascending.
         nodes: Vec<NodeId>,
     },
+    /// No node gets this item for a while, since its trial has killed one; level 9.
+    Quarantine {
+        item: CollectionItem,
+        /// As the planner saw it.
+        failed_trials: u32,
+        until: Timestamp,
+    },
+    /// The item is no suspect after all, since its node died with a whole zone; level 9.
+    Excuse { item: CollectionItem },
 }
 
 /// Who belongs where, as the planner chose it in one round.

@@ -28,6 +28,9 @@ impl Writer<'_> {
         let epoch = AssignmentEpoch::at(self.revision);
         let assignment = Assignment { epoch, place, since: self.now, cause: item.cause };
         self.query.put_item(self.sum, &item.key, assignment);
+        if let Some(node) = place.loading() {
+            self.begin_trial(item.key, node, epoch);
+        }
     }
 
     /// A load does not happen: the item is where it was. If `left`, the node may have a copy all
@@ -66,6 +69,7 @@ impl Writer<'_> {
         let place = Place::Serving { on: node };
         let assignment = Assignment { place, since: self.now, ..old };
         self.query.take_trouble(self.sum, &key);
+        self.acquit(key);
         self.query.put_item(self.sum, &key, assignment);
         match key.item {
             Item::Channel(shard) => self.leader_changed(ShardKey { replica: key.replica, shard }),
@@ -100,7 +104,7 @@ impl Writer<'_> {
     }
 
     pub(crate) fn copies_released(&mut self, node: NodeId, keys: &[ItemKey]) {
-        keys.iter().for_each(|&key| self.query.take_leaving(self.sum, &CopyKey { node, key }));
+        keys.iter().for_each(|&key| self.forget_copy(&CopyKey { node, key }));
     }
 
     pub(crate) fn progressed(&mut self, keys: &[ItemKey]) {
@@ -141,6 +145,7 @@ impl Writer<'_> {
         self.query.put_trouble(self.sum, key, Arc::new(trouble));
         match self.query.items.get(key).map(|item| item.place) {
             Some(Place::Serving { .. }) => self.lost_item(*node, *key),
+            Some(Place::Moving { to, .. }) if to != *node => self.lost_item(*node, *key),
             Some(Place::Loading { .. } | Place::Moving { .. }) | None => {
                 self.give_up(*key, *kind == FailureKind::Late);
             }
@@ -168,12 +173,13 @@ impl Writer<'_> {
         self.query.take_exhausted(self.sum, &node);
         self.query.take_usage(self.sum, &node);
         self.query.take_trend(self.sum, &node);
+        self.query.take_trial(self.sum, &node);
     }
 
     /// A leader that was not told yet sends searches to a copy that is gone.
     fn lost_copy(&mut self, copy: CopyKey) {
         let Some(leaving) = self.query.leaving.get(&copy).copied() else { return };
-        self.query.take_leaving(self.sum, &copy);
+        self.forget_copy(&copy);
         if !leaving.told {
             let shard = ShardKey { replica: copy.key.replica, shard: leaving.shard };
             self.must_know(shard);

@@ -92,6 +92,7 @@ impl Writer<'_> {
     pub(crate) fn staged(&mut self, node: NodeId, keys: &[ItemKey]) {
         for &key in keys {
             self.query.put_staged(self.sum, &CopyKey { node, key }, self.now);
+            self.acquit(key);
         }
     }
 

@@ -13,7 +13,9 @@ pub(crate) mod place;
 mod read;
 mod recount;
 pub mod reservation;
+pub mod suspects;
 mod tally;
+pub mod told;
 mod views;
 
 use alloc::collections::BTreeMap;

@@ -9,6 +9,7 @@ use crate::ids::NodeId;
 use crate::items::candidate::NotItemCandidate;
 use crate::items::counts::About;
 use crate::items::decision::{ItemAction, ItemDecision, ItemMove};
+use crate::items::suspects::CollectionItem;
 use crate::items::{Assignment, ItemKey, Place};
 use crate::level;
 use crate::limits;
@@ -34,6 +35,7 @@ pub(crate) fn place(tx: &mut Tx<'_>, decision: &ItemDecision) -> Handled {
         match judge(tx.state(), &trial, chosen, about.as_ref(), tx.now()) {
             Ok(()) => {
                 trial.take(chosen, about.as_ref());
+                trial.take_suspect(tx.state(), chosen);
                 let ItemMove { key, action, cause, .. } = *chosen;
                 items.push(PlacedItem { key, action, cause });
             }
@@ -60,9 +62,23 @@ struct Trial {
     replicas:
         alloc::collections::BTreeSet<(crate::ids::CollectionId, NodeId, crate::ids::ReplicaId)>,
     moving: u64,
+    /// The suspects that were given a node.
+    suspects: alloc::collections::BTreeMap<NodeId, CollectionItem>,
 }
 
 impl Trial {
+    fn take_suspect(&mut self, state: &State, chosen: &ItemMove) {
+        self.suspects.extend(target(chosen.action).zip(as_suspect(state, chosen.key)));
+    }
+
+    /// A suspect shares its node with no other load of this decision, and is given only once.
+    fn keeps_apart(&self, state: &State, key: ItemKey, node: NodeId) -> Result<(), Refusal> {
+        let clashes = as_suspect(state, key).is_some_and(|suspect| {
+            self.nodes.contains_key(&node) || self.suspects.values().any(|it| *it == suspect)
+        });
+        if clashes || self.suspects.contains_key(&node) { Err(Refusal::Capacity) } else { Ok(()) }
+    }
+
     fn take(&mut self, chosen: &ItemMove, about: Option<&About>) {
         self.keys.insert(chosen.key);
         if let Some(to) = target(chosen.action) {
@@ -77,6 +93,11 @@ impl Trial {
             self.moving = self.moving.saturating_add(1);
         }
     }
+}
+
+fn as_suspect(state: &State, key: ItemKey) -> Option<CollectionItem> {
+    state.suspect(key)?;
+    Some(CollectionItem { collection: state.replica(key.replica)?.collection, item: key.item })
 }
 
 fn bytes_of(about: Option<&About>) -> u64 {
@@ -129,25 +150,34 @@ fn judge(
         ItemAction::Assign { to } | ItemAction::Move { to, .. } => to,
         ItemAction::Reload { on } => {
             state.live_id(on).ok_or(Refusal::NodeChanged)?;
+            state.keeps_suspects_apart(chosen.key, on, now).map_err(refusal)?;
+            trial.keeps_apart(state, chosen.key, on)?;
             return busy(state, trial, on);
         }
         ItemAction::Cancel { .. } => return Ok(()),
     };
     // F4: this session, and still one that may get the item.
     let node = state.live_id(to).ok_or(Refusal::NodeChanged)?;
-    state.may_get(chosen.key, || bytes_of(about), replica, node, now).map_err(
-        |reason| match reason {
-            NotItemCandidate::NotUp | NotItemCandidate::NotMember => Refusal::NodeChanged,
-            NotItemCandidate::CoolingDown { .. }
-            | NotItemCandidate::Exhausted { .. }
-            | NotItemCandidate::Silent { .. } => Refusal::CoolingDown,
-            NotItemCandidate::Sibling => Refusal::SpreadBroken,
-            NotItemCandidate::Leaving
-            | NotItemCandidate::Busy { .. }
-            | NotItemCandidate::NoRoom { .. } => Refusal::Capacity,
-        },
-    )?;
+    state.may_get(chosen.key, || bytes_of(about), replica, node, now).map_err(refusal)?;
+    trial.keeps_apart(state, chosen.key, to)?;
     together(state, trial, chosen, about, to)
+}
+
+const fn refusal(reason: NotItemCandidate) -> Refusal {
+    match reason {
+        NotItemCandidate::NotUp | NotItemCandidate::NotMember => Refusal::NodeChanged,
+        NotItemCandidate::CoolingDown { .. }
+        | NotItemCandidate::Exhausted { .. }
+        | NotItemCandidate::Silent { .. }
+        | NotItemCandidate::Quarantined { .. } => Refusal::CoolingDown,
+        NotItemCandidate::Sibling => Refusal::SpreadBroken,
+        NotItemCandidate::Leaving
+        | NotItemCandidate::Busy { .. }
+        | NotItemCandidate::NoRoom { .. }
+        | NotItemCandidate::OnTrial
+        | NotItemCandidate::AwaitsTurn
+        | NotItemCandidate::NotIdle { .. } => Refusal::Capacity,
+    }
 }
 
 /// F6: each move is good alone, but not after those before it.

@@ -185,7 +185,9 @@ impl State {
             return false;
         }
         let waits = view.acked < view.must.max(view.prepared);
-        waits || self.query().counts.leaving.contains_key(&shard)
+        // A channel is trimmed only up to a position that its leaders are known to have reached.
+        let may_trim = self.collects_garbage() && view.acked < view.changed;
+        waits || may_trim || self.query().counts.leaving.contains_key(&shard)
     }
 }
 

@@ -87,6 +87,8 @@ impl Serving {
         self.leaving.iter().for_each(|(key, copy)| query.count_leaving(key, copy, Change::Add));
         self.pins.iter().for_each(|(key, pin)| query.count_pin(key, pin, Change::Add));
         self.item_loads.iter().for_each(|(key, it)| query.count_item_load(key, it, Change::Add));
+        self.removed.iter().for_each(|(key, it)| query.count_removed(key, it, Change::Add));
+        self.trims.iter().for_each(|(key, it)| query.count_trim(key, it, Change::Add));
         query.counts
     }
 
@@ -291,6 +293,8 @@ impl Serving {
     pub(crate) fn count_leaving(&mut self, key: &CopyKey, copy: &Leaving, change: Change) {
         let told = Told { epoch: copy.epoch, release: copy.told };
         self.count_told(*key, told, Memory::Leaving(copy.bytes), change);
+        let by_item = (copy.collection, key.key.item, key.key.replica, key.node);
+        change.in_set(&mut self.counts.leaving_items, by_item);
         if !copy.told {
             let shard = ShardKey { replica: key.key.replica, shard: copy.shard };
             change.in_set_of(&mut self.counts.leaving, shard, key);

@@ -38,7 +38,7 @@ impl Writer<'_> {
             }
             if !record.is_present() {
                 let key = SegmentKey { collection, segment };
-                self.query.forget_segment(self.sum, &key);
+                self.forget_segment(&key);
             }
         }
         self.forget_growing(collection, Some(&new));
@@ -121,7 +121,7 @@ impl Writer<'_> {
         self.query.take_load(self.sum, collection);
         let retired = self.query.counts.retired.range(range_of(collection));
         let retired: Vec<_> = retired.copied().collect();
-        retired.iter().for_each(|key| self.query.forget_segment(self.sum, key));
+        retired.iter().for_each(|key| self.forget_segment(key));
         self.forget_growing(collection, None);
     }
 }

@@ -247,7 +247,8 @@ fn waits_for_removed(state: &State, load: &Load, next: &Target) -> bool {
         retired.iter().any(|(segment, record)| {
             let key = ItemKey::segment(replica.replica, *segment);
             let homeless = state.item(key).is_none() && largest.is_some_and(|l| l < record.bytes);
-            homeless || state.trouble(key).is_some()
+            let is_fatal = state.suspect(key).is_some_and(|it| it.failed_trials > 0);
+            homeless || is_fatal || state.trouble(key).is_some()
         })
     })
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::Command;
 use crate::epoch::{AssignmentEpoch, Timestamp};
+use crate::garbage::aging;
 use crate::ids::{CollectionId, ReplicaId, Text};
 use crate::items::ack::fail;
 use crate::items::{FailureKind, Item, ItemKey};
@@ -29,6 +30,8 @@ pub enum QueryTimeout {
     Target { collection: CollectionId },
     /// An item was not loaded.
     Item { key: ItemKey, epoch: AssignmentEpoch },
+    /// Garbage has been retained long enough; level 9.
+    Garbage,
 }
 
 impl State {
@@ -44,7 +47,7 @@ impl State {
             channel.map(|(at, _)| at.plus_ms(self.number(Setting::QueryChannelTimeoutMs)));
         let segment = counts.pending_segments.get_min();
         let segment = segment.map(|(at, _)| at.plus_ms(self.number(Setting::SegmentTimeoutMs)));
-        let item = channel.into_iter().chain(segment);
+        let item = channel.into_iter().chain(segment).chain(self.garbage_deadline());
         let earliest = load.into_iter().chain(target).chain(item).min()?;
         Some(earliest.max(self.grace_until()))
     }
@@ -77,7 +80,9 @@ impl State {
         let items = channels
             .chain(segments)
             .map(|(_, key)| QueryTimeout::Item { key: *key, epoch: self.item_epoch(*key) });
-        loads.chain(targets).chain(items).take(max).map(as_command).collect()
+        let garbage =
+            self.garbage_deadline().filter(|at| *at <= now).map(|_| QueryTimeout::Garbage);
+        loads.chain(targets).chain(items).chain(garbage).take(max).map(as_command).collect()
     }
 }
 
@@ -99,6 +104,7 @@ pub(crate) fn timed_out(tx: &mut Tx<'_>, what: QueryTimeout) -> Handled {
         QueryTimeout::Load { collection } => load(tx, collection),
         QueryTimeout::Target { collection } => target(tx, collection),
         QueryTimeout::Item { key, epoch } => item(tx, key, epoch),
+        QueryTimeout::Garbage => aging::age(tx),
     }
 }
 
@@ -153,7 +159,8 @@ fn reason(state: &State, collection: CollectionId, waited_ms: u64) -> Text {
     let percent = state.progress(collection).unwrap_or_default();
     let head = format!("no progress for {waited_ms} ms at {percent} %");
     let replicas = state.load(collection).map(|load| load.replicas.clone()).unwrap_or_default();
-    let trouble = replicas.iter().find_map(|replica| state.trouble_of(*replica)).or_else(|| {
+    let failure = || replicas.iter().find_map(|replica| state.trouble_of(*replica));
+    let trouble = state.quarantine_of(collection).or_else(failure).or_else(|| {
         let strict = state.level() >= level::STRICT;
         replicas.iter().filter(|_| strict).find_map(|replica| no_room(state, *replica))
     });

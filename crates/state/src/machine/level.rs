@@ -66,6 +66,13 @@ pub const MILVUS_UNDO: u32 = 9;
 /// From here on the deleted keys of Woodpecker and of growing segments are a loss, and the diary
 /// goes on after `session/id` was deleted.
 pub const MILVUS_LOSSES: u32 = 9;
+/// From here on a death counts against the items that the node was loading, and a node can report
+/// that a segment broke which it serves.
+pub const QUARANTINE: u32 = 9;
+/// From here on a removed segment stays on record while it has copies, or until it is deleted.
+pub const GARBAGE: u32 = 9;
+/// From here on a collection can be created, renamed, given an alias or dropped in one command.
+pub const COLLECTION_EDITS: u32 = 9;
 /// From here on the history has dropped partitions and truncated collections.
 pub(crate) const DROPPED_ROWS: u32 = 9;
 /// From here on an import replaces the setting that a Milvus wrote before it was refused.

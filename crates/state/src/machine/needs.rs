@@ -15,6 +15,7 @@ use crate::keys::command::KeysCommand;
 use crate::keys::import::{self, ImportCommand};
 use crate::level;
 use crate::limits;
+use crate::loads::timeout::QueryTimeout;
 use crate::outcome::Rejection;
 use crate::overrides::command::BalanceCommand;
 use crate::overrides::reason::Deed;
@@ -23,6 +24,8 @@ use crate::state::State;
 
 /// What is new about a command, in words, and the level that brought it.
 type Need = (&'static str, u32);
+
+const QUARANTINE: Need = ("the quarantine of items", level::QUARANTINE);
 
 impl State {
     /// Refuses a command that is newer than what all members have agreed to understand.
@@ -130,6 +133,16 @@ fn of_query(command: &QueryCommand) -> Need {
         QueryCommand::Restart { .. } => return ("an announced restart", level::RETURNS),
         QueryCommand::Reclaim { .. } => return ("kept segments", level::RETURNS),
         QueryCommand::ItemLoads { .. } => return ("loads of items", level::REPORTS),
+        QueryCommand::EditCollection(_) => {
+            return ("this change of a collection", level::COLLECTION_EDITS);
+        }
+        QueryCommand::RetryQuarantined { .. } => return QUARANTINE,
+        QueryCommand::Arrange(it) if it.steps.iter().any(is_about_a_suspect) => return QUARANTINE,
+        QueryCommand::ConfirmGarbage { .. }
+        | QueryCommand::ReportStored { .. }
+        | QueryCommand::Timeout(QueryTimeout::Garbage) => {
+            return ("the list of garbage", level::GARBAGE);
+        }
         QueryCommand::PutCatalog { changes }
             if changes.iter().any(|it| matches!(it, CatalogChange::Metadata { .. })) =>
         {
@@ -147,7 +160,10 @@ fn of_query(command: &QueryCommand) -> Need {
         QueryCommand::UpdateLoad(update) => update.groups.iter().any(is_long),
         QueryCommand::Arrange(arrangement) => arrangement.steps.iter().any(|step| match step {
             Step::JoinGroup { from, to, .. } => from.iter().chain([to]).any(is_long),
-            Step::SetMembers { .. } | Step::SetStreaming { .. } => false,
+            Step::SetMembers { .. }
+            | Step::SetStreaming { .. }
+            | Step::Quarantine { .. }
+            | Step::Excuse { .. } => false,
         }),
         QueryCommand::Release { .. }
         | QueryCommand::SyncPartition { .. }
@@ -162,6 +178,10 @@ fn of_query(command: &QueryCommand) -> Need {
         return ("a resource group name of more than 128 bytes", level::LONG_GROUP_NAMES);
     }
     ("the query side", level::QUERY)
+}
+
+const fn is_about_a_suspect(step: &Step) -> bool {
+    matches!(step, Step::Quarantine { .. } | Step::Excuse { .. })
 }
 
 /// Older members check the length of a name while they decode it.

@@ -7,10 +7,12 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::CatalogChange;
+use crate::catalog::edit::CollectionEdit;
 use crate::catalog::publish::Publication;
+use crate::catalog::{CatalogChange, Opaque, SegmentKey};
+use crate::epoch::Timestamp;
 use crate::groups::GroupConfig;
-use crate::ids::{CollectionId, GroupName, NodeName, PartitionId, Text};
+use crate::ids::{ChannelName, CollectionId, GroupName, NodeName, PartitionId, Text};
 use crate::items::decision::{Arrangement, ItemDecision};
 use crate::items::{ItemAck, ItemKey, ViewAck};
 use crate::loads::timeout::QueryTimeout;
@@ -106,6 +108,18 @@ pub enum QueryCommand {
     Reclaim { name: NodeName, kept: Vec<ItemKey> },
     /// How busy items of a node are; level 8.
     ItemLoads { node: NodeRef, loads: Vec<(ItemKey, u64)> },
+    /// One collection changes, depending on what it is now; level 9.
+    EditCollection(Box<CollectionEdit>),
+    /// The quarantined items of a collection are to be tried again now; level 9.
+    RetryQuarantined { collection: CollectionId },
+    /// These were deleted; level 9.
+    ConfirmGarbage {
+        segments: Vec<SegmentKey>,
+        /// Each up to the mark of this time.
+        channels: Vec<(ChannelName, Timestamp)>,
+    },
+    /// These segments were found in storage; level 9.
+    ReportStored { segments: Vec<(SegmentKey, Opaque)> },
 }
 
 impl QueryCommand {
@@ -118,6 +132,8 @@ impl QueryCommand {
                 | Self::DropGroup { .. }
                 | Self::Release { .. }
                 | Self::ExcludePartitions { .. }
+                | Self::EditCollection(_)
+                | Self::RetryQuarantined { .. }
         )
     }
 }

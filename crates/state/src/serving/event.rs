@@ -6,13 +6,15 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::publish::PublicationId;
-use crate::catalog::{CatalogChange, Opaque};
+use crate::catalog::{CatalogChange, Opaque, SegmentKey};
 use crate::decision::Cause;
 use crate::epoch::{Revision, Timestamp};
+use crate::garbage::Mark;
 use crate::groups::GroupConfig;
-use crate::ids::{CollectionId, GroupName, NodeId, NodeName, ReplicaId, Shard, Text};
+use crate::ids::{ChannelName, CollectionId, GroupName, NodeId, NodeName, ReplicaId, Shard, Text};
 use crate::items::decision::ItemAction;
 use crate::items::reservation::Reservation;
+use crate::items::suspects::{CollectionItem, Death};
 use crate::items::{FailureKind, ItemKey, ShardKey};
 use crate::loads::replica::{Members, Replica};
 use crate::loads::{Load, Target};
@@ -170,6 +172,38 @@ pub enum QueryEvent {
     ReservationEnded { name: NodeName },
     /// Items of a node are more or less busy than was recorded.
     ItemLoadsChanged { node: NodeId, loads: Vec<(ItemKey, u64)> },
+    /// A node died while it was loading these items.
+    ItemsSuspected {
+        death: Arc<Death>,
+        /// Each with whether the load was its trial.
+        items: Vec<(CollectionItem, bool)>,
+    },
+    /// No node gets this item until then.
+    ItemQuarantined { item: CollectionItem, until: Timestamp },
+    /// The item may be tried again at once.
+    QuarantineLifted { item: CollectionItem },
+    /// The item is no suspect, since its node died with a whole zone.
+    ItemExcused { item: CollectionItem },
+    /// The item is no suspect, since its trial failed without killing the node.
+    ItemAcquitted { key: ItemKey },
+    /// What has been unneeded since the horizon may be deleted.
+    GarbageAged { horizon: Option<Timestamp>, channels: Vec<ChannelLook> },
+    /// These were deleted; channels up to the mark of that time.
+    GarbageConfirmed { segments: Vec<SegmentKey>, channels: Vec<(ChannelName, Timestamp)> },
+    /// The list of garbage was turned off, with this many segments on it.
+    GarbageForgotten { segments: u64 },
+    /// Segments are in storage that the group did not know.
+    OrphansFound { orphans: Vec<(SegmentKey, Opaque)> },
+}
+
+/// What was found unneeded of a channel.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChannelLook {
+    pub channel: ChannelName,
+    /// None: no more than before.
+    pub mark: Option<Mark>,
+    /// Whether more of it will be unneeded without any further publication.
+    pub is_behind: bool,
 }
 
 impl QueryEvent {
@@ -209,6 +243,15 @@ impl QueryEvent {
             Self::ItemsReserved { .. } => "ItemsReserved",
             Self::ReservationEnded { .. } => "ReservationEnded",
             Self::ItemLoadsChanged { .. } => "ItemLoadsChanged",
+            Self::ItemsSuspected { .. } => "ItemsSuspected",
+            Self::ItemQuarantined { .. } => "ItemQuarantined",
+            Self::QuarantineLifted { .. } => "QuarantineLifted",
+            Self::ItemExcused { .. } => "ItemExcused",
+            Self::ItemAcquitted { .. } => "ItemAcquitted",
+            Self::GarbageAged { .. } => "GarbageAged",
+            Self::GarbageConfirmed { .. } => "GarbageConfirmed",
+            Self::GarbageForgotten { .. } => "GarbageForgotten",
+            Self::OrphansFound { .. } => "OrphansFound",
         }
     }
 
@@ -231,6 +274,19 @@ impl QueryEvent {
             Self::PositionPublished { position, .. } => position.0.len(),
             Self::ItemsReserved { reservation, .. } => many(reservation.items.len(), 48),
             Self::ItemLoadsChanged { loads, .. } => many(loads.len(), 32),
+            Self::ItemsSuspected { items, .. } => many(items.len(), 32).saturating_add(256),
+            Self::GarbageAged { channels, .. } => {
+                let positions =
+                    channels.iter().filter_map(|it| it.mark.as_ref()?.position.as_ref());
+                positions.map(|it| it.0.len()).fold(many(channels.len(), 96), usize::saturating_add)
+            }
+            Self::GarbageConfirmed { segments, channels } => {
+                many(segments.len(), 16).saturating_add(many(channels.len(), 64))
+            }
+            Self::OrphansFound { orphans } => {
+                let metadata = orphans.iter().map(|(_, it)| it.0.len());
+                metadata.fold(many(orphans.len(), 40), usize::saturating_add)
+            }
             _ => 256,
         }
     }

@@ -10,6 +10,7 @@ use crate::items::capacity::Capacity;
 use crate::limits;
 use crate::loads::replica::{Replica, ReplicaPhase};
 use crate::loads::{FailedLoad, Load, LoadStatus, Target};
+use crate::node::NodeRef;
 use crate::overrides::switch::{Checker, Off};
 use crate::serving::event::QueryEvent;
 use crate::serving::tables::{self, Serving};
@@ -21,13 +22,14 @@ pub(crate) struct Writer<'a> {
     pub(crate) now: Timestamp,
     pub(crate) revision: Revision,
     pub(crate) level: u32,
+    pub(crate) collects_garbage: bool,
 }
 
 impl Writer<'_> {
     pub(crate) fn evolve(&mut self, event: &QueryEvent) {
         match event {
             QueryEvent::CatalogChanged { changes } => {
-                changes.iter().for_each(|change| self.catalog(change));
+                changes.iter().for_each(|it| self.catalog(it))
             }
             QueryEvent::GroupPut { name, config } => {
                 self.query.put_group(self.sum, name, Arc::clone(config));
@@ -37,10 +39,7 @@ impl Writer<'_> {
                 self.query.put_membership(self.sum, node, group.clone());
             }
             QueryEvent::NodeLeftGroup { node, .. } => self.left_group(*node),
-            QueryEvent::LoadChanged { load } => {
-                self.query.take_failed(self.sum, &load.collection);
-                self.query.put_load(self.sum, Load::clone(load));
-            }
+            QueryEvent::LoadChanged { load } => self.load_changed(load),
             QueryEvent::ReplicaPut { replica } => self.replica_put(replica),
             QueryEvent::ReplicaRemoved { replica } => self.remove_replica(*replica),
             QueryEvent::ReplicaServes { replica } => {
@@ -57,9 +56,7 @@ impl Writer<'_> {
             QueryEvent::CollectionLoaded { collection } => self.collection_loaded(*collection),
             QueryEvent::LoadFailed { collection, reason } => self.load_failed(*collection, reason),
             QueryEvent::CollectionReleased { collection } => self.released(*collection),
-            QueryEvent::ItemsPlaced { items, .. } => {
-                items.iter().for_each(|item| self.placed(item));
-            }
+            QueryEvent::ItemsPlaced { items, .. } => items.iter().for_each(|it| self.placed(it)),
             QueryEvent::ItemsServed { node, keys } => {
                 keys.iter().for_each(|key| self.served(*node, *key));
                 self.progressed(keys);
@@ -71,10 +68,7 @@ impl Writer<'_> {
             QueryEvent::NodeExhausted { node, until } => {
                 self.query.put_exhausted(self.sum, node, *until);
             }
-            QueryEvent::CapacityChanged { node, bytes, cpus } => {
-                let capacity = Capacity { bytes: *bytes, cpus: *cpus, at: self.now };
-                self.query.put_capacity(self.sum, &node.node, capacity);
-            }
+            QueryEvent::CapacityChanged { node, bytes, cpus } => self.resized(*node, *bytes, *cpus),
             QueryEvent::SwitchSet { checker, active, reason } => {
                 self.switch_set(checker, *active, reason);
             }
@@ -89,7 +83,25 @@ impl Writer<'_> {
             }
             QueryEvent::ReservationEnded { name } => self.query.take_reservation(self.sum, name),
             QueryEvent::ItemLoadsChanged { loads, .. } => self.item_loads(loads),
+            QueryEvent::ItemsSuspected { death, items } => self.suspected(death, items),
+            QueryEvent::ItemQuarantined { item, until } => self.quarantined(*item, *until),
+            QueryEvent::QuarantineLifted { item } => self.lift_quarantine(*item),
+            QueryEvent::ItemExcused { item } => self.excused(*item),
+            QueryEvent::ItemAcquitted { key } => self.acquit(*key),
+            QueryEvent::GarbageAged { horizon, channels } => self.garbage_aged(*horizon, channels),
+            QueryEvent::GarbageConfirmed { segments, channels } => self.deleted(segments, channels),
+            QueryEvent::GarbageForgotten { .. } => self.garbage_forgotten(),
+            QueryEvent::OrphansFound { orphans } => self.orphans_found(orphans),
         }
+    }
+
+    fn load_changed(&mut self, load: &Load) {
+        self.query.take_failed(self.sum, &load.collection);
+        self.query.put_load(self.sum, load.clone());
+    }
+
+    fn resized(&mut self, node: NodeRef, bytes: u64, cpus: u32) {
+        self.query.put_capacity(self.sum, &node.node, Capacity { bytes, cpus, at: self.now });
     }
 
     fn switch_set(&mut self, checker: &Checker, active: bool, reason: &Text) {

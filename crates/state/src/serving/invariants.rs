@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use crate::catalog::SegmentKey;
 use crate::ids::{GroupName, NodeId};
 use crate::items::{Item, Place, ShardKey};
+use crate::level;
 use crate::limits;
 use crate::loads::replica::{Members, ReplicaPhase};
 use crate::loads::settle::is_settled;
@@ -17,7 +18,7 @@ use crate::state::State;
 
 type Check = fn(&State, &mut Vec<String>);
 
-pub(crate) const OF_SERVING: [(&str, Check); 11] = [
+pub(crate) const OF_SERVING: [(&str, Check); 13] = [
     ("members_are_live_query_nodes", members_are_live_query_nodes),
     ("groups_name_groups", groups_name_groups),
     ("replicas_belong_to_loads", replicas_belong_to_loads),
@@ -29,6 +30,8 @@ pub(crate) const OF_SERVING: [(&str, Check); 11] = [
     ("query_numbers_are_not_ahead", query_numbers_are_not_ahead),
     ("query_bounds_hold", query_bounds_hold),
     ("nothing_outlives_its_subject", nothing_outlives_its_subject),
+    ("directives_keep_their_content", directives_keep_their_content),
+    ("garbage_is_unneeded", garbage_is_unneeded),
 ];
 
 /// What has to follow did: not asked of a snapshot that was written by another version.
@@ -244,6 +247,51 @@ fn nothing_outlives_its_subject(state: &State, out: &mut Vec<String>) {
     }
     for key in query.item_loads.keys().filter(|key| !state.needed(**key).any()) {
         out.push(format!("{key} has a load and no target needs it"));
+    }
+    for key in query.former_indexes.keys().filter(|key| !query.segments.contains_key(key)) {
+        out.push(format!("{} is gone and has former indexes", key.segment));
+    }
+    for of in query.suspects.keys() {
+        let exists = match of.item {
+            Item::Channel(_) => state.collection(of.collection).is_some(),
+            Item::Segment(segment) => state.segment(of.collection, segment).is_some(),
+        };
+        if !exists {
+            out.push(format!("{of} is gone and is a suspect"));
+        }
+    }
+    for node in query.trials.keys().filter(|node| state.live_id(**node).is_none()) {
+        out.push(format!("{node} is gone and has a trial"));
+    }
+}
+
+/// A directive is derived from the record of its segment, and the fields that it has never change.
+/// So it stays the same under its epoch as long as there is that record.
+fn directives_keep_their_content(state: &State, out: &mut Vec<String>) {
+    let copies = state.leaving_copies().filter(|_| state.level() >= level::GARBAGE);
+    for (copy, leaving) in copies {
+        let Item::Segment(segment) = copy.key.item else { continue };
+        let key = SegmentKey { collection: leaving.collection, segment };
+        if !state.query().segments.contains_key(&key) && state.removed_segment(key).is_none() {
+            out.push(format!("{} is told of {}, which has no record", copy.node, copy.key));
+        }
+    }
+}
+
+fn garbage_is_unneeded(state: &State, out: &mut Vec<String>) {
+    let query = state.query();
+    for (key, removed) in &query.removed {
+        let SegmentKey { collection, segment } = *key;
+        let is_held = query.leaving_copies_of(collection, Item::Segment(segment)).next().is_some();
+        if query.segments.contains_key(key) || is_held == removed.unneeded_at.is_some() {
+            out.push(format!("{segment} of {collection} is in use and garbage, or neither"));
+        }
+    }
+    for (channel, trim) in &query.trims {
+        let is_whole = trim.marks.iter().any(|mark| mark.position.is_none());
+        if is_whole && state.shard_named(channel).is_some() {
+            out.push(format!("channel {channel} is in use and garbage"));
+        }
     }
 }
 

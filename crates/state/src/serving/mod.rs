@@ -14,9 +14,10 @@ pub(crate) use evolve::Writer;
 pub(crate) use invariants::{OF_CONSEQUENCES, OF_SERVING};
 pub(crate) use tables::{Records, Serving};
 
-use crate::catalog::{publish, put};
+use crate::catalog::{edit, publish, put};
+use crate::garbage;
 use crate::groups::{arrange, configure};
-use crate::items::{ack, activity, capacity, place, reservation};
+use crate::items::{ack, activity, capacity, place, reservation, suspects};
 use crate::loads::{request, timeout, update};
 use crate::overrides::switch;
 use crate::tx::{Handled, Tx};
@@ -63,5 +64,11 @@ pub(crate) fn handle(tx: &mut Tx<'_>, command: &QueryCommand) -> Handled {
         QueryCommand::Restart { node, within_ms } => reservation::restart(tx, *node, *within_ms),
         QueryCommand::Reclaim { name, kept } => reservation::reclaim(tx, name, kept),
         QueryCommand::ItemLoads { node, loads } => activity::observed(tx, *node, loads),
+        QueryCommand::EditCollection(change) => edit::edit(tx, change),
+        QueryCommand::RetryQuarantined { collection } => suspects::retry(tx, *collection),
+        QueryCommand::ConfirmGarbage { segments, channels } => {
+            garbage::confirm(tx, segments, channels)
+        }
+        QueryCommand::ReportStored { segments } => garbage::report_stored(tx, segments),
     }
 }

@@ -351,6 +351,7 @@ impl State {
             && a.staged.ptr_eq(&b.staged)
             && a.reservations.ptr_eq(&b.reservations)
             && a.item_loads.ptr_eq(&b.item_loads)
+            && a.suspects.ptr_eq(&b.suspects)
             && self.same_nodes(other)
     }
 }

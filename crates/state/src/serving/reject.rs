@@ -148,6 +148,21 @@ pub enum QueryRejection {
     /// 1100: a publication is late, or the one before it was not accepted.
     #[error("publication {sequence} of channel {channel} is out of sequence; {expected} is next")]
     OutOfSequence { channel: ChannelName, sequence: u64, expected: u64 },
+    /// 1100: a creation would overwrite another collection.
+    #[error(
+        "{collection} exists under the name {name:?}, and differs in its {field}",
+        name = .name.as_str()
+    )]
+    CollectionExists { collection: CollectionId, name: Text, field: &'static str },
+    /// 1100: a deletion was confirmed of something that is not listed.
+    #[error("{what} is not listed as garbage: it is in use, or still retained")]
+    NotGarbage { what: String },
+    /// 1100: nothing can be removed until some of the garbage is confirmed.
+    #[error(
+        "the list of garbage is full with {max} segments; delete and confirm those that are \
+         listed, or raise the setting garbage_max"
+    )]
+    GarbageFull { max: u64 },
 }
 
 impl QueryRejection {
@@ -177,6 +192,9 @@ impl QueryRejection {
             | Self::ChannelTaken { .. }
             | Self::StillLoaded { .. }
             | Self::OutOfSequence { .. }
+            | Self::CollectionExists { .. }
+            | Self::NotGarbage { .. }
+            | Self::GarbageFull { .. }
             | Self::PlanGone { .. }
             | Self::PlanStale { .. } => 1100,
         }
@@ -218,6 +236,9 @@ impl QueryRejection {
             Self::PlanGone { .. } => "PLAN_GONE",
             Self::PlanStale { .. } => "PLAN_STALE",
             Self::OutOfSequence { .. } => "OUT_OF_SEQUENCE",
+            Self::CollectionExists { .. } => "COLLECTION_EXISTS",
+            Self::NotGarbage { .. } => "NOT_GARBAGE",
+            Self::GarbageFull { .. } => "GARBAGE_FULL",
         }
     }
 }

@@ -12,12 +12,14 @@ use crate::DenseMap;
 use crate::catalog::publish::Published;
 use crate::catalog::{Collection, Database, Growing, Opaque, Segment, SegmentKey};
 use crate::digest::{Sum, Table};
-use crate::epoch::Timestamp;
+use crate::epoch::{AssignmentEpoch, Revision, Timestamp};
+use crate::garbage::{Removed, Trim};
 use crate::groups::GroupConfig;
-use crate::ids::{CollectionId, GroupName, NodeId, NodeName, ReplicaId, Shard, Text};
+use crate::ids::{ChannelName, CollectionId, GroupName, NodeId, NodeName, ReplicaId, Shard, Text};
 use crate::items::capacity::Capacity;
 use crate::items::counts::Counts;
 use crate::items::reservation::Reservation;
+use crate::items::suspects::{CollectionItem, Suspect};
 use crate::items::{Assignment, CopyKey, ItemKey, Leaving, ShardKey, ShardView, SharedTrouble};
 use crate::loads::replica::Replica;
 use crate::loads::{FailedLoad, Load};
@@ -57,7 +59,12 @@ pub(crate) struct Serving {
     pub(crate) reservations: OrdMap<NodeName, Arc<Reservation>>,
     pub(crate) item_loads: OrdMap<ItemKey, u64>,
     pub(crate) trends: OrdMap<NodeId, Trend>,
-    /// The next id of each kind; none before the first was handed out.
+    pub(crate) removed: OrdMap<SegmentKey, Arc<Removed>>,
+    pub(crate) former_indexes: OrdMap<SegmentKey, Periods>,
+    pub(crate) trims: OrdMap<ChannelName, Arc<Trim>>,
+    pub(crate) suspects: OrdMap<CollectionItem, Arc<Suspect>>,
+    pub(crate) trials: OrdMap<NodeId, Trial>,
+    /// The next id of each kind, and the times of the garbage; none before the first was set.
     pub(crate) counters: OrdMap<u8, u64>,
     pub(crate) counts: Counts,
 }
@@ -66,6 +73,15 @@ pub(crate) struct Serving {
 pub(crate) const REPLICAS: u8 = 1;
 /// The counter of ids for writers.
 pub(crate) const IDS: u8 = 2;
+/// What has been unneeded since this log time may be deleted.
+pub(crate) const GARBAGE_HORIZON: u8 = 3;
+/// When that was last looked at.
+pub(crate) const GARBAGE_AGED_AT: u8 = 4;
+/// When the group was restored with garbage on record.
+pub(crate) const GARBAGE_RESTORED_AT: u8 = 5;
+
+type Periods = Vec<(Revision, Revision)>;
+type Trial = (ItemKey, AssignmentEpoch);
 
 macro_rules! tables {
     ($($(#[$doc:meta])* $table:ident, $field:ident, $key:ty, $stored:ty, $record:ty, $number:ident =
@@ -205,6 +221,16 @@ tables! {
     ItemLoads, item_loads, ItemKey, u64, u64, ITEM_LOADS = 43;
     /// How the memory in use of nodes has changed.
     Trends, trends, NodeId, Trend, Trend, TRENDS = 44;
+    /// Segments that the catalogue has no more.
+    Removed, removed, SegmentKey, Arc<Removed>, Removed, REMOVED = 50;
+    /// From when until when segments had an index that some of their copies were told of.
+    FormerIndexes, former_indexes, SegmentKey, Periods, Periods, FORMER_INDEXES = 51;
+    /// What may be deleted of channels.
+    Trims, trims, ChannelName, Arc<Trim>, Trim, TRIMS = 52;
+    /// Items that were being loaded when a node died.
+    Suspects, suspects, CollectionItem, Arc<Suspect>, Suspect, SUSPECTS = 53;
+    /// The last suspect that each node was told to load.
+    Trials, trials, NodeId, Trial, Trial, TRIALS = 54;
 }
 
 macro_rules! plain {
@@ -245,6 +271,9 @@ plain! {
     Staged, staged, CopyKey, Timestamp, put_staged, take_staged;
     Reservations, reservations, NodeName, Arc<Reservation>, put_reservation, take_reservation;
     Trends, trends, NodeId, Trend, put_trend, take_trend;
+    FormerIndexes, former_indexes, SegmentKey, Periods, put_former_indexes, take_former_indexes;
+    Suspects, suspects, CollectionItem, Arc<Suspect>, put_suspect, take_suspect;
+    Trials, trials, NodeId, Trial, put_trial, take_trial;
 }
 
 macro_rules! counted {
@@ -279,6 +308,8 @@ counted! {
     Leaving, leaving, CopyKey, Leaving, put_leaving, take_leaving, count_leaving;
     Pins, pins, ItemKey, Arc<Pin>, put_pin, take_pin, count_pin;
     ItemLoads, item_loads, ItemKey, u64, put_item_load, take_item_load, count_item_load;
+    Removed, removed, SegmentKey, Arc<Removed>, put_removed, take_removed, count_removed;
+    Trims, trims, ChannelName, Arc<Trim>, put_trim, take_trim, count_trim;
 }
 
 impl Serving {
@@ -306,11 +337,6 @@ impl Serving {
         if let Some(node) = old.place.loading().filter(|_| !self.staged.is_empty()) {
             self.take_staged(sum, &CopyKey { node, key: *key });
         }
-    }
-
-    pub(crate) fn forget_segment(&mut self, sum: &mut Sum, key: &SegmentKey) {
-        self.take_segment(sum, key);
-        self.take_metadata(sum, key);
     }
 
     pub(crate) fn put_load(&mut self, sum: &mut Sum, load: Load) {

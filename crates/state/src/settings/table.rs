@@ -43,6 +43,7 @@ const SESSIONS: &str = "Sessions of workers";
 const CHANNELS: &str = "Data channels";
 const BALANCE: &str = "Balancing in general";
 const LOADING: &str = "Loading collections";
+const DELETING: &str = "Deleting files";
 const EVENING: &str = "Balancing collections";
 const NAMED: &str = "Balancers known from Milvus";
 const ETCD: &str = "The etcd service";
@@ -208,6 +209,18 @@ settings! {
             "Longest time that items wait for a query worker which has announced a restart.";
         ReplaceDeadQueryNodes "replace_dead_query_nodes" = "false", Flag, RETURNS, LOADING,
             "Whether a query worker's session ends once its stream closes and its address refuses.";
+        Quarantine "quarantine" = "workers", OneOf(&["workers", "all", "off"]), QUARANTINE, LOADING,
+            "Whose deaths count against the items being loaded; `all` includes Milvus' nodes.";
+        QuarantinePauseMs "quarantine_pause_ms" = "15000", number(100, DAY), QUARANTINE, LOADING,
+            "First pause of a quarantined item; each further one is 8 times as long, up to 6 h.";
+
+        CollectGarbage "collect_garbage" = "false", Flag, GARBAGE, DELETING,
+            "Whether files to delete are listed; not for Milvus. `false` forgets the list.";
+        GarbageRetentionMs "garbage_retention_ms" = "259200000", number(1_000, 3_660 * DAY),
+            GARBAGE, DELETING,
+            "How long a file is unneeded before it is listed; as long as your backups reach back.";
+        GarbageMax "garbage_max" = "1000000", number(1, 10_000_000), GARBAGE, DELETING,
+            "Removed segments that may await confirmation; beyond that, removals are refused.";
 
         ItemMovesMax "item_moves_max" = "64", number(1, 10_000), QUERY, EVENING,
             "Items that draining and balancing may move at a time.";

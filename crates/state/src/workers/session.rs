@@ -8,7 +8,7 @@ use crate::channel::{Channel, Phase, UnassignCause};
 use crate::epoch::{ChannelTerm, NodeEpoch, Term};
 use crate::event::Event;
 use crate::ids::{ChannelName, MemberId, NodeId};
-use crate::items::reservation;
+use crate::items::{reservation, suspects};
 use crate::level;
 use crate::limits;
 use crate::loads::settle;
@@ -157,6 +157,7 @@ fn check_live(tx: &Tx<'_>, node: NodeRef) -> Result<NodeStatus, Rejection> {
 /// Ends a session with all that follows from it: its channels lose their owner, in name order; its
 /// cool-downs go; and it is forgotten unless a channel still names it as a former owner.
 fn leave(tx: &mut Tx<'_>, node: NodeRef, cause: DownCause) {
+    suspects::accuse(tx, node.node, cause);
     tx.emit(Event::NodeWentDown { node, cause });
     #[cfg_attr(not(feature = "internals"), expect(unused_mut, reason = "tests change the order"))]
     let mut owned: Vec<ChannelName> = tx.state().channels_of(node.node).cloned().collect();

@@ -62,7 +62,8 @@ fn all(before: &State, after: &State) -> Vec<String> {
     compare!(out, Records, &before.query, &after.query;
         databases collections segments growing groups memberships loads failed replicas items
         troubles leaving views capacities exhausted switches pins pauses plans usages counters
-        metadata published staged reservations item_loads trends;);
+        metadata published staged reservations item_loads trends
+        removed former_indexes trims suspects trials;);
     compare!(out, KeysRecords, &before.keys, &after.keys;
         entries changes leases counters notes staged lost; lean_changes);
     out

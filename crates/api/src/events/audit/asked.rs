@@ -92,6 +92,7 @@ fn query(event: &QueryEvent, person: bool) -> bool {
     match event {
         QueryEvent::GroupPut { .. }
         | QueryEvent::GroupDropped { .. }
+        | QueryEvent::QuarantineLifted { .. }
         | QueryEvent::SwitchSet { .. } => true,
         QueryEvent::LoadChanged { .. }
         | QueryEvent::CollectionReleased { .. }
@@ -123,6 +124,14 @@ fn query(event: &QueryEvent, person: bool) -> bool {
         | QueryEvent::ItemsReserved { .. }
         | QueryEvent::ReservationEnded { .. }
         | QueryEvent::ItemLoadsChanged { .. }
+        | QueryEvent::ItemsSuspected { .. }
+        | QueryEvent::ItemQuarantined { .. }
+        | QueryEvent::ItemExcused { .. }
+        | QueryEvent::ItemAcquitted { .. }
+        | QueryEvent::GarbageAged { .. }
+        | QueryEvent::GarbageConfirmed { .. }
+        | QueryEvent::GarbageForgotten { .. }
+        | QueryEvent::OrphansFound { .. }
         | QueryEvent::MembersSet { .. }
         | QueryEvent::StreamingSet { .. } => false,
     }

@@ -80,6 +80,7 @@ impl Session<'_> {
                 self.items.knows(ack);
             }
         }
+        open.iter_mut().for_each(|(_, ack)| self.items.loaded(ack));
         let mut commands = Vec::new();
         let views = self.items.due(state, self.node.node);
         // A channel that waits for its deletions is repeated in every report, to no effect.

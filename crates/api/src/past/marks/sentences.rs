@@ -144,6 +144,10 @@ impl Names<'_> {
                 let node = self.node(*node);
                 ("load", Rank::Warning, format!("{node} failed to load {key}: {reason}"))
             }
+            QueryEvent::ItemQuarantined { item, .. } => {
+                let (item, collection) = (item.item, self.collection(item.collection));
+                ("load", Rank::Error, format!("{item} of {collection} was quarantined"))
+            }
             QueryEvent::ItemsPlaced { items, .. } => ("move", Rank::Routine, self.placed(items)?),
             _ => return None,
         };

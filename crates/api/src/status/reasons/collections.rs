@@ -27,6 +27,20 @@ errors! {
         "A collection cannot be dropped while it is loaded.",
         "Run `quorate collection release COLLECTION`, and drop it afterwards.";
 
+    "COLLECTION_EXISTS" AlreadyExists = 1100:
+        "A collection was to be created, but its id belongs to a different one.",
+        "Take another id. To change the existing collection, rename it or put it.";
+
+    "NOT_GARBAGE" FailedPrecondition = 1100:
+        "A deletion was confirmed for a segment or a part of a channel that is in use or still \
+         retained. Nothing was confirmed.",
+        "List the garbage again, and delete only what is listed. If you have deleted a file that \
+         is in use, put it back from a copy.";
+
+    "GARBAGE_FULL" ResourceExhausted = 1100:
+        "The change would remove more segments than the [list of garbage](garbage.md) can take.",
+        "Delete and confirm what `quorate garbage list` shows, or raise the setting `garbage_max`.";
+
     "PARTITION_NOT_FOUND" NotFound = 200:
         "The collection has no such partition.",
         "Check the partition's name or id against `quorate collection describe COLLECTION`.";

@@ -77,3 +77,52 @@ pub(crate) const WORKER_DEAD: Explanation = Explanation {
     advice: "Read its log, and start it again. If it is gone for good, do nothing: the warning \
         ends an hour after its death, or sooner if the member restarts.",
 };
+
+pub(crate) const ITEM_QUARANTINED: Explanation = Explanation {
+    meaning: "Query nodes die when they load this segment or channel, even when they load nothing \
+        else. No node gets it for now, so searches that need it fail and all others go on.",
+    advice: "Read the logs of the workers that the finding names. Repair the file and run `quorate \
+        collection retry COLLECTION`, or replace the segment. See [quarantine](quarantine.md).",
+};
+
+pub(crate) const HAND_OFF_STALLED: Explanation = Explanation {
+    meaning: "The next target of a collection has made no progress for 10 s. Searches go on by the \
+        current one, so shard leaders carry ever more growing rows, and imported segments are not \
+        searched yet.",
+    advice: "The finding says what it waits for. If that is memory, add query nodes with at least \
+        the missing bytes, or release other collections.",
+};
+
+pub(crate) const HAND_OFF_SLOW: Explanation = Explanation {
+    meaning: "The next target of a collection has waited for more than 10 s for a load that is \
+        under way, or for an index. That is normal for large segments.",
+    advice: "If it lasts, read the log of the node that the finding names. A load is tried \
+        elsewhere after `segment_timeout_ms`.",
+};
+
+pub(crate) const HAND_OVER_STALLED: Explanation = Explanation {
+    meaning: "A channel has been moving to another query node for more than 10 s. Its present \
+        leader goes on serving it, but cannot be drained meanwhile.",
+    advice: "The finding says what the next leader lacks; read that node's log. After \
+        `query_channel_timeout_ms`, another node is tried.",
+};
+
+pub(crate) const GARBAGE_FULL: Explanation = Explanation {
+    meaning: "The list of removed segments has reached 90 % of the setting `garbage_max`. When it \
+        is full, compactions and drops are refused, so that no file is forgotten.",
+    advice: "Check that your cleaner runs and confirms what it deletes. If it does, raise \
+        `garbage_max`, or shorten `garbage_retention_ms`. See [deleting files](garbage.md).",
+};
+
+pub(crate) const GARBAGE_UNCONFIRMED: Explanation = Explanation {
+    meaning: "A segment has been listed as garbage for an hour, or for a whole retention if that \
+        is shorter, and nobody has confirmed its deletion.",
+    advice: "Start your cleaner, or read its log. If you have none, set `collect_garbage` to \
+        false. See [deleting files](garbage.md).",
+};
+
+pub(crate) const BACKUP_OUTLASTS_FILES: Explanation = Explanation {
+    meaning: "A backup reaches further back than the setting `garbage_retention_ms`, so its older \
+        states may name files that have been deleted.",
+    advice: "Raise `garbage_retention_ms` as the finding says, or keep backups for a shorter time.",
+};

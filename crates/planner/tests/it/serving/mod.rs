@@ -21,5 +21,6 @@ mod scenarios_nodes;
 mod slow_loads;
 mod stages;
 mod stuck;
+mod trials;
 mod worked;
 mod zones;

@@ -1,12 +1,15 @@
 //! Records and events of the query side in one line.
 
+use alloc::vec::Vec;
 use core::fmt;
 
 use super::{Listed, Tail};
 use crate::catalog::CatalogChange;
+use crate::catalog::edit::CollectionEdit;
 use crate::groups::GroupConfig;
 use crate::items::candidate::NotItemCandidate;
 use crate::items::decision::{ItemAction, ItemMove, Step};
+use crate::items::suspects::CollectionItem;
 use crate::items::{Assignment, FailureKind, Item, ItemKey, Place, ShardKey};
 use crate::loads::replica::{Members, Priority, Replica, ReplicaPhase};
 use crate::loads::timeout::QueryTimeout;
@@ -94,6 +97,12 @@ impl fmt::Display for NotItemCandidate {
             Self::Leaving => f.write_str("it has an older copy to release first"),
             Self::Busy { loading } => write!(f, "it is already loading {loading} items"),
             Self::NoRoom { free } => write!(f, "it has {free} bytes free"),
+            Self::OnTrial => f.write_str("it is trying a suspect item, and loads nothing else"),
+            Self::Quarantined { until } => write!(f, "the item is quarantined until {until}"),
+            Self::AwaitsTurn => f.write_str("the item is a suspect, and waits for its trial"),
+            Self::NotIdle { loading } => {
+                write!(f, "the item is a suspect, and must not join {loading} other loads")
+            }
         }
     }
 }
@@ -184,6 +193,31 @@ impl fmt::Display for Step {
             Self::SetStreaming { replica, nodes } => {
                 write!(f, "{replica} uses streaming{}", Listed(" ", nodes))
             }
+            Self::Quarantine { item, until, .. } => {
+                write!(f, "{item} is quarantined until {until}")
+            }
+            Self::Excuse { item } => write!(f, "{item} is excused"),
+        }
+    }
+}
+
+impl fmt::Display for CollectionItem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {}", self.item, self.collection)
+    }
+}
+
+impl fmt::Display for CollectionEdit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Create(spec) => write!(f, "CreateCollection {} {}", spec.collection, spec.name),
+            Self::Rename { collection, name } => write!(f, "RenameCollection {collection} {name}"),
+            Self::SetAlias { collection, alias } => write!(f, "SetAlias {alias} of {collection}"),
+            Self::RemoveAlias { alias, .. } => write!(f, "RemoveAlias {alias}"),
+            Self::Drop { collection, with_channels } => {
+                let channels = if *with_channels { " with its channels" } else { "" };
+                write!(f, "DropCollection {collection}{channels}")
+            }
         }
     }
 }
@@ -194,6 +228,7 @@ impl fmt::Display for QueryTimeout {
             Self::Load { collection } => write!(f, "load of {collection}"),
             Self::Target { collection } => write!(f, "target of {collection}"),
             Self::Item { key, epoch } => write!(f, "{key} {epoch}"),
+            Self::Garbage => f.write_str("retention of garbage"),
         }
     }
 }
@@ -324,6 +359,33 @@ fn fmt_items(event: &QueryEvent, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         QueryEvent::ItemLoadsChanged { node, loads } => {
             write!(f, "ItemLoadsChanged {node} {} items", loads.len())
         }
+        _ => fmt_suspects_and_garbage(event, f),
+    }
+}
+
+fn fmt_suspects_and_garbage(event: &QueryEvent, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match event {
+        QueryEvent::ItemsSuspected { death, items } => {
+            let items = Vec::from_iter(items.iter().map(|(item, _)| item));
+            write!(f, "ItemsSuspected {} {} loading {}", death.worker, death.cause, Some3(&items))
+        }
+        QueryEvent::ItemQuarantined { item, until } => {
+            write!(f, "ItemQuarantined {item} until {until}")
+        }
+        QueryEvent::QuarantineLifted { item } => write!(f, "QuarantineLifted {item}"),
+        QueryEvent::ItemExcused { item } => write!(f, "ItemExcused {item}"),
+        QueryEvent::ItemAcquitted { key } => write!(f, "ItemAcquitted {key}"),
+        QueryEvent::GarbageAged { horizon, channels } => {
+            let marked = channels.iter().filter(|it| it.mark.is_some()).count();
+            write!(f, "GarbageAged{}, {marked} channels marked", Tail(" up to ", *horizon))
+        }
+        QueryEvent::GarbageConfirmed { segments, channels } => {
+            write!(f, "GarbageConfirmed {} segments {} channels", segments.len(), channels.len())
+        }
+        QueryEvent::GarbageForgotten { segments } => {
+            write!(f, "GarbageForgotten {segments} segments")
+        }
+        QueryEvent::OrphansFound { orphans } => write!(f, "OrphansFound {}", orphans.len()),
         _ => Ok(()),
     }
 }
@@ -365,13 +427,11 @@ impl fmt::Display for QueryCommand {
             Self::ExcludePartitions { collection, partitions } => {
                 write!(f, "ExcludePartitions {collection}{}", Listed(" partitions ", partitions))
             }
-            Self::Arrange(arrangement) => {
-                let (basis, steps) = (&arrangement.basis, &arrangement.steps);
-                write!(f, "Arrange on {}: {}", basis.revision, Some3(steps))
+            Self::Arrange(it) => {
+                write!(f, "Arrange on {}: {}", it.basis.revision, Some3(&it.steps))
             }
             Self::Place(decision) => {
-                let basis = &decision.basis;
-                let count = decision.moves.len();
+                let (basis, count) = (&decision.basis, decision.moves.len());
                 write!(f, "PlaceItems {count} on {}: {}", basis.revision, Some3(&decision.moves))
             }
             Self::Report { node, acks, views } => {
@@ -381,17 +441,19 @@ impl fmt::Display for QueryCommand {
                 write!(f, "Capacity {node} {bytes} bytes {cpus} cpus")
             }
             Self::Publish(it) => {
-                let (put, removed) = (it.put.len(), it.remove.len());
-                write!(
-                    f,
-                    "Publish {} number {}: {put} put, {removed} removed",
-                    it.channel, it.sequence
-                )
+                write!(f, "Publish {} number {}: ", it.channel, it.sequence)?;
+                write!(f, "{} put, {} removed", it.put.len(), it.remove.len())
             }
             Self::AllocateIds { count } => write!(f, "AllocateIds {count}"),
             Self::Restart { node, within_ms } => write!(f, "Restart {node} within {within_ms} ms"),
             Self::Reclaim { name, kept } => write!(f, "Reclaim {name}: {}", Some3(kept)),
             Self::ItemLoads { node, loads } => write!(f, "ItemLoads {node} {} items", loads.len()),
+            Self::EditCollection(edit) => edit.fmt(f),
+            Self::RetryQuarantined { collection } => write!(f, "RetryQuarantined {collection}"),
+            Self::ConfirmGarbage { segments, channels } => {
+                write!(f, "ConfirmGarbage {} segments {} channels", segments.len(), channels.len())
+            }
+            Self::ReportStored { segments } => write!(f, "ReportStored {}", segments.len()),
             Self::Timeout(what) => write!(f, "Timeout {what}"),
             Self::SetSwitch { checker, active, reason } => {
                 let to = if *active { "on" } else { "off" };

@@ -83,8 +83,9 @@ impl State {
 
     fn evolve_query(&mut self, change: impl FnOnce(&mut Writer<'_>)) {
         let (now, revision, level) = (self.now(), self.revision(), self.level());
+        let collects_garbage = self.collects_garbage();
         let query = Arc::make_mut(&mut self.query);
-        change(&mut Writer { query, sum: &mut self.sum, now, revision, level });
+        change(&mut Writer { query, sum: &mut self.sum, now, revision, level, collects_garbage });
     }
 
     fn leader_started(&mut self, term: Term, member: MemberId) {
@@ -109,6 +110,9 @@ impl State {
         // These change which records there are, and how they are hashed.
         if [level::WHOLE_ETCD, level::XXH3].iter().any(|it| before < *it && level >= *it) {
             self.sum = self.sum_of_records();
+        }
+        if before < level::GARBAGE && level >= level::GARBAGE && self.leaving_count() > 0 {
+            self.evolve_query(|writer| writer.record_forgotten_segments());
         }
     }
 

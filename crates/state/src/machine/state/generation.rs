@@ -10,6 +10,7 @@ use crate::epoch::{ChannelTerm, Op, Revision, Term, Timestamp};
 use crate::items::ShardView;
 use crate::keys::woodpecker::Lag;
 use crate::node::Node;
+use crate::serving::tables::GARBAGE_RESTORED_AT;
 
 /// Revisions of the key space, and terms of leaders, that are left out for each generation.
 const GAP: u32 = 1_000_000_000;
@@ -49,6 +50,9 @@ impl State {
         for (shard, view) in &self.query.views.clone() {
             let view = ShardView { changed: revision, ..*view };
             Arc::make_mut(&mut self.query).put_view(&mut self.sum, shard, view);
+        }
+        if self.has_garbage() {
+            Arc::make_mut(&mut self.query).put_counter(&mut self.sum, &GARBAGE_RESTORED_AT, now.0);
         }
         // At every level: the lost group may have been raised since. Versions without keys cannot
         // read such a state, so none of them ever applies the log of a restored group.

@@ -168,7 +168,8 @@ fn the_hash_of_a_plan_is_fixed() {
 #[test]
 fn a_snapshot_of_level_4_keeps_its_bytes() {
     let full = |state: &State| {
-        state::internals::query_records(state).empty() == crate::query::publishing::TABLES
+        state::internals::query_records(state).empty()
+            == [&crate::query::publishing::TABLES[..], &crate::query::level_9::TABLES].concat()
     };
     // Few histories have something in every table at some moment.
     let somewhere = |seed| {

@@ -5,17 +5,23 @@ use std::collections::BTreeMap;
 
 use super::changes;
 use super::choose;
+use super::fixture::collection_spec;
 use super::worker;
 use crate::balance;
 use crate::build::{at, registration, text, worker as name_of};
 use crate::dice::Dice;
 use state::Context;
 use state::State;
+use state::catalog::edit::CollectionEdit;
+use state::catalog::{Opaque, SegmentKey};
 use state::command::{Command, Request};
 use state::decision::Basis;
 use state::epoch::{Revision, Term, Timestamp};
 use state::groups::GroupConfig;
-use state::ids::{CollectionId, GroupName, Incarnation, MemberId, NodeId, PartitionId, Text};
+use state::ids::{
+    CollectionId, GroupName, Incarnation, MemberId, NodeId, PartitionId, SegmentId, Text,
+};
+use state::items::decision::{Arrangement, Step};
 use state::level;
 use state::loads::replica::Priority;
 use state::loads::timeout::QueryTimeout;
@@ -31,11 +37,17 @@ pub(super) struct World {
     past: Vec<Command>,
     serial: u64,
     begun: usize,
+    is_newest: bool,
 }
 
 impl World {
     pub(super) fn new() -> Self {
-        Self { term: 1, now: 1_000, past: Vec::new(), serial: 0, begun: 0 }
+        Self { term: 1, now: 1_000, past: Vec::new(), serial: 0, begun: 0, is_newest: false }
+    }
+
+    /// One whose group begins at level 9, and collects garbage.
+    pub(super) fn at_level_9() -> Self {
+        Self { is_newest: true, ..Self::new() }
     }
 
     /// The next entry. The first ones make a group of level 4 or 5; some go on to level 7.
@@ -44,10 +56,16 @@ impl World {
         self.begun += 1;
         let command = match self.begun {
             1 => Command::LeaderStart { term: Term(1), member: MemberId(1) },
+            2 if self.is_newest => Command::SetLevel { level: level::GARBAGE },
             2 if dice.once_in(2) => Command::SetLevel { level: level::BALANCE },
             2 => Command::SetLevel { level: level::STRICT },
             3..=6 => self.register(&mut dice),
             7 => Command::Query(changes::first(&mut dice)),
+            8 if self.is_newest => {
+                let values = [("collect_garbage", "true"), ("garbage_retention_ms", "8000")];
+                Command::SetPolicy { values: values.map(|it| (text(it.0), text(it.1))).into() }
+            }
+            _ if self.is_newest && dice.once_in(6) => self.of_level_9(state, &mut dice),
             _ => self.command(state, &mut dice),
         };
         self.past.push(command.clone());
@@ -97,6 +115,49 @@ impl World {
             29 => switch(dice),
             _ => worker::report(state, dice),
         }
+    }
+
+    fn of_level_9(&mut self, state: &State, dice: &mut Dice) -> Command {
+        let (collection, name) = (collection(dice), text(&format!("c{}", dice.below(5))));
+        let known =
+            state.segments_of(collection).map(|(segment, _)| SegmentKey { collection, segment });
+        let listed = state.garbage_segments(None).map(|(_, key)| key);
+        let unknown = SegmentKey { collection, segment: SegmentId(dice.below(400)) };
+        let key = dice.pick(&Vec::from_iter(known.take(1).chain(listed).chain([unknown]))).unwrap();
+        let loader = state.pending_items().filter_map(|(_, key)| state.item(key)?.place.loading());
+        let loader = dice.pick(&Vec::from_iter(loader)).and_then(|node| state.node_ref(node));
+        let suspect =
+            dice.pick(&Vec::from_iter(state.suspects().map(|(of, it)| (*of, it.failed_trials))));
+        let edit = |edit: CollectionEdit| QueryCommand::EditCollection(edit.into());
+        Command::Query(match (dice.below(16), loader, suspect) {
+            (0..=3, Some(node), _) => return Command::NodeExited { node },
+            (4..=6, _, Some((item, failed_trials))) => {
+                let until = Timestamp(self.now + dice.below(5_000));
+                let step = match failed_trials {
+                    0 if dice.once_in(3) => Step::Excuse { item },
+                    _ => Step::Quarantine { item, failed_trials, until },
+                };
+                QueryCommand::Arrange(Arrangement {
+                    basis: self.basis(state, dice),
+                    steps: [step].into(),
+                })
+            }
+            (7, ..) => QueryCommand::RetryQuarantined { collection },
+            (8, ..) => {
+                QueryCommand::ConfirmGarbage { segments: [key].into(), channels: Vec::new() }
+            }
+            (9, ..) => QueryCommand::ReportStored { segments: [(key, Opaque::default())].into() },
+            (10, ..) => edit(CollectionEdit::Rename { collection, name }),
+            (11, ..) => edit(CollectionEdit::SetAlias { collection, alias: name }),
+            (12, ..) if dice.once_in(3) => {
+                edit(CollectionEdit::Drop { collection, with_channels: true })
+            }
+            (12 | 13, ..) => {
+                let channel = format!("c{}_0", collection.0);
+                edit(CollectionEdit::Create(collection_spec(collection.0, &[&channel])))
+            }
+            _ => return self.overdue(state, dice),
+        })
     }
 
     fn basis(&self, state: &State, dice: &mut Dice) -> Basis {

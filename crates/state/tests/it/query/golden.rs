@@ -50,10 +50,11 @@ const LATER: [&str; 4] = ["pins", "pauses", "plans", "usages"];
 
 /// Something in every table of level 3.
 fn full(state: &State) -> bool {
-    state::internals::query_records(state)
-        .empty()
-        .iter()
-        .all(|table| LATER.contains(table) || super::publishing::TABLES.contains(table))
+    state::internals::query_records(state).empty().iter().all(|table| {
+        LATER.contains(table)
+            || super::publishing::TABLES.contains(table)
+            || super::level_9::TABLES.contains(table)
+    })
 }
 
 #[test]

@@ -23,7 +23,7 @@ use state::{codec, level};
 const ONE: CollectionId = CollectionId(1);
 
 /// Segment 100 is of the other channel.
-fn loaded() -> (Cluster, OwnerClaim) {
+pub(super) fn loaded() -> (Cluster, OwnerClaim) {
     let mut cluster = Cluster::new();
     cluster.accept(Command::SetLevel { level: level::PUBLISHING });
     cluster.node("q");
@@ -47,7 +47,12 @@ fn writer(cluster: &mut Cluster, name: &str) -> OwnerClaim {
 }
 
 /// Position and metadata are the id of the segment.
-fn publish(claim: OwnerClaim, sequence: u64, segment: u8, remove: &[u64]) -> QueryCommand {
+pub(super) fn publish(
+    claim: OwnerClaim,
+    sequence: u64,
+    segment: u8,
+    remove: &[u64],
+) -> QueryCommand {
     QueryCommand::Publish(Box::new(Publication {
         channel: channel("own_1"),
         claim,
@@ -61,7 +66,7 @@ fn publish(claim: OwnerClaim, sequence: u64, segment: u8, remove: &[u64]) -> Que
 }
 
 /// The fixture checks that a refusal changes nothing.
-fn refuses(cluster: &mut Cluster, command: QueryCommand, words: &str) {
+pub(super) fn refuses(cluster: &mut Cluster, command: QueryCommand, words: &str) {
     let Outcome::Rejected(why) = cluster.query(command) else { panic!("not refused: {words}") };
     assert!(format!("{why} {why:?}").contains(words), "{why}");
 }
@@ -140,7 +145,7 @@ fn each_target_has_the_position_of_its_own_segments() {
     refuses(&mut cluster, publish(claim, 13, 13, &[]), "in the catalogue");
 }
 
-fn events(outcome: Outcome) -> Vec<Event> {
+pub(super) fn events(outcome: Outcome) -> Vec<Event> {
     let Outcome::Accepted(receipt) = outcome else { panic!("{outcome}") };
     receipt.record.events.clone()
 }

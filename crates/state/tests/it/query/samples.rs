@@ -179,6 +179,10 @@ pub(crate) const fn command_place(command: &QueryCommand) -> u8 {
         QueryCommand::Restart { .. } => 21,
         QueryCommand::Reclaim { .. } => 22,
         QueryCommand::ItemLoads { .. } => 23,
+        QueryCommand::EditCollection(_) => 24,
+        QueryCommand::RetryQuarantined { .. } => 25,
+        QueryCommand::ConfirmGarbage { .. } => 26,
+        QueryCommand::ReportStored { .. } => 27,
     }
 }
 
@@ -306,5 +310,14 @@ pub(crate) const fn event_place(event: &QueryEvent) -> u8 {
         QueryEvent::ItemsReserved { .. } => 29,
         QueryEvent::ReservationEnded { .. } => 30,
         QueryEvent::ItemLoadsChanged { .. } => 31,
+        QueryEvent::ItemsSuspected { .. } => 32,
+        QueryEvent::ItemQuarantined { .. } => 33,
+        QueryEvent::QuarantineLifted { .. } => 34,
+        QueryEvent::ItemExcused { .. } => 35,
+        QueryEvent::ItemAcquitted { .. } => 36,
+        QueryEvent::GarbageAged { .. } => 37,
+        QueryEvent::GarbageConfirmed { .. } => 38,
+        QueryEvent::GarbageForgotten { .. } => 39,
+        QueryEvent::OrphansFound { .. } => 40,
     }
 }

@@ -1,0 +1,48 @@
+//! A collection as a row of a list, and in full.
+
+use proto::v1;
+use state::State;
+use state::ids::CollectionId;
+use state::loads::Load;
+
+use super::loads;
+use crate::convert::{catalog, replicas};
+
+pub(super) fn summary(state: &State, id: CollectionId) -> Option<v1::CollectionSummary> {
+    let collection = state.collection(id)?;
+    let load = state.load(id).map(AsRef::as_ref);
+    let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+    Some(v1::CollectionSummary {
+        collection_id: id.0,
+        name: collection.name.to_string(),
+        database: collection.database.to_string(),
+        channels: number(collection.channels.len()),
+        partitions: number(collection.partitions.len()),
+        status: loads::load_status(load).into(),
+        percent: state.progress(id).unwrap_or_default(),
+        replica_number: load.map_or(0, |load| load.replica_number),
+        readable: load.is_some_and(|load| state.is_readable(load)),
+    })
+}
+
+pub(super) fn describe(
+    state: &State,
+    id: CollectionId,
+    load: Option<&Load>,
+) -> v1::DescribeCollectionResponse {
+    let spec = state.collection(id).map(|found| catalog::collection_spec(id, found));
+    let mut answer = v1::DescribeCollectionResponse { spec, ..Default::default() };
+    for (_, segment) in state.segments_of(id).filter(|(_, segment)| segment.is_present()) {
+        answer.segments += 1;
+        answer.rows = answer.rows.saturating_add(segment.rows);
+        answer.bytes = answer.bytes.saturating_add(segment.bytes);
+    }
+    let Some(load) = load else { return answer };
+    let target =
+        |target: &_, counted: fn(&_) -> u32| replicas::target(state, load, target, counted);
+    answer.next = load.next.as_ref().map(|next| target(next, |shard| shard.next));
+    answer.current = load.current.as_ref().map(|current| target(current, |shard| shard.current));
+    let found = load.replicas.iter().filter_map(|replica| state.replica(*replica));
+    answer.replicas = found.map(|replica| replicas::replica(state, replica)).collect();
+    answer
+}

@@ -1,0 +1,102 @@
+//! `collection rename`, `alias` and `drop`. Each looks its collection up first, so that a request
+//! which is repeated after a lost answer still means the same one.
+
+use clap::Args;
+use client::proto::catalog_change::Change;
+use client::proto::{
+    CatalogChange, DescribeChannelRequest, DropCollectionRequest, PutCatalogRequest,
+    RenameCollectionRequest, SetAliasRequest, WriteReceipt,
+};
+use client::{Operator, collection_numbered};
+use console::{Failure, Global, Output};
+
+use super::collection_ref;
+use crate::names::Names;
+
+type Receipt = Result<Option<WriteReceipt>, Failure>;
+
+/// Arguments of `collection rename`.
+#[derive(Debug, Args)]
+pub(crate) struct Rename {
+    /// Id or name of the collection.
+    collection: String,
+    /// Its new name, in the same database.
+    name: String,
+}
+
+/// Arguments of `collection alias`.
+#[derive(Debug, Args)]
+pub(crate) struct Alias {
+    /// The alias; with --remove, DATABASE/ALIAS outside the default database.
+    alias: String,
+    /// Id or name of the collection that it is to mean.
+    #[arg(required_unless_present = "remove")]
+    collection: Option<String>,
+    /// Remove the alias.
+    #[arg(long, conflicts_with = "collection")]
+    remove: bool,
+}
+
+/// Arguments of `collection drop`.
+#[derive(Debug, Args)]
+pub(crate) struct Drop {
+    /// Id or name of the collection.
+    collection: String,
+    /// Release it if it is loaded, and drop its data channels too.
+    #[arg(long)]
+    with_channels: bool,
+}
+
+impl Rename {
+    pub(super) async fn run(self, operator: &Operator, global: &Global) -> Receipt {
+        let id = Names::new(operator, global).collection_id(&self.collection).await?;
+        let collection = Some(collection_numbered(id));
+        let request = RenameCollectionRequest { write: None, collection, name: self.name };
+        Ok(operator.rename_collection(request).await?.receipt)
+    }
+}
+
+impl Alias {
+    pub(super) async fn run(self, operator: &Operator, global: &Global) -> Receipt {
+        let request = if let Some(collection) = &self.collection {
+            let id = Names::new(operator, global).collection_id(collection).await?;
+            let collection = Some(collection_numbered(id));
+            SetAliasRequest { alias: self.alias, collection, ..Default::default() }
+        } else {
+            let named = collection_ref(&self.alias);
+            let alias = if named.name.is_empty() { self.alias } else { named.name };
+            SetAliasRequest { alias, database: named.database, ..Default::default() }
+        };
+        Ok(operator.set_alias(request).await?.receipt)
+    }
+}
+
+impl Drop {
+    pub(super) async fn run(
+        self,
+        operator: &Operator,
+        global: &Global,
+        output: &Output,
+    ) -> Receipt {
+        let spec = Names::new(operator, global).collection(&self.collection).await?;
+        if self.with_channels {
+            let collection = Some(collection_numbered(spec.collection_id));
+            let request = DropCollectionRequest { write: None, collection, with_channels: true };
+            return Ok(operator.drop_collection(request).await?.receipt);
+        }
+        let change = CatalogChange { change: Some(Change::DropCollection(spec.collection_id)) };
+        let request = PutCatalogRequest { write: None, changes: vec![change] };
+        let receipt = operator.put_catalog(request).await?.receipt;
+        for name in spec.channels {
+            let request = DescribeChannelRequest { name: name.clone(), ..Default::default() };
+            if operator.describe_channel(request).await.is_ok() {
+                output.note(&format!(
+                    "the data channel {name} remains, and its writer can no longer publish; \
+                     `quorate channel drop -- {}` drops it",
+                    restore::advice::quoted(&name)
+                ));
+            }
+        }
+        Ok(receipt)
+    }
+}
