@@ -3,6 +3,7 @@
 from ._client import Client
 from ._engine import Engine, Growing, Memory, Segment, ShardLeader, View
 from ._errors import ChannelLost, InvalidQuery, QuorateError, Unavailable
+from ._garbage import Garbage
 from ._operator import NewSegment, Operator
 from ._query_node import QueryNode
 from ._router import Answer, Router
@@ -15,6 +16,7 @@ __all__ = [
     "Client",
     "Credentials",
     "Engine",
+    "Garbage",
     "Growing",
     "InvalidQuery",
     "Memory",

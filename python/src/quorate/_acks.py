@@ -32,9 +32,12 @@ class Acks(Generic[K, A]):
             self._hurry()
         return [self.latest[key] for key in keys]
 
+    def was_in(self, key: K, seq: int) -> bool:
+        """The verdict on a success is none on the failure that has replaced it since."""
+        return 0 < self.pending.get(key, 0) <= seq
+
     def settle(self, key: K, seq: int) -> None:
-        """The verdict on a success must not settle the failure that has replaced it since."""
-        if 0 < self.pending.get(key, 0) <= seq:
+        if self.was_in(key, seq):
             del self.pending[key]
 
     def forget(self, key: K) -> None:

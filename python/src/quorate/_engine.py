@@ -75,7 +75,11 @@ class ShardLeader(Generic[S]):
 
 
 class Engine(abc.ABC, Generic[S]):
-    """All methods, a ShardLeader's too, are called in threads, several at a time, and may block."""
+    """All methods, a ShardLeader's too, are called in threads, several at a time, and may block.
+
+    One that keeps the interpreter lock holds up every search of the node. Only `load` and `lead`
+    may keep it for long without costing the session.
+    """
 
     @abc.abstractmethod
     def load(self, segment: Segment) -> S:

@@ -1,7 +1,7 @@
 """A query node's duties: brings what it holds in line with its directives, and reports on it.
 
-Copies are compared by content, not by epoch. That one rule covers segments that were kept, reloads
-that were given up, and the lower epochs of a restored group.
+Under a new epoch or generation, copies are compared by content. That covers segments that were
+kept, and the lower epochs of a restored group. Under the same ones, the first description stands.
 """
 
 import asyncio
@@ -24,7 +24,8 @@ from .v1 import node_pb2 as pb
 
 KEPT_MAX, FIGURES_MAX, FIGURE_MAX = 100_000, 10_000, 1 << 40
 FAILURES = (pb.ITEM_RESULT_FAILED, pb.ITEM_RESULT_EXHAUSTED, pb.ITEM_RESULT_MISSING)
-REFUSE_SECONDS = 60.0
+# What broke is not loaded again for so long. If it never answered, its queries may be to blame.
+REFUSE_SECONDS, REFUSE_UNPROVEN_SECONDS = 60.0, 10.0
 FIGURES_SECONDS = 2.0
 
 
@@ -57,23 +58,43 @@ class Holdings(Generic[S]):
         self._views_due: dict[Key, int] = {}
         self._revision = 0
         self._keep_until = self._figures_at = now()
-        self._refused: dict[int, tuple[float, str]] = {}  # by collection: until when, and why
+        # By collection and item, or None for all its items: until when, and why.
+        self._refused: dict[tuple[int, str | int | None], tuple[float, str]] = {}
+        self._broken: dict[Key, pb.ItemAck] = {}  # failures of what was served
 
     def give_up(self, broken: Copy, why: str) -> None:
-        """Gives up the copy's collection, and refuses it for a while, which tells `health` why.
+        """Frees the copy, reports it, and refuses it for a while, which tells `health` why."""
+        key = next((key for key, it in self.held.items() if it is broken), None)
+        if key is None:
+            return
+        if isinstance(broken, Sealed) and not self.session.granted.accepts_broken_segments:
+            self._give_up_collection(broken.collection_id, why)
+            return
+        name, collection = self.session.who.name, broken.collection_id
+        log.error("%s gives up %s of collection %d: %s", name, key[1], collection, why)
+        seconds = REFUSE_UNPROVEN_SECONDS if broken.good_query is None else REFUSE_SECONDS
+        self._refuse(collection, key[1], seconds, why)
+        self._drop(key)
+        if key not in self._loading:  # else its reload replaces it
+            self._answer(key, pb.ITEM_RESULT_FAILED, why)
+            self._broken[key] = self._acks.latest[key]
 
-        The protocol has no word for a served segment that broke. So this takes a new session, into
+    def _give_up_collection(self, collection_id: int, why: str) -> None:
+        """For a group that takes no failure of what is served. This takes a new session, into
         which the segments of other collections are kept.
         """
-        collection = broken.collection_id
-        if broken in self.held.values() and not self._refusal(collection):
-            log.error("%s gives up collection %d: %s", self.session.who.name, collection, why)
-            self._refused[collection] = now() + REFUSE_SECONDS, why
+        if not self._refusal(collection_id):
+            log.error("%s gives up collection %d: %s", self.session.who.name, collection_id, why)
+            self._refuse(collection_id, None, REFUSE_SECONDS, why)
             self.session.resign()
 
-    def _refusal(self, collection_id: int) -> str:
-        until, why = self._refused.get(collection_id, (0.0, ""))
-        return why if now() < until else ""
+    def _refuse(self, collection_id: int, item: str | int | None, seconds: float, why: str) -> None:
+        self._refused = {name: it for name, it in self._refused.items() if now() < it[0]}
+        self._refused[collection_id, item] = now() + seconds, why
+
+    def _refusal(self, collection_id: int, item: str | int | None = None) -> str:
+        found = (self._refused.get((collection_id, it), (0.0, "")) for it in (None, item))
+        return next((why for until, why in found if now() < until), "")
 
     def introduce(self, register: pb.Register) -> None:
         copies = self.held.items() if self._keep else ()
@@ -95,13 +116,16 @@ class Holdings(Generic[S]):
         self._views_due = {key: it.known for key, it in shards if it.known}
 
     def direct(self, directives: pb.Directives) -> None:
-        self._revision = directives.to_revision
         put = {_key(it.key): it for it in directives.items}
+        if generation_of(directives.to_revision) == generation_of(self._revision):
+            put = {key: self._as_first_described(key, it) for key, it in put.items()}
+        self._revision = directives.to_revision
         gone = {_key(it) for it in directives.items_gone}
         if directives.full:
             gone = self._wanted.keys() - put.keys()
         for key in gone:
             self._wanted.pop(key, None)
+            self._broken.pop(key, None)
             self._acks.forget(key)
         self._wanted |= put
         for key in (*gone, *sorted(put, key=lambda key: put[key].low_priority)):
@@ -128,10 +152,18 @@ class Holdings(Generic[S]):
 
     def renewed(self, message: pb.SessionResponse) -> None:
         for it in message.renewed.items:
-            if it.verdict:
-                self._acks.settle(_key(it.key), message.seq)
-            else:  # it may not know enough to take over
-                self._want_view(_key(it.key), message.revision)
+            key = _key(it.key)
+            if not it.verdict:  # it may not know enough to take over
+                self._want_view(key, message.revision)
+            elif it.verdict != pb.VERDICT_STALE or not self._was_broken_in(key, message.seq):
+                self._acks.settle(key, message.seq)
+            # While an item moves away, its failure is not taken. It is repeated, since the move may
+            # fail and leave the item here. A group without that flag may never take it.
+            elif not self.session.granted.accepts_broken_segments:
+                self._give_up_collection(self._wanted[key].collection_id, self._broken[key].reason)
+
+    def _was_broken_in(self, key: Key, seq: int) -> bool:
+        return self._acks.was_in(key, seq) and self._acks.latest[key] == self._broken.get(key)
 
     def is_idle(self) -> bool:
         return not self._wanted
@@ -146,6 +178,22 @@ class Holdings(Generic[S]):
         self.direct(pb.Directives(full=True))
         if not keep:
             self._release_kept()
+
+    def _as_first_described(self, key: Key, want: pb.ItemDirective) -> pb.ItemDirective:
+        """Members up to 0.2.0 forget a compacted segment while it is still searched, and describe
+        it as empty from then on. To load that would replace its rows by none.
+        """
+        earlier = [self._wanted.get(key)]
+        copy = self.held.get(key)
+        if isinstance(copy, Sealed) and generation_of(self._revision) == copy.served_under[0]:
+            earlier.append(copy.served_under[1])  # a reload that is given up returns to its epoch
+        for first in earlier:
+            if first and first.epoch == want.epoch and not first.release:
+                same = pb.ItemDirective()
+                same.CopyFrom(first)
+                same.release, same.low_priority = want.release, want.low_priority
+                return same
+        return want
 
     def _reconcile(self, key: Key) -> None:
         want = self._wanted.get(key)
@@ -170,11 +218,12 @@ class Holdings(Generic[S]):
             if copy.known:
                 self._answer(key, pb.ITEM_RESULT_LOADED)
         elif copy and copy.segment == content:
-            copy.generations.add(generation_of(self._revision))
+            copy.generations.add(generation := generation_of(self._revision))
+            copy.served_under = generation, want
             self._answer(key, pb.ITEM_RESULT_LOADED)
         elif answered and answered.epoch == want.epoch and answered.result in FAILURES:
             pass  # the group says when to try again
-        elif why := self._refusal(want.collection_id):
+        elif why := self._refusal(want.collection_id, key[1]):
             self._answer(key, pb.ITEM_RESULT_FAILED, why)
         else:
             self._loading[key] = content, self.tasks.start(self._load(key, want))
@@ -206,8 +255,13 @@ class Holdings(Generic[S]):
             if not late.exception():
                 self.tasks.start(self._release(late.result()))
 
+        def announced() -> Sealed[S] | Shard[S]:
+            with self.session.renewer.loading(self._load_timeout):
+                return load()
+
         async with self._turns:
-            loading = self.threads.start(load)
+            await self.session.catch_up()
+            loading = self.threads.start(announced)
             try:
                 if not await ends_within(loading, self._load_timeout):
                     raise TimeoutError(f"the load hangs: no result in {self._load_timeout:g} s")

@@ -1,6 +1,7 @@
 """The query node: a session, what it holds, and the server that routers and other nodes call."""
 
 import asyncio
+import contextlib
 import ipaddress
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Generic
@@ -34,6 +35,7 @@ class QueryNode(Generic[S]):
     report_loads: tell the group how busy each item is; see `Engine.cost`.
     loads_max, searches_max: loads that run at a time, and searches of each collection.
     load_timeout, search_timeout: seconds after which one callback counts as hanging.
+    renewer: have a child process renew the session while a load holds the interpreter lock.
     """
 
     def __init__(
@@ -53,6 +55,7 @@ class QueryNode(Generic[S]):
         searches_max: int = 16,
         load_timeout: float = 100.0,
         search_timeout: float = 4.0,
+        renewer: bool = True,
     ) -> None:
         self._listen, self._host = listen, listen.rpartition(":")[0]
         if not (tls or insecure or _is_loopback(self._host)):
@@ -64,7 +67,7 @@ class QueryNode(Generic[S]):
         role = common_pb2.ROLE_QUERY
         who = node_pb2.Register(name=name, address=advertise, role=role, labels=labels)
         self._tls, self._peers = for_server(tls) if tls else None, Connections(tls)
-        self._session = Session(client, who, keep=keep_segments)
+        self._session, self._has_renewer = Session(client, who, keep=keep_segments), renewer
         self._holdings = Holdings(
             client,
             self._session,
@@ -83,8 +86,9 @@ class QueryNode(Generic[S]):
         measured = asyncio.Event()
         measuring = asyncio.create_task(self._measure(measured))
         try:
-            await measured.wait()  # first placement goes by the first report
-            await self._session.run(self._holdings)
+            async with self._session.renewer if self._has_renewer else contextlib.nullcontext():
+                await measured.wait()  # first placement goes by the first report
+                await self._session.run(self._holdings)
         finally:
             measuring.cancel()
             await server.stop(GRACE_SECONDS)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Generic
 
 from ._client import generation_of
-from ._copies import Copy, Sealed, Shard
+from ._copies import Copy, Key, Sealed, Shard
 from ._engine import Growing, S, View
 from ._errors import InvalidQuery, QuorateError, Unavailable
 from ._holdings import Holdings
@@ -31,6 +31,7 @@ class Searches(Generic[S]):
     ) -> None:
         self._holdings, self._peers, self._session = holdings, peers, holdings.session
         self._timeout = search_timeout
+        self._neighbour_turns = asyncio.Semaphore(searches_max)
         # By collection, so that one whose searches hang does not hold up the others.
         self._turns = defaultdict[int, asyncio.Semaphore](lambda: asyncio.Semaphore(searches_max))
 
@@ -76,21 +77,19 @@ class Searches(Generic[S]):
 
     async def segments(self, request: SearchSegmentsRequest, seconds: float) -> SearchResponse:
         answer = SearchResponse(stale=self._is_stale(request.accept_stale))
-        engine = self._holdings.engine
-
-        def step(copy: Sealed[S]) -> Step:
-            def search(query: bytes) -> float:
-                began = time.thread_time()
-                answer.parts.append(engine.search(copy.loaded, query))
-                return engine.cost(copy.loaded, query, (time.thread_time() - began) * 1e6)
-
-            if copy.segment.level_zero:
-                raise QuorateError("views of this group do not mark deletions", "LEVEL_TOO_LOW")
-            return copy, search
-
-        steps = [step(self._sealed(request, it)) for it in request.segment_ids]
-        await self._run(steps, request.query)
+        copies = (self._sealed(request, it) for it in request.segment_ids)
+        await self._run([self._step(it, answer) for it in copies], request.query)
         return answer
+
+    def _step(self, copy: Sealed[S], answer: SearchResponse) -> Step:
+        def search(query: bytes) -> float:
+            began, engine = time.thread_time(), self._holdings.engine
+            answer.parts.append(engine.search(copy.loaded, query))
+            return engine.cost(copy.loaded, query, (time.thread_time() - began) * 1e6)
+
+        if copy.segment.level_zero:
+            raise QuorateError("views of this group do not mark deletions", "LEVEL_TOO_LOW")
+        return copy, search
 
     async def _ask(
         self, address: str, ids: list[int], common: SearchSegmentsRequest, seconds: float
@@ -177,12 +176,39 @@ class Searches(Generic[S]):
             _, error = await self._in_thread([step], copy.good_query, used, seconds)
             has_failed = error is not None
         else:
-            await asyncio.sleep(seconds if hangs else 0)
+            answered = (it.good_query for it in self._neighbours(copy).values())
+            if (borrowed := next(answered, None)) is not None:  # an answer clears its failures
+                await self._in_thread([step], borrowed, used, seconds)
+            elif hangs:
+                await asyncio.sleep(seconds)
             has_failed = hangs or copy.failures >= FAILURES_MAX
         copy.is_on_trial = False
         # One slow query may block the trial, but does no harm while nobody else waits.
         if has_failed and copy.failures and copy.unanswered > 1:
             self._holdings.give_up(copy, why)
+            if isinstance(copy, Sealed) and self._session.granted.accepts_broken_segments:
+                for key, other in self._neighbours(copy).items():
+                    self._holdings.tasks.start(self._try_neighbour(key, other))
+
+    def _neighbours(self, copy: Copy) -> dict[Key, Sealed[S] | Shard[S]]:
+        """Other copies of its kind and collection that have answered."""
+        return {
+            key: it
+            for key, it in self._holdings.held.items()
+            if type(it) is type(copy) and it.collection_id == copy.collection_id
+            if it is not copy and it.good_query is not None
+        }
+
+    async def _try_neighbour(self, key: Key, copy: Sealed[S] | Shard[S]) -> None:
+        """A search ends at its first broken segment, so many would be found only one by one."""
+        async with self._neighbour_turns:
+            is_due = self._holdings.held.get(key) is copy and not copy.is_on_trial
+            if is_due and isinstance(copy, Sealed) and copy.good_query is not None:
+                step, copy.is_on_trial = self._step(copy, SearchResponse()), True
+                _, error = await self._in_thread([step], copy.good_query, [copy], self._timeout)
+                copy.is_on_trial = False
+                if error and not isinstance(error, InvalidQuery):
+                    self._holdings.give_up(copy, str(error))
 
     async def _in_thread(
         self, steps: Sequence[Step], query: bytes, used: Sequence[Copy], seconds: float

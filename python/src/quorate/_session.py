@@ -10,12 +10,11 @@ import math
 import secrets
 from typing import Protocol
 
-import grpc
-
 from ._client import ATTEMPT_SECONDS, Client, Tour, generation_of
 from ._errors import QuorateError, Unavailable
+from ._renewer import Orders, Renewer
 from ._runtime import log, now
-from ._transport import method_of
+from ._stream import Stream, lifetime
 from .v1 import node_pb2 as pb
 from .v1.maintenance_pb2 import IdentifyRequest, IdentifyResponse
 
@@ -40,37 +39,6 @@ class _Over(Exception):
     """The session has ended, not only its stream."""
 
 
-class _Stream:
-    def __init__(self, channel: grpc.aio.Channel) -> None:
-        self.outbox: asyncio.Queue[bytes] = asyncio.Queue()
-        self.unconfirmed: dict[int, float] = {}  # when each report was sent
-        self.unanswered = 0  # the last report, until it is recorded
-        self.pieces = pb.Directives()
-        self.has_directives = False
-        method: grpc.aio.StreamStreamMultiCallable[bytes, bytes]
-        method = channel.stream_stream(method_of(pb.SessionRequest)[0])
-        self._call = method()
-        self._writing = asyncio.create_task(self._write())
-        self.reading = asyncio.create_task(self._call.read())
-
-    def take(self) -> pb.SessionResponse:
-        data = self.reading.result()
-        if not isinstance(data, bytes):
-            raise Unavailable("the coordinator closed the stream", "UNREACHABLE")
-        self.reading = asyncio.create_task(self._call.read())
-        return pb.SessionResponse.FromString(data)
-
-    def close(self) -> None:
-        self.reading.cancel()
-        self._writing.cancel()
-        self._call.cancel()
-
-    async def _write(self) -> None:
-        with contextlib.suppress(grpc.RpcError, asyncio.InvalidStateError):  # the read says why
-            while True:
-                await self._call.write(await self.outbox.get())
-
-
 class Session:
     """One session after the other. With `keep`, a lapsed lease does not end one."""
 
@@ -78,7 +46,10 @@ class Session:
         self.who = who
         self.node: tuple[int, int] | None = None  # id and epoch
         self.granted = pb.Registered()
-        self.lease_until = -math.inf
+        self.renewer = Renewer(who.name)
+        self._lease_until = -math.inf
+        # How many streams the renewer had opened when ours began, and when a report was recorded.
+        self._opened_after = self._recorded_after = 0
         self._client, self._keep = client, keep
         self._tour = Tour(client)
         self._wake = asyncio.Event()
@@ -87,6 +58,19 @@ class Session:
         self._leave_by = self._remind_at = math.inf
         self._restart_within = 0.0
         who.incarnation, who.level = secrets.token_hex(16), 1
+
+    @property
+    def lease_until(self) -> float:
+        """Right also in the first moment after a stall, before the session's task has run."""
+        if self.node and now() >= self._lease_until:
+            self._lease_until = max(self._lease_until, self.renewer.lease_until())
+        return self._lease_until
+
+    async def catch_up(self) -> None:
+        """After a stall, lets a report go out before the next load can stall everything again."""
+        deadline = now() + ATTEMPT_SECONDS
+        while self.renewer.streams() != self._recorded_after and now() < deadline:
+            await asyncio.sleep(0.05)
 
     def is_live(self) -> bool:
         return now() < self.lease_until
@@ -127,11 +111,12 @@ class Session:
         try:
             if not self.who.cluster_id and not self.node:
                 await self._choose_group()
+            self._opened_after = self.renewer.streams()
             async with self._client._connections.use(self._tour.address) as channel:
-                with contextlib.closing(_Stream(channel)) as stream:
+                with contextlib.closing(Stream(channel)) as stream:
                     await self._register(stream)
-                    await self._serve(stream)
-                    await self._say_goodbye(stream)
+                    if await self._serve(stream):
+                        await self._say_goodbye(stream)
             return 0.0
         except QuorateError as error:
             if error.reason == "STALE_NODE":
@@ -168,7 +153,7 @@ class Session:
         if groups:
             self.who.cluster_id, self.who.generation = groups[0], newest
 
-    async def _register(self, stream: _Stream) -> None:
+    async def _register(self, stream: Stream) -> None:
         request = pb.SessionRequest(register=self.who)
         self._duties.introduce(request.register)
         sent_at = self._send(stream, request)
@@ -186,6 +171,7 @@ class Session:
         if not (is_new or is_restored) and message.leader_term < self._leader_term:
             raise Unavailable(f"{self._tour.address} is a deposed leader", "NOT_LEADER")
         if is_new and self.node:
+            self.renewer.instruct(None)
             if not self._keep:
                 raise _Over("the group knows it no more")
             await self._duties.end(keep=True)
@@ -196,10 +182,12 @@ class Session:
             log.info("%s is registered as node %d", self.who.name, node[0])
         self._duties.connected(is_restored=is_restored)
 
-    async def _serve(self, stream: _Stream) -> None:
-        """Returns when it is time to leave."""
+    async def _serve(self, stream: Stream) -> bool:
+        """Returns True when it is time to leave, and False when it needs a new stream."""
         every, due = self.granted.renew_every_ms / 1000, 0.0
         while not (self._resigns or self._restart_ms() or now() >= self._leave_by):
+            if self.renewer.streams() != self._opened_after:
+                return False  # the leader tells its news to the latest stream only
             stopping = self._leave_by < math.inf
             if now() >= due or (self._has_news and not stream.unanswered):
                 if now() - min(stream.unconfirmed.values(), default=math.inf) >= every:
@@ -207,20 +195,37 @@ class Session:
                 due = self._report(stream, stopping) + every
             is_heard = stream.has_directives and not stream.unanswered
             if stopping and is_heard and self._duties.is_idle():
-                return
+                break
             if message := await self._receive(stream, due):
                 self._take(stream, message)
+        return True
 
-    def _report(self, stream: _Stream, stopping: bool) -> float:
+    def _report(self, stream: Stream, stopping: bool) -> float:
         granted, self._has_news = self.granted, False
         report = pb.Report(node_id=granted.node_id, node_epoch=granted.node_epoch)
         report.stopping = stopping
         self._duties.report(self._seq + 1, report)
         sent_at = self._send(stream, pb.SessionRequest(report=report))
         stream.unconfirmed[self._seq], stream.unanswered = sent_at, self._seq
+        self._instruct_renewer(report)
         return sent_at
 
-    def _take(self, stream: _Stream, message: pb.SessionResponse) -> None:
+    def _instruct_renewer(self, last: pb.Report) -> None:
+        report = pb.Report(node_id=last.node_id, node_epoch=last.node_epoch, stopping=last.stopping)
+        report.memory_bytes, report.used_bytes = last.memory_bytes, last.used_bytes
+        report.cpus = last.cpus
+        orders = Orders(
+            session=(self.who.incarnation, self.who.generation, last.node_id, last.node_epoch),
+            addresses=(self._tour.address, *self._client.addresses),
+            credentials=self._client._connections.credentials,
+            register=self.who.SerializeToString(),
+            report=report.SerializeToString(),
+            leader_term=self._leader_term,
+            every=self.granted.renew_every_ms / 1000,
+        )
+        self.renewer.instruct(orders)
+
+    def _take(self, stream: Stream, message: pb.SessionResponse) -> None:
         body = message.WhichOneof("body")
         if body in ("heard", "renewed"):
             seq = message.heard.seq or message.seq
@@ -228,9 +233,10 @@ class Session:
             stream.unconfirmed = {it: at for it, at in stream.unconfirmed.items() if it > seq}
         if body == "renewed":
             if message.seq >= stream.unanswered:
-                stream.unanswered = 0
+                stream.unanswered, self._recorded_after = 0, self._opened_after
             self.granted.stale_read_ms = message.renewed.stale_read_ms
             self.granted.restart_wait_max_ms = message.renewed.restart_wait_max_ms
+            self.granted.accepts_broken_segments = message.renewed.accepts_broken_segments
             self._duties.renewed(message)
         elif body == "directives":
             stream.pieces.MergeFrom(message.directives)
@@ -238,7 +244,7 @@ class Session:
                 self._duties.direct(stream.pieces)
                 stream.pieces, stream.has_directives = pb.Directives(), True
 
-    async def _say_goodbye(self, stream: _Stream) -> None:
+    async def _say_goodbye(self, stream: Stream) -> None:
         goodbye = pb.Goodbye(node_id=self.granted.node_id, node_epoch=self.granted.node_epoch)
         last = pb.Report(node_id=goodbye.node_id, node_epoch=goodbye.node_epoch)
         last.restart_within_ms = self._restart_ms()
@@ -258,15 +264,15 @@ class Session:
         return math.ceil(min(self._restart_within * 1000, self.granted.restart_wait_max_ms))
 
     def _extend(self, sent_at: float) -> None:
-        lifetime = (self.granted.ttl_ms - self.granted.margin_ms) / 1000
-        self.lease_until = max(self.lease_until, sent_at + lifetime)
+        self._lease_until = max(self._lease_until, sent_at + lifetime(self.granted))
+        self.renewer.note_renewal(sent_at)
 
-    def _send(self, stream: _Stream, request: pb.SessionRequest) -> float:
+    def _send(self, stream: Stream, request: pb.SessionRequest) -> float:
         request.seq = self._seq = self._seq + 1
         stream.outbox.put_nowait(request.SerializeToString())
         return now()
 
-    async def _receive(self, stream: _Stream, until: float) -> pb.SessionResponse | None:
+    async def _receive(self, stream: Stream, until: float) -> pb.SessionResponse | None:
         await self._wait(until, stream.reading)
         message = stream.take() if stream.reading.done() else None
         if message and message.HasField("fence"):
@@ -275,16 +281,18 @@ class Session:
 
     async def _wait(self, until: float, *also: asyncio.Task[object]) -> None:
         """Every wait of a session is this one, so none outlasts the lease."""
-        fence_at = self.lease_until if self.node and not self._keep else math.inf
         woken = asyncio.create_task(self._wake.wait())
         try:
-            timeout = min(until, fence_at, self._leave_by) - now()
+            timeout = min(until, self._fence_at(), self._leave_by) - now()
             await asyncio.wait([woken, *also], timeout=timeout, return_when="FIRST_COMPLETED")
         finally:
             woken.cancel()
         self._wake.clear()
-        if now() >= fence_at:
+        if now() >= self._fence_at():
             raise _Over("no renewal was confirmed in time")
+
+    def _fence_at(self) -> float:
+        return self.lease_until if self.node and not self._keep else math.inf
 
     async def _start_over(self, why: str) -> float:
         log.warning("the session of %s is over: %s", self.who.name, why)
@@ -297,6 +305,7 @@ class Session:
 
     async def _end(self, *, keep: bool) -> None:
         self._resigns = False
-        self.node, self.lease_until = None, min(self.lease_until, now())
+        self.node, self._lease_until = None, min(self.lease_until, now())
+        self.renewer.instruct(None)
         self.who.incarnation = secrets.token_hex(16)
         await self._duties.end(keep=keep)

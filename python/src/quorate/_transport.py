@@ -87,7 +87,7 @@ class Connections:
     """One for each address. One that fails is replaced, and closed when its last call ends."""
 
     def __init__(self, credentials: Credentials | None) -> None:
-        self._credentials = credentials
+        self.credentials = credentials
         self._open: dict[str, _Connection] = {}
 
     async def call(self, address: str, request: Message, response: type[M], timeout: float) -> M:
@@ -128,10 +128,10 @@ class Connections:
                 await connection.channel.close(None)
 
     def _connect(self, address: str) -> grpc.aio.Channel:
-        if not self._credentials:
+        if not self.credentials:
             return grpc.aio.insecure_channel(address, OPTIONS)
         try:
-            return grpc.aio.secure_channel(address, for_client(self._credentials), OPTIONS)
+            return grpc.aio.secure_channel(address, for_client(self.credentials), OPTIONS)
         except (OSError, ValueError) as error:  # as in the middle of a renewal
             raise Unavailable(str(error), "CREDENTIALS_UNREADABLE") from error
 

@@ -55,7 +55,7 @@ class OwnedChannel:
         return await self._insist(lambda: self._operator.allocate_ids(count))
 
     async def segments(self) -> list[collection_pb2.Segment]:
-        """Those with an `until_revision` were removed, but their files may still be loaded."""
+        """Those with an `until_revision` were removed. Nodes may still search unlisted ones."""
         found = await self._insist(lambda: self._operator.segments(self.collection_id))
         return [it for it in found if it.spec.channel == self.name]
 
