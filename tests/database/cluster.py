@@ -3,7 +3,10 @@
 import asyncio
 import contextlib
 import json
+import os
 import random
+import re
+import shlex
 import socket
 import time
 from collections.abc import AsyncIterator, Coroutine
@@ -22,13 +25,14 @@ from vectordb.database import COLLECTION, COLLECTION_ID, Database
 from vectordb.processes import Processes
 from vectordb.store import Config, Store
 
+EXAMPLE = ROOT / "examples/vectordb"
 # In this order of registration, replicas that ignore zones would each span both.
 NODES = ("a1", "b1", "a2", "b2")
 WRITERS = ("w1", "w2")
 SHORT_SESSIONS = {"ttl_ms": 4000, "expiry_grace_ms": 500, "margin_ms": 1000}
 # Simulated memory, by which every node gets its share of the tiny segments.
 EVEN = {"overheads": [1 << 30], "segment_bytes": 64 << 20}
-CONFIG = Config(64, segment_rows=100, keep_files_seconds=40)
+CONFIG = Config(64, segment_rows=100)
 
 
 class Cluster(Processes):
@@ -40,7 +44,10 @@ class Cluster(Processes):
         super().__init__(str(quorate_binary()), folder, self.host)
         self.store, self.seed = Store.create(folder / "store", config), seed
         self.worker_module = "rigged"
-        self.worker_env = {"PYTHONPATH": f"{ROOT}/tests/database:{ROOT}/examples/vectordb"}
+        self.node_module = "rigged"
+        # The package that this process has is that of its workers too.
+        path = [Path(quorate.__file__).parents[1], Path(__file__).parent, EXAMPLE]
+        self.worker_env = {"PYTHONPATH": os.pathsep.join(map(str, path))}
         self.credentials: quorate.Credentials | None = None
         self.nodes_tls: quorate.Credentials | None = None
         self.relays = list[Relay]()  # the router's links to the members
@@ -65,7 +72,7 @@ class Cluster(Processes):
             self.routing = await enter(quorate.Client(relayed, self.credentials))
             self.router = await enter(quorate.Router(self.routing, tls=self.nodes_tls))
             self.judge = Judge(Database(self.store, self.router), self.seed)
-            if settings:
+            if settings := self.store.config.garbage_settings() | settings:
                 await self.operator.configure(**settings)
             try:
                 async with asyncio.TaskGroup() as self.tasks:
@@ -73,7 +80,13 @@ class Cluster(Processes):
                     for task in self.background:
                         task.cancel()
             except ExceptionGroup as errors:
-                raise errors.exceptions[0] from None
+                first = errors.exceptions[0]
+                while isinstance(first, ExceptionGroup):
+                    first = first.exceptions[0]
+                raise first from None
+
+    def module_of(self, role: str) -> str:
+        return self.node_module if role == "query" else self.worker_module
 
     async def add_nodes(self, *names: str, flags: tuple[str, ...] = ()) -> None:
         for name in names:
@@ -146,6 +159,14 @@ class Cluster(Processes):
 
     async def health_says(self, words: str) -> bool:
         return any(words in f"{it.reason}: {it.text}" for it in await self.operator.health())
+
+    async def follow_advice(self, reason: str, command: str) -> None:
+        """Waits until `health` prints that command for this reason, and runs it as printed."""
+        await until(f"health says {reason}", lambda: self.health_says(reason), 90)
+        (finding,) = (it for it in await self.operator.health() if it.reason == reason)
+        (advice,) = re.findall(rf"`quorate ({command}[^`]*)`", finding.remedy)
+        assert advice in (await self.cli("health", check=False)).stdout
+        await self.cli(*shlex.split(advice))
 
     async def answers(self, count: int = 10) -> None:
         """Waits for so many fresh answers in a row."""

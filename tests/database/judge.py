@@ -1,6 +1,7 @@
 """Writes and searches, and holds every answer against brute force over its own record of writes."""
 
 import asyncio
+import functools
 import time
 from dataclasses import dataclass
 
@@ -13,6 +14,7 @@ from vectordb.vectors import digits
 
 K = 10
 NEVER = 1 << 60
+data = functools.cache(digits)
 
 
 class WrongAnswer(AssertionError):
@@ -31,8 +33,8 @@ class Search:
 class Judge:
     def __init__(self, database: Database, seed: int) -> None:
         self.database, self.random = database, np.random.default_rng(seed)
-        self.data = digits()  # small integers, so that distances are exact
-        self.ends = [0] * len(database.store.channels)
+        self.data = data()  # small integers, so that distances are exact
+        self.ends = [0] * len(database.channels)
         # By id: the row of `data`, and the positions of its insert and its delete.
         self.rows: dict[int, list[int]] = {}
         self.searches: list[Search] = []
@@ -66,9 +68,12 @@ class Judge:
             await self.search(accept_stale)
             await asyncio.sleep(self.pause_seconds)
 
+    def query(self) -> Array:
+        """The vector of a row, deleted or not, so that this row matters."""
+        return np.asarray(self.data[self.rows[self.random.choice(list(self.rows))][0]])
+
     async def search(self, accept_stale: bool = False) -> Search:
-        # The vector of a row, deleted or not, so that this row matters.
-        query = self.data[self.rows[self.random.choice(list(self.rows))][0]]
+        query = self.query()
         began, written = time.monotonic(), list(self.ends)
         try:
             found = await self.database.search(query, K, accept_stale=accept_stale)
@@ -82,7 +87,7 @@ class Judge:
         self.searches.append(done)
         return done
 
-    def compare(self, query: Array, found: Result, written: list[int]) -> None:
+    def compare(self, query: Array, found: Result, written: list[int], k: int = K) -> None:
         positions = np.array(found.positions)
         if (positions < written).any() or (positions > self.ends).any():
             raise WrongAnswer(f"positions {positions} are not from {written} to {self.ends}")
@@ -94,7 +99,7 @@ class Judge:
         if found.rows != len(distances):
             raise WrongAnswer(f"{found.rows} rows were searched, of {len(distances)}")
         true = dict(zip(ids[is_live], distances, strict=True))
-        best = list(np.sort(distances)[:K])
+        best = list(np.sort(distances)[:k])
         if not [true.pop(it, None) for it in found.ids] == list(found.distances) == best:
             raise WrongAnswer(f"{found}, but the nearest are at {best}")
 

@@ -21,7 +21,7 @@ from quorate._transport import M
 from quorate.v1 import collection_pb2 as pb
 
 from vectordb import worker
-from vectordb.engine import Engine, Loaded
+from vectordb.engine import Engine, Leader, Loaded
 from vectordb.messages import Query
 from vectordb.store import Array, Store
 from vectordb.writer import Consumer
@@ -54,6 +54,28 @@ def misbehave(callback: str) -> None:
         time.sleep(0.2)
 
 
+def misbehave_in(segment: quorate.Segment, callback: str) -> None:
+    """Only in one collection, and there only in the segments with an id above `after`."""
+
+    def how() -> str:
+        bad = rig().get(f"bad_{callback}") or {}
+        is_hit = bad.get("collection") == segment.collection_id
+        return str(bad["how"]) if is_hit and segment.segment_id > bad.get("after", 0) else ""
+
+    if how() == "crashes":
+        crash(segment.segment_id)
+    if how() == "raises":
+        raise RuntimeError(f"the {callback} of this segment is rigged")
+    while how() == "hangs":
+        time.sleep(0.2)
+
+
+def crash(why: object) -> None:
+    """As in native code: no handler runs, and no goodbye is sent."""
+    note("crashed", why)
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
 class RiggedEngine(Engine):
     def __init__(self, store: Store) -> None:
         super().__init__(store)
@@ -62,12 +84,25 @@ class RiggedEngine(Engine):
         self.lock = threading.Lock()
 
     def load(self, segment: quorate.Segment) -> Loaded:
+        self.check_file(segment)
         misbehave("load")
         time.sleep(rig().get("load_seconds", 0))
+        time.sleep(rig().get("deletions_seconds", 0) if segment.level_zero else 0)
+        misbehave_in(segment, "load")
         loaded = super().load(segment)
         self.segments[id(loaded)] = segment
         note("loaded", segment.segment_id)
         return loaded
+
+    def check_file(self, segment: quorate.Segment) -> None:
+        """The example has its segments in memory. An engine that maps them needs their files."""
+        if not (segment.metadata and segment.rows):
+            note("changed", segment.segment_id)
+        elif not (self.store.root / segment.metadata.decode()).exists():
+            note("deleted", segment.metadata.decode())
+
+    def lead(self, collection_id: int, channel: str) -> Leader:
+        return RiggedLeader(self.store, channel, self)
 
     def release(self, loaded: Loaded) -> None:
         misbehave("release")
@@ -75,12 +110,16 @@ class RiggedEngine(Engine):
         super().release(loaded)
 
     def search(self, loaded: Loaded, query: bytes) -> bytes:
+        self.check_file(self.segments[id(loaded)])
         misbehave("search")
+        misbehave_in(self.segments[id(loaded)], "search")
         if self.segments[id(loaded)].collection_id == rig().get("broken_collection"):
             raise RuntimeError("the segment is rigged")
         k = Query.decode(query, 64).k
         if k == rig().get("poison_k"):
             raise RuntimeError("the query is rigged")
+        if k == rig().get("fatal_k"):
+            crash("query")
         if k == rig().get("slow_k"):
             time.sleep(5)
         with self.lock:
@@ -108,6 +147,22 @@ class RiggedEngine(Engine):
         self.peak_bytes = max(self.peak_bytes, used)
         used = (self.peak_bytes if rig().get("leaks") else used) + random.choice(rig()["overheads"])
         return quorate.Memory(16 << 30, used)
+
+
+@dataclasses.dataclass
+class RiggedLeader(Leader):
+    engine: RiggedEngine
+
+    def search(self, view: quorate.View[Loaded], query: bytes) -> quorate.Growing:
+        if Query.decode(query, 64).k == rig().get("slow_leader_k"):
+            time.sleep(2)
+        for loaded in view.deletions:
+            self.engine.check_file(self.engine.segments[id(loaded)])
+        try:
+            return super().search(view, query)
+        except OSError:
+            note("deleted", f"{self.channel}/log")
+            raise
 
 
 class RiggedConsumer(Consumer):

@@ -8,9 +8,11 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
 import quorate
+from quorate.v1.garbage_pb2 import GarbageSegment
 
 from cluster import SHORT_SESSIONS, Cluster
 from harness.paths import ROOT
@@ -56,14 +58,46 @@ async def test_the_demo_outlives_kills_and_cleans_up(binary: Path, work: Path) -
     assert not Path(re.findall("files and logs: (.*)", out.read_text())[0]).exists()
 
 
+def readme_example(number: int) -> str:
+    blocks = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "python/README.md").read_text())
+    assert len(blocks) == 3, "each example needs a test"
+    return str(blocks[number])
+
+
 @pytest.mark.gate
-async def test_the_program_in_the_readme(work: Path) -> None:
-    code = (ROOT / "python/README.md").read_text().split("```python")[1].split("```")[0]
+@pytest.mark.parametrize("number", [0, 1])
+async def test_the_program_in_the_readme(work: Path, number: int) -> None:
+    code = readme_example(number)
     async with Cluster(work).group() as cluster:
         env = {"QUORATE_COORDINATORS": cluster.coordinators}
         cluster.spawn("readme", [sys.executable, "-c", code], env)
         await until("it ends", lambda: cluster.running["readme"].poll() is not None)
-        assert (work / "readme.log").read_text() == "[b'apple apricot']\n"
+        printed = re.findall(r"print\(.*  # (.*)", code)
+        assert printed and (work / "readme.log").read_text().splitlines() == printed
+
+
+async def test_the_cleaner_in_the_readme(work: Path) -> None:
+    async def all_are_listed() -> bool:
+        return len((await operator.garbage()).segments) == len(files)
+
+    example: dict[str, Any] = {}
+    exec(readme_example(2), example)
+    files = [work / f"{it}.segment" for it in range(1201)]  # several batches, and several pages
+    for file in files:
+        file.touch()
+    stored = (
+        GarbageSegment(collection_id=1, segment_id=number, metadata=bytes(file))
+        for number, file in enumerate(files, 1)
+    )
+    async with Cluster(work).group(collect_garbage=True, garbage_retention_ms=1000) as cluster:
+        operator = cluster.operator
+        await operator.create_collection(1, "one", ["one_0"], writers=False)
+        await operator.report_stored_segments(stored)
+        await until("the orphans are listed", all_are_listed)
+        await example["clean"](operator)
+        assert not any(it.exists() for it in files)
+        garbage = await operator.garbage()
+        assert garbage.enabled and not garbage.segments and not garbage.unconfirmed_segments
 
 
 async def test_a_node_that_keeps_nothing_and_its_rival(work: Path) -> None:

@@ -1,6 +1,7 @@
 """Seeded faults under inserts, deletes, compaction and searches."""
 
 import asyncio
+import dataclasses
 import itertools
 import json
 import subprocess
@@ -12,7 +13,7 @@ from random import Random
 import pytest
 
 import faults
-from cluster import EVEN, SHORT_SESSIONS, Cluster
+from cluster import CONFIG, EVEN, SHORT_SESSIONS, Cluster
 from harness.waiting import until
 from judge import WrongAnswer
 
@@ -67,7 +68,8 @@ async def run(
     explained: list[str] = []
     settings = {"stale_read_ms": 120_000, "replace_dead_query_nodes": seed % 5 == 0}
     settings |= {} if seed % 2 else SHORT_SESSIONS
-    async with Cluster(folder, seed=seed).group(**settings) as cluster:
+    config = dataclasses.replace(CONFIG, keep_files_seconds=40)
+    async with Cluster(folder, config, seed).group(**settings) as cluster:
         judge = cluster.judge
         judge.pause_seconds = 0.3
         delay = 0.1 if seed % 4 else 0

@@ -21,12 +21,17 @@ from .processes import Processes, forget_other_groups
 from .store import Array, Config, Store
 
 RESTART_SECONDS = 20.0
+# The demo has no backup to restore, so only its stale searches need what was removed.
+KEEP_FILES_SECONDS = 300
 PRINT_SECONDS = 2.0
 
 
 async def start(processes: Processes, operator: quorate.Operator, store: Store) -> None:
     await operator.configure(
-        zone_label="zone", stale_read_ms=300_000, replace_dead_query_nodes=True
+        zone_label="zone",
+        stale_read_ms=KEEP_FILES_SECONDS * 1000,
+        replace_dead_query_nodes=True,
+        **store.config.garbage_settings(),
     )
     for zone in "ab":
         processes.start_worker("writer", f"writer-{zone}")
@@ -84,7 +89,9 @@ async def demo(
     options: argparse.Namespace, data: Array, processes: Processes, counts: Counter[str]
 ) -> None:
     rows = min(max(200, len(data) // 16), 20_000)
-    config = Config(data.shape[1], index=options.index, segment_rows=rows)
+    config = Config(
+        data.shape[1], index=options.index, segment_rows=rows, keep_files_seconds=KEEP_FILES_SECONDS
+    )
     store = Store.create(processes.folder / "store", config)
     await processes.start_group()
     async with quorate.Client(processes.coordinators) as client, quorate.Router(client) as router:

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 import numpy as np
-from quorate import Router
+from quorate import Answer, Router
 
 from .messages import Query, decode_part
 from .store import DELETE, INSERT, Array, Store
@@ -22,8 +22,11 @@ class Result:
 
 
 class Database:
-    def __init__(self, store: Store, router: Router) -> None:
-        self.store, self.router = store, router
+    """One collection, with the name that it was created under."""
+
+    def __init__(self, store: Store, router: Router, name: str = COLLECTION) -> None:
+        self.store, self.router, self.name = store, router, name
+        self.channels = store.channels_of(name)
         self.turn = 0
 
     def insert(self, vectors: Array) -> Array:
@@ -35,7 +38,7 @@ class Database:
         return self.append(records, np.arange(first, self.turn))
 
     def delete(self, ids: Array) -> None:
-        ends = np.array([self.store.end(it) for it in self.store.channels])
+        ends = np.array([self.store.end(it) for it in self.channels])
         positions, shards = np.divmod(ids, len(ends))
         if ((positions < 0) | (positions >= ends[shards])).any():
             raise ValueError("no insert has returned some of these ids")
@@ -48,15 +51,18 @@ class Database:
     ) -> Result:
         query = Query(checked(vector[None], self.store.config.dimension)[0], k).encode()
         answer = await self.router.search(
-            COLLECTION, query, accept_stale=accept_stale, timeout=timeout
+            self.name, query, accept_stale=accept_stale, timeout=timeout
         )
+        return self.merge(answer, k)
+
+    def merge(self, answer: Answer, k: int) -> Result:
         rows, hits = zip(*map(decode_part, answer.parts), strict=True)
         best = np.sort(np.concatenate(hits))[:k]
-        positions = [int(answer.positions[it]) for it in self.store.channels]
+        positions = [int(answer.positions[it]) for it in self.channels]
         return Result(best["id"], best["distance"], sum(rows), positions, answer.stale)
 
     def append(self, records: Array, keys: Array) -> Array:
-        for shard, channel in enumerate(self.store.channels):
-            if (is_here := keys % len(self.store.channels) == shard).any():
+        for shard, channel in enumerate(self.channels):
+            if (is_here := keys % len(self.channels) == shard).any():
                 records["id"][is_here] = self.store.append(channel, records[is_here])
         return records["id"].copy()

@@ -53,9 +53,12 @@ class Processes:
 
     def start_worker(self, role: str, name: str, *flags: str) -> None:
         self.workers[name] = [role, name, *flags]
-        command = [sys.executable, "-m", self.worker_module, role, name]
+        command = [sys.executable, "-m", self.module_of(role), role, name]
         command += [str(self.folder / "store"), *flags]
         self.spawn(name, command, {"QUORATE_COORDINATORS": self.coordinators, **self.worker_env})
+
+    def module_of(self, role: str) -> str:
+        return self.worker_module
 
     async def restart(self, name: str) -> None:
         if name in MEMBERS:

@@ -1,7 +1,11 @@
 """The directory that all processes share, in place of a message queue and an object store."""
 
+import contextlib
+import errno
 import fcntl
 import json
+import math
+import mmap
 import os
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -21,15 +25,22 @@ class Config:
     index: str = "Flat"  # for faiss.index_factory; this one is exact
     segment_rows: int = 200
     seal_seconds: float = 2.0
-    # A restored backup names files again, so this must exceed the age of any that you restore.
-    keep_files_seconds: float = 60.0
+    # After their last use, and so how far back a restore may go. By default none is deleted.
+    keep_files_seconds: float = math.inf
+
+    def garbage_settings(self) -> dict[str, str | float]:
+        """For the group, which counts that time."""
+        if self.keep_files_seconds == math.inf:
+            return {}
+        retention_ms = max(round(self.keep_files_seconds * 1000), 1000)
+        return {"collect_garbage": True, "garbage_retention_ms": retention_ms}
 
 
 class Store:
     def __init__(self, root: Path) -> None:
         self.root = root
         self.config = Config(**json.loads((root / "config.json").read_text()))
-        self.channels = [f"vectors_{shard}" for shard in range(self.config.shards)]
+        self.channels = self.channels_of("vectors")
         vector = ("vector", "<f4", (self.config.dimension,))
         self.record = np.dtype([("op", "u1"), ("id", "<i8"), vector])
 
@@ -38,18 +49,25 @@ class Store:
         root.mkdir()
         (root / "config.json").write_text(json.dumps(asdict(config)))
         store = cls(root)
-        for channel in store.channels:
-            (root / channel).mkdir()
-            (root / channel / "log").touch()
+        store.add(store.channels)
         return store
+
+    def channels_of(self, prefix: str) -> list[str]:
+        """Those of one collection. Never use a prefix again: its old logs may still be garbage."""
+        return [f"{prefix}_{shard}" for shard in range(self.config.shards)]
+
+    def add(self, channels: list[str]) -> None:
+        for channel in channels:
+            (self.root / channel).mkdir()
+            (self.root / channel / "log").touch()
 
     def append(self, channel: str, records: Array) -> Array:
         """Returns their ids. That of an insert says where in which log it is."""
         with (self.root / channel / "log").open("r+b") as log:
             fcntl.flock(log, fcntl.LOCK_EX)
             start = self.end(channel)
-            ids = (start + np.arange(len(records))) * len(self.channels)
-            ids += self.channels.index(channel)
+            ids = (start + np.arange(len(records))) * self.config.shards
+            ids += int(channel.rpartition("_")[2])
             records["id"] = np.where(records["op"] == INSERT, ids, records["id"])
             log.truncate(log.seek(start * self.record.itemsize))  # a crash may leave half a record
             log.write(records.tobytes())
@@ -65,7 +83,36 @@ class Store:
         if not start <= end <= self.end(channel):
             raise OSError(f"the log of {channel} is cut: it ends before {max(start, end)}")
         offset = start * self.record.itemsize
-        return np.fromfile(self.root / channel / "log", self.record, end - start, offset=offset)
+        records = np.fromfile(self.root / channel / "log", self.record, end - start, offset=offset)
+        if not records["op"].all():
+            raise OSError(f"the log of {channel} is trimmed beyond {start}")
+        return records
+
+    def trim(self, channel: str, position: int) -> None:
+        """Punches a hole, which frees the disk and leaves later records where they are."""
+        pages = position * self.record.itemsize // mmap.PAGESIZE
+        try:
+            with (self.root / channel / "log").open("r+b") as log:
+                if pages:
+                    with mmap.mmap(log.fileno(), pages * mmap.PAGESIZE) as beginning:
+                        beginning.madvise(mmap.MADV_REMOVE)
+        except OSError as error:  # it is dropped, or its file system has no holes
+            if error.errno not in (errno.ENOENT, errno.EOPNOTSUPP):
+                raise
+
+    def drop(self, channel: str) -> None:
+        self.delete(f"{channel}/log".encode())
+
+    def delete(self, name: bytes) -> None:
+        """The folder of a channel goes with its last file."""
+        path = self.root / name.decode()
+        path.unlink(missing_ok=True)
+        with contextlib.suppress(OSError):
+            path.parent.rmdir()
+
+    def segment_files(self) -> list[Path]:
+        """Each is CHANNEL/COLLECTION-TERM-SEGMENT.npz."""
+        return [it.relative_to(self.root) for it in self.root.glob("*/*-*-*.npz")]
 
     def save(self, name: bytes, **arrays: Any) -> None:  # noqa: ANN401
         path = self.root / name.decode()

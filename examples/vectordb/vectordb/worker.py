@@ -10,6 +10,7 @@ from pathlib import Path
 
 import quorate
 
+from .collector import Collector
 from .engine import Engine
 from .store import Store
 from .writer import Consumer
@@ -21,7 +22,11 @@ async def serve(options: argparse.Namespace, engine: Callable[[Store], Engine]) 
         if options.role == "writer":
             writer = quorate.Writer(client, options.name, lambda it: Consumer(store, it).run())
             on_signal(signal.SIGTERM, writer.stop)
-            await writer.run()
+            collecting = asyncio.create_task(Collector(store, client).run())
+            try:
+                await writer.run()
+            finally:
+                collecting.cancel()
         else:
             node = quorate.QueryNode(
                 client,

@@ -1,8 +1,7 @@
-"""The writer's part: seal the end of a channel's log, compact, and delete old files."""
+"""The writer's part: seal the end of a channel's log, and compact."""
 
 import asyncio
 import time
-from pathlib import Path
 
 import faiss
 import numpy as np
@@ -20,21 +19,19 @@ class Consumer:
 
     def __init__(self, store: Store, channel: OwnedChannel) -> None:
         self.store, self.config, self.channel = store, store.config, channel
-        self.unused_since: dict[Path, float] = {}
 
     async def run(self) -> None:
-        due = 0.0
+        due, has_news = 0.0, True
         while True:
             self.channel.check()
             start, end = int(self.channel.position or 0), self.store.end(self.channel.name)
-            if end - start < self.config.segment_rows and time.monotonic() < due:
+            is_due = (has_news or end > start) and time.monotonic() >= due
+            if end - start < self.config.segment_rows and not is_due:
                 await asyncio.sleep(0.1)
                 continue
-            listed = await self.channel.segments()
-            self.delete_unused_files(listed)
-            present = [it for it in listed if not it.until_revision]
+            present = [it for it in await self.channel.segments() if not it.until_revision]
             await self.compact([it for it in present if not it.growing])
-            if end > start:
+            if has_news := end > start:
                 growing = [it.spec.segment_id for it in present if it.growing]
                 await self.seal(start, min(end, start + self.config.segment_rows), growing)
             due = time.monotonic() + self.config.seal_seconds
@@ -67,25 +64,13 @@ class Consumer:
         removed = [it.spec.segment_id for it in old]
         await self.channel.publish(self.channel.position, put=new, remove=removed)
 
-    def delete_unused_files(self, listed: list[Segment]) -> None:
-        """Nobody loads what is not listed. But a later owner may be about to publish its files."""
-        used, now = {self.store.root / it.metadata.decode() for it in listed}, time.monotonic()
-        self.unused_since = {
-            file: self.unused_since.get(file, now)
-            for file in (self.store.root / self.channel.name).glob("*-*.npz")
-            if file not in used and int(file.name.split("-")[0]) <= self.channel.term
-        }
-        for file, since in self.unused_since.items():
-            self.channel.check()
-            if now - since >= self.config.keep_files_seconds:
-                file.unlink(missing_ok=True)
-
     async def read(self, segments: list[Segment], array: str) -> Array:
         parts = [await asyncio.to_thread(self.store.load, it.metadata, array) for it in segments]
         return np.concatenate(parts) if parts else np.empty(0, "<i8")
 
     async def write(self, segment_id: int, records: Array) -> NewSegment:
-        name = f"{self.channel.name}/{self.channel.term}-{segment_id}.npz".encode()
+        channel = self.channel
+        name = f"{channel.name}/{channel.collection_id}-{channel.term}-{segment_id}.npz".encode()
 
         def build() -> int:
             index = faiss.index_factory(self.config.dimension, self.config.index)

@@ -37,6 +37,17 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("database/balance", Heavy, "database test_balance.py -n 4"),
     ("database/bad-input", Heavy, "database test_bad_input.py -n 4"),
     ("database/package", Light, "database test_package.py"),
+    ("database/tenants", Heavy, "database test_tenants.py --seeds 1-30 -n 2"),
+    ("database/known-faults", Heavy, "database test_known_faults.py --old @fe9651f -n 2"),
+    ("database/quarantine", Heavy, "database test_quarantine.py -n 2"),
+    ("database/garbage", Light, "database test_garbage.py"),
+    ("database/restores", Light, "database test_restores.py"),
+    ("database/broken-items", Light, "database test_broken_items.py"),
+    ("database/commands", Light, "database test_commands.py"),
+    ("database/directives", Light, "database test_directives.py"),
+    ("database/lock", Light, "database test_lock.py"),
+    ("database/names", Light, "database test_names.py"),
+    ("database/operator", Light, "database test_operator.py"),
 
     ("backup/wipes-of-one", Light, "milvus wipes"),
     ("backup/wipes-of-three", Light, "milvus wipes --members 3 --bucket --seed 2"),
@@ -140,8 +151,6 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("upgrade/manual", Light, "manual test_pages.py -k upgrade --old @a194edb"),
     ("upgrade/under-milvus", Light, "milvus living upgrade --old @fc1860a"),
     ("upgrade/under-milvus-latest", Light, "milvus living upgrade --old @a194edb"),
-    // Old members apply an undo only from level 8 on.
-    ("upgrade/from-level-8", Heavy, "example upgrade @new @fe9651f"),
 
     ("page/milvus", Heavy, "PAGE_KEEP_PICTURE=1 page pictures"),
     ("page/scale", Heavy, "PAGE_SIZE=10000 PAGE_ROUNDS=3 page scale"),
@@ -181,6 +190,8 @@ pub(super) fn all(workspace: &Workspace) -> anyhow::Result<Vec<Suite>> {
         all.push(Suite::new(format!("upgrade/backups-{commit}"), Light, line));
         let line = format!("database test_upgrade.py --old @{commit}");
         all.push(Suite::new(format!("upgrade/database-{commit}"), Light, line));
+        let line = format!("database test_releases.py --old @{commit}");
+        all.push(Suite::new(format!("upgrade/clients-{commit}"), Light, line));
     }
     all.sort_by(|a, b| a.area().cmp(b.area()));
     Ok(all)

@@ -1,0 +1,89 @@
+"""The command line on names, drops and garbage. What it advises is run as printed."""
+
+import json
+import re
+import shlex
+import threading
+from pathlib import Path
+
+import pytest
+import quorate
+
+from cluster import Cluster
+from harness.waiting import until
+from words import Words, add_node, add_tenant, found, refused
+
+
+async def follow(cluster: Cluster, said: str) -> None:
+    (advice,) = re.findall(r"`quorate ([^`]*)`", said)
+    await cluster.cli(*shlex.split(advice))
+
+
+@pytest.mark.gate
+async def test_names_aliases_and_drops(work: Path) -> None:
+    async with Cluster(work).group() as cluster:
+        operator = cluster.operator
+        await operator.create_collection(1, "one", ["-it's one"])
+        await operator.create_collection(2, "two", ["two_0"])
+        await cluster.cli("collection", "rename", "one", "first")
+        for name, collection_id in (("first", 1), ("2", 2)):
+            await cluster.cli("collection", "alias", "live", name)
+            assert (await operator.describe("live")).spec.collection_id == collection_id
+        taken = await cluster.cli("collection", "rename", "first", "live", check=False)
+        assert taken.returncode and "live" in taken.stderr
+        await cluster.cli("collection", "alias", "live", "--remove")
+        for name in ("one", "live"):
+            async with refused("COLLECTION_NOT_FOUND"):
+                await operator.describe(name)
+
+        await follow(cluster, (await cluster.cli("collection", "drop", "first")).stderr)
+        await cluster.cli("collection", "drop", "two", "--with-channels")
+        assert not await operator.collections()
+        assert not json.loads((await cluster.cli("channel", "list", "--output=json")).stdout)
+
+
+async def test_the_list_of_garbage_and_the_reach_of_backups(work: Path) -> None:
+    async def listed() -> list[str]:
+        garbage = json.loads((await cluster.cli("garbage", "list", "--output=json")).stdout)
+        return [bytes.fromhex(it["metadata"]).decode() for it in garbage["segments"]]
+
+    cluster = Cluster(work)
+    cluster.member_flags = [f"--backup-to={work / 'backups'}"]
+    async with cluster.group():
+        await follow(cluster, (await cluster.cli("garbage", "list")).stderr)
+        assert not await cluster.health_says("backup_outlasts_files")
+        await cluster.operator.configure(garbage_retention_ms=1000)
+        await add_node(cluster, "a1", Words())
+        await add_tenant(cluster, 1, "one")
+        await cluster.cli("collection", "drop", "one", "--with-channels")
+        await until("its file is listed", listed)
+        await cluster.follow_advice("backup_outlasts_files", "settings set")
+        assert not await cluster.health_says("backup_outlasts_files")
+        assert await listed() == ["one"]
+
+
+async def test_a_hand_over_that_stands_still(work: Path) -> None:
+    class Slow(Words):
+        def lead(self, collection_id: int, channel: str) -> quorate.ShardLeader[bytes]:
+            may_lead.wait(45)
+            return super().lead(collection_id, channel)
+
+    may_lead = threading.Event()
+    async with Cluster(work).group() as cluster:
+        await add_node(cluster, "a1", Words())
+        for number in range(1, 4):
+            await add_tenant(cluster, number, f"tenant{number}")
+        await add_node(cluster, "b1", Slow())
+        await cluster.operator.drain("a1")
+
+        async def names_all() -> bool:
+            findings = await cluster.operator.health()
+            return sum(it.reason == "hand_over_stalled" for it in findings) == 3
+
+        await until("health names each hand-over", names_all)
+        printed = (await cluster.cli("health")).stdout
+        assert printed.count("has not reached its next leader") == 1, printed
+        assert await found(cluster.router, "tenant1") == ["tenant1"]
+        may_lead.set()
+        await cluster.operator.wait_drained("a1", wait=45)
+        assert not await cluster.health_says("hand_over_stalled")

@@ -1,0 +1,201 @@
+"""A router and names that come to stand for another collection."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+
+import pytest
+import quorate
+from google.protobuf.message import Message
+from quorate import _directory
+from quorate._search_pb2 import SearchShardRequest
+from quorate._transport import Connections, M
+from quorate.v1 import collection_pb2 as pb
+
+from cluster import Cluster
+from harness.waiting import until
+from vectordb.processes import MEMBERS
+from words import Words, add_node, add_tenant, found
+
+Change = Callable[[quorate.Operator], Awaitable[None]]
+
+
+async def swap_names(operator: quorate.Operator) -> None:
+    await operator.rename(1, "retired")
+    await operator.rename(2, "old")
+
+
+async def move_alias(operator: quorate.Operator) -> None:
+    await operator.set_alias("live", 2)
+
+
+async def drop_and_rename(operator: quorate.Operator) -> None:
+    await operator.drop(1)
+    await operator.rename(2, "old")
+
+
+EACH_CHANGE = pytest.mark.parametrize(
+    ("name", "change"), [("old", swap_names), ("live", move_alias), ("old", drop_and_rename)]
+)
+
+
+class Muffled(quorate.Client):
+    """Its watch goes on while its questions for leaders fail, or their answers are held back."""
+
+    is_cut_off = False
+    hold: asyncio.Event | None = None
+    is_holding = False
+
+    async def call(self, request: Message, response: type[M], timeout: float | None = None) -> M:
+        if not isinstance(request, pb.GetShardLeadersRequest):
+            return await super().call(request, response, timeout)
+        if self.is_cut_off:
+            raise quorate.Unavailable("cut off", "NO_QUORUM")
+        answer = await super().call(request, response, timeout)
+        if self.hold:
+            self.is_holding = True
+            await self.hold.wait()
+        return answer
+
+
+class Ear:
+    """Follows what routers hear. If `is_old`, their watch is like that of 0.2.0."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, *, is_old: bool = False) -> None:
+        self._renamed: set[tuple[_directory.Directory, int]] = set()
+        take = _directory.Directory._take
+
+        def hear(directory: _directory.Directory, news: pb.WatchShardLeadersResponse) -> None:
+            if is_old:
+                news.collection_ids[:] = set(news.collection_ids) - set(news.renamed_ids)
+                news.ClearField("renamed_ids")
+            self._renamed.update((directory, it) for it in news.renamed_ids)
+            take(directory, news)
+
+        async def does_not(*_: object) -> bool:
+            return False
+
+        monkeypatch.setattr(_directory.Directory, "_take", hear)
+        if is_old:
+            monkeypatch.setattr(_directory, "_tells_names", does_not)
+
+    def has_heard(self, router: quorate.Router, collection_id: int) -> bool:
+        return (router._directory, collection_id) in self._renamed
+
+
+async def two_tenants(cluster: Cluster) -> None:
+    await add_node(cluster, "a1", Words(), keep_segments=True)
+    await add_tenant(cluster, 1, "old")
+    await add_tenant(cluster, 2, "new")
+    await cluster.operator.set_alias("live", 1)
+
+
+@EACH_CHANGE
+async def test_a_change_through_the_same_client_counts_at_once(
+    work: Path, name: str, change: Change, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    Ear(monkeypatch, is_old=True)
+    async with Cluster(work).group() as cluster:
+        await two_tenants(cluster)
+        assert await found(cluster.router, name) == ["old"]
+        await change(quorate.Operator(cluster.routing))
+        assert await found(cluster.router, name) == ["new"]
+
+
+@EACH_CHANGE
+@pytest.mark.parametrize("is_old", [False, True])
+async def test_the_first_search_after_a_pause(
+    work: Path, name: str, change: Change, is_old: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    Ear(monkeypatch, is_old=is_old)
+    async with Cluster(work).group() as cluster:
+        await two_tenants(cluster)
+        assert await found(cluster.router, name) == ["old"]
+        await change(cluster.operator)
+        await asyncio.sleep(_directory.REFRESH_SECONDS + 0.1)  # so long may a name go unchecked
+        assert await found(cluster.router, name) == ["new"]
+
+
+@pytest.mark.gate
+@EACH_CHANGE
+async def test_no_stale_read_by_a_name_that_has_changed(
+    work: Path, name: str, change: Change, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ear = Ear(monkeypatch)
+    async with (
+        Cluster(work).group(stale_read_ms=60_000) as cluster,
+        Muffled(cluster.coordinators) as client,
+        quorate.Router(client) as router,
+    ):
+        await two_tenants(cluster)
+        assert await found(router, name) == ["old"]
+        client.is_cut_off = True
+        await change(cluster.operator)
+        await until("the router hears of it", lambda: ear.has_heard(router, 1))
+        with pytest.raises(quorate.Unavailable, match="cut off"):
+            await found(router, name, accept_stale=True, timeout=0.2)
+        client.is_cut_off = False
+        assert await found(router, name) == ["new"]
+
+
+async def test_an_answer_of_the_group_that_a_change_has_overtaken(
+    work: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ear = Ear(monkeypatch)
+    async with (
+        Cluster(work).group() as cluster,
+        Muffled(cluster.coordinators) as client,
+        quorate.Router(client) as router,
+    ):
+        await two_tenants(cluster)
+        client.hold = asyncio.Event()
+        search = asyncio.create_task(found(router, "live", timeout=45))
+        await until("the group has answered", lambda: client.is_holding)
+        await move_alias(cluster.operator)
+        await until("the router hears of it", lambda: ear.has_heard(router, 1))
+        client.hold.set()
+        assert await search == ["new"]
+
+
+@pytest.mark.parametrize("same_id", [False, True])
+async def test_a_search_that_is_retried_mixes_no_collections(
+    work: Path, same_id: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def call(
+        self: Connections, address: str, request: Message, response: type[M], timeout: float
+    ) -> M:
+        channel = request.channel if isinstance(request, SearchShardRequest) else None
+        if channel == "t_1" and not may_go_on.is_set():
+            await may_go_on.wait()
+            raise quorate.Unavailable("the connection broke", "UNREACHABLE")
+        answer = await real_call(self, address, request, response, timeout)
+        answered.add(channel)
+        return answer
+
+    real_call, answered, may_go_on = Connections.call, set[str | None](), asyncio.Event()
+    monkeypatch.setattr(Connections, "call", call)
+    async with Cluster(work).group() as cluster:
+        await add_node(cluster, "a1", Words())
+        await add_tenant(cluster, 1, "t", "old-0", "old-1")
+        search = asyncio.create_task(found(cluster.router, "t", timeout=45))
+        await until("one shard has answered", lambda: "t_0" in answered)
+        await cluster.operator.drop(1)
+        await add_tenant(cluster, 1 if same_id else 2, "t", "new-0", "new-1")
+        may_go_on.set()
+        assert await search == ["new-0", "new-1"]
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+async def test_stale_reads_by_names_that_were_long_idle(
+    work: Path, is_old: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    Ear(monkeypatch, is_old=is_old)
+    async with Cluster(work).group(stale_read_ms=5000) as cluster:
+        await two_tenants(cluster)
+        for name in ("old", "live"):
+            assert await found(cluster.router, name) == ["old"]
+        await move_alias(cluster.operator)
+        await asyncio.sleep(_directory.UNCHECKED_SECONDS + 5)  # beyond stale_read_ms, if unchecked
+        cluster.kill(*MEMBERS)
+        assert await found(cluster.router, "old", accept_stale=True, timeout=2) == ["old"]
+        assert await found(cluster.router, "live", accept_stale=True, timeout=2) == ["new"]

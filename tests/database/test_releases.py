@@ -1,0 +1,169 @@
+"""A release's examples and programs run unchanged on today's group, with a drain under writes."""
+
+import asyncio
+import contextlib
+import os
+import re
+import subprocess
+import sys
+from collections.abc import AsyncIterator
+from pathlib import Path
+from random import Random
+
+import pytest
+from quorate.v1 import channel_pb2
+from quorate.v1.collection_pb2 import SEGMENT_LEVEL_L0
+
+import released
+import tenant_faults
+from cluster import Cluster
+from harness.paths import ROOT, quorate_binary
+from harness.waiting import until
+from service import serving
+from vectordb.database import COLLECTION
+from vectordb.processes import MEMBERS
+
+pytestmark = pytest.mark.parametrize("level", [8, 9])
+
+CHANNELS = [f"orders_{it}" for it in range(6)]
+
+
+@contextlib.asynccontextmanager
+async def upgraded(work: Path, old: str, level: int) -> AsyncIterator[Cluster]:
+    """Today's members. Only a group that an older release has founded can be below their level."""
+
+    async def is_raised() -> bool:
+        return not (await cluster.cli("member", "raise-level", str(level), check=False)).returncode
+
+    cluster = Cluster(work)
+    cluster.program = str(ROOT / old)
+    async with cluster.group():
+        # A group that has never had a channel would raise its level by itself.
+        for verb in (["watch", "first_0", "--collection=9"], ["drop", "first_0"]):
+            await cluster.cli("channel", *verb)
+        cluster.kill(*MEMBERS)
+        cluster.program = str(quorate_binary())
+        await asyncio.gather(*map(cluster.restart, MEMBERS))
+        await until(f"the group is at level {level}", is_raised)
+        cluster.program = str(ROOT / old)
+        yield cluster
+        cluster.program = str(quorate_binary())
+        levels = await cluster.cli("member", "raise-level")
+        assert f"the group is at level {level}" in levels.stdout
+
+
+def sources(work: Path, old: str) -> tuple[Path, dict[str, str]]:
+    """The release's checkout, and the environment in which its Python runs."""
+    release = released.unpack(old, work / "release")
+    path = [released.build_package(release, release / "proto"), release / "examples/vectordb"]
+    return release, {"PYTHONPATH": os.pathsep.join(map(str, path))}
+
+
+async def commits_go_on(cluster: Cluster, owners: set[str]) -> None:
+    """Waits until exactly these have the channels, and then for a new position of each channel."""
+    seen: dict[str, set[tuple[int, bytes]]] = {it: set() for it in CHANNELS}
+
+    async def have_moved() -> bool:
+        request = channel_pb2.ListChannelsRequest()
+        channels = (await cluster.client.call(request, channel_pb2.ListChannelsResponse)).channels
+        if {it.owner.node_name for it in channels} == owners:
+            for it in channels:
+                seen[it.spec.name].add((it.term, it.committed_positions))
+        return all(len(it) > len({term for term, _ in it}) for it in seen.values())
+
+    await until(f"{owners} commit positions", have_moved)
+
+
+async def test_its_python_data_node(work: Path, old: str, level: int) -> None:
+    release, env = sources(work, old)
+    async with upgraded(work, old, level) as cluster:
+
+        def script(name: str, *words: str) -> list[str]:
+            file = release / "examples/python" / name
+            return [sys.executable, str(file), "--coordinators", cluster.coordinators, *words]
+
+        async def tool(*words: str) -> str:
+            command = script("operator_tool.py", *words)
+            said = await asyncio.to_thread(subprocess.check_output, command, env=os.environ | env)
+            return said.decode()
+
+        for name in ("py1", "py2"):
+            cluster.spawn(name, script("data_node.py", "--name", name), env)
+        await cluster.registered(cluster.operator, "py1", "py2")
+        await tool("watch", *CHANNELS)
+        await commits_go_on(cluster, {"py1", "py2"})
+        await tool("drain", "py1")
+        await commits_go_on(cluster, {"py2"})
+        assert (await tool("list")).count("\twatched\tpy2\t") == len(CHANNELS)
+        assert "py2" in await tool("explain", CHANNELS[0])
+
+
+async def test_its_data_worker(work: Path, old: str, level: int) -> None:
+    async with upgraded(work, old, level) as cluster:
+        await start_workers(cluster, ["d1", "d2"], "--commit-every=200ms")
+        await cluster.cli("channel", "watch", *CHANNELS, "--collection=1")
+        await commits_go_on(cluster, {"d1", "d2"})
+        await cluster.cli("node", "drain", "d1", "--wait=20s")
+        await commits_go_on(cluster, {"d2"})
+
+
+async def test_its_query_worker(work: Path, old: str, level: int) -> None:
+    """It has no rows to search. Today's writer seals segments and deletions meanwhile."""
+    async with upgraded(work, old, level) as cluster:
+        await start_workers(cluster, ["a1", "b1"], "--role=query", "--load-ms=1500")
+        await cluster.fill(400)
+        await cluster.cli("collection", "load", COLLECTION)
+        await cluster.operator.wait_loaded(COLLECTION, 45)
+        cluster.beside(cluster.judge.keep_writing())
+        await drain_in_turn(cluster)
+
+
+@pytest.mark.release(since=(0, 2))
+async def test_a_node_from_the_protocol_page_of_0_1_2(work: Path, old: str, level: int) -> None:
+    """Under this release itself its drains stood still."""
+    async with upgraded(work, old, level) as cluster, serving(cluster, 4, "plain") as running:
+        for seed in range(3):
+            await tenant_faults.drain(running, Random(seed))
+        await running.tenants.answer()
+
+
+@pytest.mark.release(since=(0, 2))
+async def test_its_database(work: Path, old: str, level: int) -> None:
+    """Its writer and query nodes under the judge, and at the level of a new group its demo."""
+    release, env = sources(work, old)
+    async with upgraded(work, old, level) as cluster:
+        cluster.worker_module = cluster.node_module = "vectordb.worker"
+        cluster.worker_env = env
+        await cluster.serve(2, rows=400)
+        cluster.beside(cluster.judge.keep_writing())
+        await drain_in_turn(cluster)
+        await cluster.answers()
+    if level == 9:
+        demo = [sys.executable, "-m", "vectordb", "--seconds=5", f"--quorate={quorate_binary()}"]
+        said = await asyncio.to_thread(subprocess.check_output, demo, env=os.environ | env)
+        assert re.search(rb"in all: [1-9]\d* answered, \d+ stale, 0 failed, 0 wrong", said)
+
+
+async def start_workers(cluster: Cluster, names: list[str], *flags: str) -> None:
+    for name in names:
+        command = [cluster.program, "worker", f"--name={name}", *flags]
+        cluster.spawn(name, command, {"QUORATE_COORDINATORS": cluster.coordinators})
+    await cluster.registered(cluster.operator, *names)
+
+
+async def drain_in_turn(cluster: Cluster) -> None:
+    """With the release's command, each time after new deletions have been handed off."""
+    seen: set[int] = set()
+
+    async def has_new_deletions() -> bool:
+        searched = (it.spec for it in await cluster.operator.segments(COLLECTION) if it.in_current)
+        new = {it.segment_id for it in searched if it.level == SEGMENT_LEVEL_L0} - seen
+        seen.update(new)
+        return bool(new)
+
+    await until("deletions are handed off", has_new_deletions)
+    for name in ("a1", "b1", "a1"):
+        await cluster.cli("node", "drain", name, "--wait=30s")
+        await cluster.cli("node", "undrain", name)
+        await has_new_deletions()
+        await until("hand-offs go on", has_new_deletions)

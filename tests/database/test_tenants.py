@@ -1,0 +1,35 @@
+"""Seeded faults in a service for many tenants, with each kind of query node."""
+
+import json
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+
+import tenant_faults as faults
+from harness.paths import ROOT
+from service import KINDS
+from tenant_seeds import plan, run
+
+AGENT = "LAB_QUERY_AGENT"
+
+
+@pytest.fixture(params=KINDS)
+def kind(request: pytest.FixtureRequest) -> str:
+    """The Rust agent is built, unless the environment names the program."""
+    if request.param == "agent" and AGENT not in os.environ:
+        build = ["cargo", "build", "--example", "piped_query_node", "--message-format=json"]
+        built = map(json.loads, subprocess.check_output(build, cwd=ROOT).splitlines())
+        os.environ[AGENT] = next(it["executable"] for it in built if it.get("executable"))
+    return str(request.param)
+
+
+async def test_tenants(work: Path, kind: str, seed: int, pytestconfig: pytest.Config) -> None:
+    await run(work, seed, kind, pytestconfig.getoption("tenants"), plan(seed))
+
+
+@pytest.mark.gate
+async def test_a_few_tenants(work: Path) -> None:
+    chosen = [faults.drain, faults.move_names, faults.create_what_exists, faults.drop_and_create]
+    await run(work, 1, "plain", 4, chosen)
