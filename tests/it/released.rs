@@ -35,7 +35,7 @@ const RELEASES: [Release; 4] = [
     Release { commit: "7415df3", level: 5, last_index: 115, workers_stopped: true },
     Release { commit: "fc1860a", level: 6, last_index: 88, workers_stopped: false },
     Release { commit: "a194edb", level: 7, last_index: 76, workers_stopped: false },
-    Release { commit: "fe9651f", level: 8, last_index: 94, workers_stopped: false },
+    Release { commit: "fe9651f", level: 8, last_index: 95, workers_stopped: false },
 ];
 
 impl Release {

@@ -63,7 +63,8 @@ fn items_stay_where_they_are_until_their_node_says_that_it_cannot_have_them() {
             let report = Command::Query(QueryCommand::Report { node, acks, views: vec![] });
             let is_led = matches!(key.item, Item::Channel(_)) && old.level() >= level::NEW_LEADERS;
             let unrestored = apply(&mut old.clone(), 0, report.clone());
-            assert_eq!(matches!(unrestored, Outcome::NoChange(_)), !is_led);
+            let is_taken = is_led || old.level() >= level::QUARANTINE;
+            assert_eq!(matches!(unrestored, Outcome::NoChange(_)), !is_taken);
             let mut told = new.clone();
             apply(&mut told, 0, report);
             assert_eq!((told.item(*key), check(&told)), (None, vec![]));

@@ -49,6 +49,8 @@ fn loaders(cluster: &Cluster, item: CollectionItem) -> Vec<NodeId> {
 /// and for how long some other tenant could not be read.
 fn poisoned(cluster: &mut Cluster, ms: u64) -> (Vec<u64>, u64) {
     let (mut deaths, mut away, mut unreadable_ms) = (Vec::new(), Vec::<(u64, String)>::new(), 0);
+    let others =
+        Vec::from_iter((2..=4).filter(|id| cluster.state.load(CollectionId(*id)).is_some()));
     for at in (0..ms / STEP_MS).map(|step| step * STEP_MS) {
         for (_, name) in away.extract_if(.., |(back, _)| *back <= at) {
             start(cluster, &name);
@@ -59,7 +61,7 @@ fn poisoned(cluster: &mut Cluster, ms: u64) -> (Vec<u64>, u64) {
             deaths.push(at);
         }
         cluster.answer();
-        unreadable_ms += STEP_MS * u64::from(!(2..=4).all(|id| cluster.readable(id)));
+        unreadable_ms += STEP_MS * u64::from(!others.iter().all(|id| cluster.readable(*id)));
         cluster.now = cluster.now.plus_ms(STEP_MS);
     }
     (deaths, unreadable_ms)

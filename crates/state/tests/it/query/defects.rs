@@ -94,6 +94,8 @@ fn times_are_in_the_unit_that_their_name_says() {
         Setting::StaleReadMs,
         Setting::RestartWaitMaxMs,
         Setting::BalanceReportSettleMs,
+        Setting::QuarantinePauseMs,
+        Setting::GarbageRetentionMs,
     ];
     for tunable in BY_NAME {
         let is_time = times.contains(tunable);

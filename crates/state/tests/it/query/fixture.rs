@@ -210,7 +210,8 @@ impl Cluster {
 
     /// Every node does what it is told and says so, leaders last.
     pub(super) fn ack_all(&mut self) {
-        let nodes: Vec<NodeId> = self.state.nodes().map(|node| node.node).collect();
+        let live = self.state.nodes().filter_map(|it| self.state.node_ref(it.node));
+        let nodes: Vec<NodeId> = live.map(|it| it.node).collect();
         for _ in 0..3 {
             for node in &nodes {
                 let acks = acks_of(&self.state, *node);

@@ -8,15 +8,16 @@ use crate::build::{channel, text};
 use crate::parse::{Defaults, Words};
 use state::catalog::publish::Publication;
 use state::catalog::{
-    CatalogChange, Database, GrowingSpec, IndexState, Opaque, SegmentLevel, SegmentSpec,
+    CatalogChange, Database, GrowingSpec, IndexState, Opaque, SegmentKey, SegmentLevel, SegmentSpec,
 };
 use state::decision::{Basis, Cause};
-use state::epoch::{AssignmentEpoch, Revision};
+use state::epoch::{AssignmentEpoch, Revision, Timestamp};
 use state::groups::GroupConfig;
 use state::ids::{
     ChannelName, CollectionId, GroupName, NodeId, PartitionId, ReplicaId, SegmentId, Shard, Text,
 };
 use state::items::decision::{Arrangement, ItemAction, ItemDecision, ItemMove, Step};
+use state::items::suspects::CollectionItem;
 use state::items::{FailureKind, Item, ItemAck, ItemKey, ItemResult, ShardKey, ViewAck};
 use state::loads::replica::{Members, Priority};
 use state::loads::timeout::QueryTimeout;
@@ -38,12 +39,13 @@ use state::serving::command::QueryCommand;
 /// - `Release collection 1 [partitions 1]`, `UpdateLoad 1 2 [replicas 2] [into g]`
 /// - `ExcludePartitions 1 partitions 2`, `RequestRefresh 1`
 /// - `Arrange STEP; ...`: `n1 joins g`, `n1 goes from g to g`, `r1 uses whole`, `r1 uses n1 n2`,
-///   `r1 streams n1`
+///   `r1 streams n1`, `excuse s10 of 1`, `quarantine s10 of 1 trials 1 until 9000`
 /// - `PlaceItems MOVE; ...`: `ITEM [aE] load on n1`, `move from n1 to n2`, `again on n1`, `give up
 ///   on n1`, then the cause
 /// - `Report n1 e2 SAID; ...`: `loaded ITEM aE [view R]`, `released ITEM aE`, `failed`, `exhausted`
 ///   or `missing ITEM aE REASON`, `knows c0 of r1 R`
-/// - `Timeout load 1`, `Timeout target 1`, `Timeout ITEM aE`
+/// - `Timeout load 1`, `Timeout target 1`, `Timeout ITEM aE`, `Timeout garbage`
+/// - `RetryQuarantined 1`; `ReportStored 1 8 9` and `ConfirmGarbage 1 8 9`: a collection, segments
 pub(crate) fn command(
     kind: &str,
     words: &mut Words<'_>,
@@ -134,8 +136,28 @@ fn of_worker(kind: &str, words: &mut Words<'_>) -> Option<QueryCommand> {
             node: words.node(),
             loads: each(words, |words| (key(words), words.number(""))),
         },
+        "RetryQuarantined" => QueryCommand::RetryQuarantined { collection: id(words) },
+        "ReportStored" => {
+            let stored = segment_keys(words).into_iter().map(|key| (key, Opaque::default()));
+            QueryCommand::ReportStored { segments: stored.collect() }
+        }
+        "ConfirmGarbage" => {
+            QueryCommand::ConfirmGarbage { segments: segment_keys(words), channels: Vec::new() }
+        }
         _ => return None,
     })
+}
+
+fn segment_keys(words: &mut Words<'_>) -> Vec<SegmentKey> {
+    let collection = id(words);
+    numbers(words).into_iter().map(|it| SegmentKey { collection, segment: SegmentId(it) }).collect()
+}
+
+/// `s10 of 1`: a segment of a collection.
+fn suspect(words: &mut Words<'_>) -> CollectionItem {
+    let item = Item::Segment(SegmentId(words.number("s")));
+    words.skip("of");
+    CollectionItem { collection: id(words), item }
 }
 
 fn id(words: &mut Words<'_>) -> CollectionId {
@@ -353,6 +375,16 @@ fn nodes(words: &mut Words<'_>) -> Vec<NodeId> {
 
 /// `n1 joins G`, `n1 goes from G to G`, `r1 uses whole`, `r1 uses n1 n2`, `r1 streams n1`
 fn step(words: &mut Words<'_>) -> Step {
+    if words.skip("excuse") {
+        return Step::Excuse { item: suspect(words) };
+    }
+    if words.skip("quarantine") {
+        let item = suspect(words);
+        words.skip("trials");
+        let failed_trials = small(words);
+        words.skip("until");
+        return Step::Quarantine { item, failed_trials, until: Timestamp(words.number("")) };
+    }
     if words.peek().is_some_and(|word| word.starts_with('n')) {
         let node = NodeId(words.number("n"));
         if words.skip("joins") {
@@ -460,6 +492,9 @@ fn report(words: &mut Words<'_>) -> QueryCommand {
 fn timeout(words: &mut Words<'_>) -> QueryTimeout {
     if words.skip("load") {
         return QueryTimeout::Load { collection: CollectionId(words.number("")) };
+    }
+    if words.skip("garbage") {
+        return QueryTimeout::Garbage;
     }
     if words.skip("target") {
         return QueryTimeout::Target { collection: CollectionId(words.number("")) };
