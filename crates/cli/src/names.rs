@@ -110,6 +110,28 @@ impl<'a> Names<'a> {
         Ok(self.operator.describe_collection(request).await?.spec.unwrap_or_default())
     }
 
+    /// A number that is one collection's id and another's name would change the wrong one.
+    pub(crate) async fn to_change(&self, given: &str) -> Result<CollectionSpec, Failure> {
+        let spec = self.collection(given).await?;
+        if id(given).is_none() || spec.name == given {
+            return Ok(spec);
+        }
+        let collection = Some(client::collection_named(given));
+        let request = DescribeCollectionRequest { read: self.read, collection };
+        let named = found(self.operator.describe_collection(request).await)?.and_then(|it| it.spec);
+        let Some(other) = named.filter(|it| it.collection_id != spec.collection_id) else {
+            return Ok(spec);
+        };
+        let reason = format!(
+            "{given} is both the id of collection {:?} and a name of collection {}: write {} or \
+             /{given}",
+            spec.name,
+            other.collection_id,
+            restore::advice::quoted(&format!("{}/{}", spec.database, spec.name))
+        );
+        Err(Failure::new(Code::Conflict, reason))
+    }
+
     /// What the text means if no worker has it as its name.
     async fn other_reading(&self, given: &str) -> Result<Option<NodeRef>, Failure> {
         if let Some(node_id) = printed_id(given) {

@@ -49,7 +49,7 @@ pub(crate) struct Drop {
 
 impl Rename {
     pub(super) async fn run(self, operator: &Operator, global: &Global) -> Receipt {
-        let id = Names::new(operator, global).collection_id(&self.collection).await?;
+        let id = Names::new(operator, global).to_change(&self.collection).await?.collection_id;
         let collection = Some(collection_numbered(id));
         let request = RenameCollectionRequest { write: None, collection, name: self.name };
         Ok(operator.rename_collection(request).await?.receipt)
@@ -59,7 +59,7 @@ impl Rename {
 impl Alias {
     pub(super) async fn run(self, operator: &Operator, global: &Global) -> Receipt {
         let request = if let Some(collection) = &self.collection {
-            let id = Names::new(operator, global).collection_id(collection).await?;
+            let id = Names::new(operator, global).to_change(collection).await?.collection_id;
             let collection = Some(collection_numbered(id));
             SetAliasRequest { alias: self.alias, collection, ..Default::default() }
         } else {
@@ -78,24 +78,31 @@ impl Drop {
         global: &Global,
         output: &Output,
     ) -> Receipt {
-        let spec = Names::new(operator, global).collection(&self.collection).await?;
-        if self.with_channels {
+        let spec = Names::new(operator, global).to_change(&self.collection).await?;
+        let receipt = if self.with_channels {
             let collection = Some(collection_numbered(spec.collection_id));
             let request = DropCollectionRequest { write: None, collection, with_channels: true };
-            return Ok(operator.drop_collection(request).await?.receipt);
-        }
-        let change = CatalogChange { change: Some(Change::DropCollection(spec.collection_id)) };
-        let request = PutCatalogRequest { write: None, changes: vec![change] };
-        let receipt = operator.put_catalog(request).await?.receipt;
+            operator.drop_collection(request).await?.receipt
+        } else {
+            let change = CatalogChange { change: Some(Change::DropCollection(spec.collection_id)) };
+            let request = PutCatalogRequest { write: None, changes: vec![change] };
+            operator.put_catalog(request).await?.receipt
+        };
         for name in spec.channels {
             let request = DescribeChannelRequest { name: name.clone(), ..Default::default() };
-            if operator.describe_channel(request).await.is_ok() {
-                output.note(&format!(
+            let found = operator.describe_channel(request).await.ok().and_then(|it| it.channel);
+            let Some(fed) = found.filter(|it| !it.dropping).and_then(|it| it.spec) else {
+                continue;
+            };
+            output.note(&if fed.collection == spec.collection_id {
+                format!(
                     "the data channel {name} remains, and its writer can no longer publish; \
                      `quorate channel drop -- {}` drops it",
                     restore::advice::quoted(&name)
-                ));
-            }
+                )
+            } else {
+                format!("the data channel {name} remains: it is of collection {}", fed.collection)
+            });
         }
         Ok(receipt)
     }
