@@ -4,6 +4,7 @@ import json
 import re
 import shlex
 import threading
+import time
 from pathlib import Path
 
 import pytest
@@ -36,7 +37,12 @@ async def test_names_aliases_and_drops(work: Path) -> None:
             async with refused("COLLECTION_NOT_FOUND"):
                 await operator.describe(name)
 
-        await follow(cluster, (await cluster.cli("collection", "drop", "first")).stderr)
+        await cluster.cli("collection", "rename", "two", "1")
+        doubtful = await cluster.cli("collection", "drop", "1", "--with-channels", check=False)
+        assert doubtful.returncode and "write /first or /1" in doubtful.stderr
+        await cluster.cli("collection", "rename", "/1", "two")
+
+        await follow(cluster, (await cluster.cli("collection", "drop", "/first")).stderr)
         await cluster.cli("collection", "drop", "two", "--with-channels")
         assert not await operator.collections()
         assert not json.loads((await cluster.cli("channel", "list", "--output=json")).stdout)
@@ -87,3 +93,34 @@ async def test_a_hand_over_that_stands_still(work: Path) -> None:
         may_lead.set()
         await cluster.operator.wait_drained("a1", wait=45)
         assert not await cluster.health_says("hand_over_stalled")
+
+
+async def test_a_restore_warns_also_after_the_list_was_turned_off(work: Path) -> None:
+    async def is_listed() -> bool:
+        return bool((await cluster.operator.garbage()).segments)
+
+    async def warns() -> bool:
+        plan = await cluster.cli("backup", "restore", backups, f"--at={before}", "--dry-run")
+        return 'may lack files or the beginning of a channel: "one".' in plan.stderr
+
+    async def is_backed_up() -> bool:
+        status = json.loads((await cluster.cli("status", "--output=json")).stdout)
+        return bool((status.get("backup") or {}).get("through_ms", 0) >= turned_off * 1000)
+
+    cluster, backups = Cluster(work), str(work / "backups")
+    cluster.member_flags = [f"--backup-to={backups}"]
+    async with cluster.group():
+        await add_node(cluster, "a1", Words())
+        await add_tenant(cluster, 1, "one")
+        await add_tenant(cluster, 2, "two")
+        turned_off = 0.001
+        await until("the backup has begun", is_backed_up)
+        await cluster.operator.allocate_ids(1)
+        before = (await cluster.operator.describe(1)).header.revision
+        await cluster.operator.configure(collect_garbage=True, garbage_retention_ms=1000)
+        await cluster.operator.drop(1)
+        await until("its file is listed", is_listed)
+        turned_off = time.time()
+        await cluster.operator.configure(collect_garbage=False)
+        await until("the backup has caught up", is_backed_up)
+        assert await warns()

@@ -9,6 +9,7 @@ import pytest
 import quorate
 from quorate.v1.garbage_pb2 import GarbageChannel, GarbageSegment
 
+from cluster import WRITERS
 from harness.waiting import until
 from service import CONFIG, Service, service
 from vectordb.collector import Collector
@@ -59,6 +60,25 @@ async def test_a_collector_that_never_confirms(work: Path) -> None:
         await until("all garbage is deleted", only_those_in_use_are_left)
         await running.tenants.answer()
         assert not await cluster.health_says("garbage_")
+
+
+async def test_sealing_goes_on_while_the_list_is_full(work: Path) -> None:
+    async with service(
+        work, 2, config=KEEPING, settings=COLLECTING | {"garbage_max": 1}
+    ) as running:
+        cluster, logs = running.cluster, [work / f"{it}.log" for it in WRITERS]
+
+        def refusals() -> int:
+            return sum(it.read_text().count("is not compacted") for it in logs)
+
+        await until("a compaction is refused", refusals)
+        sealed = len(cluster.events("sealed"))
+        await until("more is sealed", lambda: len(cluster.events("sealed")) >= sealed + 3)
+        assert not cluster.events("compacted")
+        await cluster.operator.configure(garbage_max=1000)
+        await until("a compaction", lambda: cluster.events("compacted"))
+        await running.tenants.answer()
+        assert not any("under term" in it.read_text() for it in logs)
 
 
 async def test_a_confirmation_of_what_is_in_use(work: Path) -> None:

@@ -15,12 +15,11 @@ pub(crate) fn warning(
     later: Option<(&State, Timestamp)>,
     now: Timestamp,
 ) -> Option<String> {
-    let known = later.into_iter().map(|(later, _)| later).chain([state]);
-    let collecting = known.into_iter().find(|it| it.collects_garbage())?;
-    let retention_ms = collecting.garbage_retention_ms();
-    // An earlier, shorter retention may have listed more than today's would.
-    let listed = collecting.garbage_horizon().unwrap_or_default();
-    let horizon = listed.max(Timestamp(now.0.saturating_sub(retention_ms)));
+    let known = || later.into_iter().map(|(later, _)| later).chain([state]);
+    let retention_ms = known().find(|it| it.collects_garbage()).map(State::garbage_retention_ms);
+    // Earlier settings may have listed more than today's would.
+    let listed = known().filter_map(State::last_garbage_horizon).max();
+    let horizon = listed.max(retention_ms.map(|ms| Timestamp(now.0.saturating_sub(ms))))?;
     if at >= horizon {
         return None;
     }

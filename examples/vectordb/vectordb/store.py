@@ -53,7 +53,7 @@ class Store:
         return store
 
     def channels_of(self, prefix: str) -> list[str]:
-        """Those of one collection. Never use a prefix again: its old logs may still be garbage."""
+        """Those of one collection."""
         return [f"{prefix}_{shard}" for shard in range(self.config.shards)]
 
     def add(self, channels: list[str]) -> None:

@@ -1,14 +1,17 @@
 """The writer's part: seal the end of a channel's log, and compact."""
 
 import asyncio
+import logging
 import time
 
 import faiss
 import numpy as np
-from quorate import NewSegment, OwnedChannel
+from quorate import NewSegment, OwnedChannel, QuorateError
 from quorate.v1.collection_pb2 import SEGMENT_LEVEL_L0, GrowingSpec, Segment
 
 from .store import DELETE, INSERT, Array, Store
+
+log = logging.getLogger("vectordb")
 
 # So many segments that are small, or hold deletions, are worth a compaction.
 FRAGMENTS_MAX = 6
@@ -19,13 +22,15 @@ class Consumer:
 
     def __init__(self, store: Store, channel: OwnedChannel) -> None:
         self.store, self.config, self.channel = store, store.config, channel
+        # One that is written, but that the list of garbage has had no room for.
+        self.compaction: tuple[list[NewSegment], list[int]] | None = None
 
     async def run(self) -> None:
         due, has_news = 0.0, True
         while True:
             self.channel.check()
             start, end = int(self.channel.position or 0), self.store.end(self.channel.name)
-            is_due = (has_news or end > start) and time.monotonic() >= due
+            is_due = (has_news or self.compaction or end > start) and time.monotonic() >= due
             if end - start < self.config.segment_rows and not is_due:
                 await asyncio.sleep(0.1)
                 continue
@@ -46,12 +51,25 @@ class Consumer:
         await self.channel.publish(b"%d" % end, put=sealed, remove=growing, grow=grow)
 
     async def compact(self, sealed: list[Segment]) -> None:
+        self.compaction = self.compaction or await self.merge(sealed)
+        if not self.compaction:
+            return
+        new, removed = self.compaction
+        try:
+            await self.channel.publish(self.channel.position, put=new, remove=removed)
+            self.compaction = None
+        except QuorateError as error:
+            if error.reason != "GARBAGE_FULL":
+                raise
+            log.warning("%s is not compacted: %s", self.channel.name, error)
+
+    async def merge(self, sealed: list[Segment]) -> tuple[list[NewSegment], list[int]] | None:
         """Merges the small segments, and rewrites those with deleted rows."""
         size = self.config.segment_rows
         deletions = [it for it in sealed if it.spec.level == SEGMENT_LEVEL_L0]
         old = [it for it in sealed if it in deletions or it.spec.rows < size / 2]
         if len(old) < FRAGMENTS_MAX:
-            return
+            return None
         deleted = await self.read(deletions, "ids")
         for it in sealed:
             if it not in old and np.isin(await self.read([it], "ids"), deleted).any():
@@ -61,8 +79,7 @@ class Consumer:
         parts = [live[at : at + size] for at in range(0, len(live), size)]
         ids = await self.channel.allocate_ids(len(parts)) if parts else ()
         new = [await self.write(*it) for it in zip(ids, parts, strict=True)]
-        removed = [it.spec.segment_id for it in old]
-        await self.channel.publish(self.channel.position, put=new, remove=removed)
+        return new, [it.spec.segment_id for it in old]
 
     async def read(self, segments: list[Segment], array: str) -> Array:
         parts = [await asyncio.to_thread(self.store.load, it.metadata, array) for it in segments]

@@ -79,18 +79,21 @@ class Catalog:
             # The entry goes last, so that a drop which was cut short can be repeated.
             for name in spec.channels if channels else ():
                 with _unless(*CHANNEL_IS_GONE):
-                    drop = channel_pb2.DropChannelRequest(name=name)
-                    await self._client.call(drop, channel_pb2.DropChannelResponse)
+                    if (await self._channel(name)).spec.collection == spec.collection_id:
+                        drop = channel_pb2.DropChannelRequest(name=name)
+                        await self._client.call(drop, channel_pb2.DropChannelResponse)
             await self.put(pb.CatalogChange(drop_collection=spec.collection_id))
         self._client._names_changed(spec.collection_id, spec.name, *spec.aliases)
         return spec
 
     async def is_being_dropped(self, channel: str) -> bool:
-        request = channel_pb2.DescribeChannelRequest(name=channel)
         with _unless(*CHANNEL_IS_GONE):
-            found = await self._client.call(request, channel_pb2.DescribeChannelResponse)
-            return found.channel.dropping
+            return (await self._channel(channel)).dropping
         return False
+
+    async def _channel(self, name: str) -> channel_pb2.Channel:
+        request = channel_pb2.DescribeChannelRequest(name=name)
+        return (await self._client.call(request, channel_pb2.DescribeChannelResponse)).channel
 
     async def _create(self, spec: pb.CollectionSpec, *, validate_only: bool = False) -> None:
         request = pb.CreateCollectionRequest(spec=spec, write={"validate_only": validate_only})

@@ -58,6 +58,8 @@ class Operator:
         A repetition changes nothing. If the id has another name or other channels, it is refused
         with COLLECTION_EXISTS.
         """
+        if isinstance(channels, str):
+            raise TypeError(f"channels is a list of names, such as [{channels!r}]")
         spec = pb.CollectionSpec(collection_id=collection_id, name=name, channels=channels)
         spec.partitions.add(partition_id=1, name="default")
         await self._catalog.create(spec, writers=writers)

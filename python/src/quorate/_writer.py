@@ -71,6 +71,7 @@ class OwnedChannel:
 
         Afterwards the sealed segments must hold exactly what the channel has before `position`.
         If the call fails or is cancelled, the term is over: the next owner sees what came of it.
+        Only after GARBAGE_FULL does it go on. Keep the new files then, and publish them later.
         """
         request = collection_pb2.PublishSegmentsRequest(
             channel=self.name,
@@ -88,7 +89,11 @@ class OwnedChannel:
             try:
                 await self._insist(lambda: call(request, response))
             except BaseException as error:
-                self._lost = self._lost or f"a publication ended with {error!r}"
+                if isinstance(error, QuorateError) and error.reason == "GARBAGE_FULL":
+                    # If a delayed copy of this request gets in first, the next is out of sequence.
+                    self._sequence -= 1
+                else:
+                    self._lost = self._lost or f"a publication ended with {error!r}"
                 raise
             self.position = position
 

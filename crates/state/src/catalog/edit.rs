@@ -32,7 +32,7 @@ pub enum CollectionEdit {
     /// It is released and dropped.
     Drop {
         collection: CollectionId,
-        /// The data channels that have the names of its channels are dropped too.
+        /// Its data channels are dropped too: those that name it, and are named by it.
         with_channels: bool,
     },
 }
@@ -134,8 +134,10 @@ fn drop_collection(tx: &mut Tx<'_>, collection: CollectionId, with_channels: boo
     let changes = Arc::new(Vec::from([CatalogChange::DropCollection { collection }]));
     emit(tx, QueryEvent::CatalogChanged { changes });
     for channel in found.channels.iter().filter(|_| with_channels) {
-        // Without a claim, only a channel that does not exist is refused.
-        drop(release::mark_dropped(tx, &channel.name, None));
+        if tx.state().channel(&channel.name).is_some_and(|it| it.spec.collection == collection) {
+            // Without a claim, only a channel that does not exist is refused.
+            drop(release::mark_dropped(tx, &channel.name, None));
+        }
     }
     Ok(Verdict::Done)
 }

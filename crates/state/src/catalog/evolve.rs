@@ -40,6 +40,7 @@ impl Writer<'_> {
             CatalogChange::Metadata { collection, metadata } => {
                 for (segment, bytes) in metadata.iter().filter(|(_, bytes)| !bytes.0.is_empty()) {
                     let key = SegmentKey { collection: *collection, segment: *segment };
+                    self.reclaim_files(bytes);
                     self.query.put_metadata(self.sum, &key, Arc::new(bytes.clone()));
                 }
             }
@@ -168,6 +169,10 @@ impl Writer<'_> {
         };
         if old != Some(new) {
             self.query.put_growing(self.sum, &key, new);
+        }
+        // It was taken for an orphan.
+        if self.query.removed.get(&key).is_some_and(|it| it.unneeded_at.is_some()) {
+            self.query.take_removed(self.sum, &key);
         }
         old.is_none()
     }

@@ -52,6 +52,7 @@ pub(super) fn would_change(tx: &Tx<'_>, changes: &[CatalogChange]) -> Result<boo
     let (collects_garbage, mut reused) = (tx.state().collects_garbage(), Vec::new());
     for change in changes {
         judge(tx, &trial, change)?;
+        garbage::check_files(tx.state(), change)?;
         reused.extend(removed_ids_in(&trial, change));
         Writer { query: &mut trial, sum: &mut sum, now, revision, level, collects_garbage }
             .catalog(change);
@@ -126,14 +127,7 @@ fn judge(tx: &Tx<'_>, query: &Serving, change: &CatalogChange) -> Result<(), Rej
             judge_collection(query, spec)?;
             let is_new = |name: &&ChannelName| !query.counts.channels.contains_key(*name);
             let mut added = spec.channels.iter().filter(is_new);
-            let Some(name) = added.find(|it| tx.state().is_being_trimmed(it)) else {
-                return Ok(());
-            };
-            let problem = format!(
-                "channel {name} is listed as garbage; take another name, or wait until its \
-                 deletion is confirmed"
-            );
-            Err(refuse(spec.collection, problem))
+            added.try_for_each(|name| garbage::check_channel(tx.state(), query, name))
         }
         CatalogChange::Partition { collection, partition, name } => {
             let found = known(query, *collection)?;

@@ -26,6 +26,7 @@ pub(crate) fn watch_channels(tx: &mut Tx<'_>, specs: &[ChannelSpec]) -> Handled 
             Entry::Vacant(place) => {
                 place.insert(spec);
                 if !is_known(tx.state(), spec)? {
+                    crate::garbage::check_channel(tx.state(), tx.state().query(), &spec.name)?;
                     added.push(spec);
                 }
             }

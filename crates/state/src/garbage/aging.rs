@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use super::trims;
+use super::{Removed, trims};
 use crate::catalog::SegmentKey;
 use crate::epoch::Timestamp;
 use crate::ids::{CollectionId, SegmentId};
@@ -33,7 +33,19 @@ impl State {
     /// What has been unneeded since this time may be deleted; none: nothing may.
     #[must_use]
     pub fn garbage_horizon(&self) -> Option<Timestamp> {
-        self.garbage_time(GARBAGE_HORIZON).filter(|_| self.collects_garbage())
+        self.last_garbage_horizon().filter(|_| self.collects_garbage())
+    }
+
+    /// How far that has ever got, also if the setting is off by now.
+    #[must_use]
+    pub fn last_garbage_horizon(&self) -> Option<Timestamp> {
+        self.garbage_time(GARBAGE_HORIZON)
+    }
+
+    /// Whether it is listed, or may have been by the group that this one was restored from.
+    pub(super) fn may_be_deleted(&self, removed: &Removed) -> bool {
+        let restored = self.garbage_time(GARBAGE_RESTORED_AT).filter(|_| self.collects_garbage());
+        removed.unneeded_at.is_some_and(|at| self.has_aged(at) || Some(at) < restored)
     }
 
     /// When that is listed which has been unneeded since this time, give or take a step.

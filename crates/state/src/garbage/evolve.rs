@@ -1,7 +1,6 @@
 //! What events change of the records of removed segments, and what is derived from those records.
 //! Called by `evolve` alone.
 
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Removed, Trim};
@@ -32,7 +31,7 @@ impl Writer<'_> {
                 former_indexes: query.former_indexes.get(key).cloned().unwrap_or_default(),
                 unneeded_at: (!is_held).then_some(self.now),
             };
-            self.query.put_removed(self.sum, key, Arc::new(removed));
+            self.record(key, removed);
         }
         self.query.take_segment(self.sum, key);
         self.query.take_metadata(self.sum, key);
@@ -54,7 +53,7 @@ impl Writer<'_> {
             return self.query.take_removed(self.sum, &key);
         }
         let removed = Removed { unneeded_at: Some(self.now), ..Removed::clone(old) };
-        self.query.put_removed(self.sum, &key, Arc::new(removed));
+        self.record(&key, removed);
     }
 
     fn is_held(&self, key: &SegmentKey) -> bool {
@@ -80,7 +79,7 @@ impl Writer<'_> {
                 former_indexes: Vec::new(),
                 unneeded_at: (!self.is_held(key)).then_some(self.now),
             };
-            self.query.put_removed(self.sum, key, Arc::new(removed));
+            self.record(key, removed);
         }
     }
 
@@ -115,6 +114,7 @@ impl Writer<'_> {
 
 impl Serving {
     pub(crate) fn count_removed(&mut self, key: &SegmentKey, removed: &Removed, change: Change) {
+        self.count_removed_file(key, removed, change);
         if let Some(at) = removed.unneeded_at {
             change.in_set(&mut self.counts.unneeded, (at, *key));
         }

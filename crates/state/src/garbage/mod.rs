@@ -1,9 +1,10 @@
 //! What outlives its place in the catalogue: a segment stays on record while a node has a copy of
 //! it, and with the setting `collect_garbage` until somebody confirms that its file is deleted.
-//! `aging` decides when that may happen, and `trims` does the same for the beginnings of channels.
+//! `aging` decides when that may happen, `files` whether others share it, and `trims` has channels.
 
 pub(crate) mod aging;
 mod evolve;
+mod files;
 mod trims;
 
 use alloc::format;
@@ -13,9 +14,11 @@ use core::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::files::Files;
+pub(crate) use self::trims::check_channel;
 pub use self::trims::{Mark, Trim};
 use crate::catalog::put::refuse;
-use crate::catalog::{Opaque, Segment, SegmentKey};
+use crate::catalog::{CatalogChange, Opaque, Segment, SegmentKey};
 use crate::epoch::{Revision, Timestamp};
 use crate::ids::ChannelName;
 use crate::items::Item;
@@ -111,10 +114,48 @@ pub(crate) fn check_reuse(
     let is_searched = copies.any(|(_, copy)| !copy.told);
     // One record cannot stand for two files.
     let is_another_file = old.segment.is_some() && old.metadata.0 != metadata;
-    if is_searched || state.is_garbage(key) || (state.collects_garbage() && is_another_file) {
-        return Err(refuse(collection, format!("{segment} was removed; its id is not used again")));
+    if is_searched || state.may_be_deleted(old) || (state.collects_garbage() && is_another_file) {
+        return Err(used_again(key));
     }
     Ok(())
+}
+
+fn used_again(SegmentKey { collection, segment }: SegmentKey) -> Rejection {
+    refuse(collection, format!("{segment} was removed; its id is not used again"))
+}
+
+/// Refuses a change that needs files which a cleaner may be deleting.
+pub(crate) fn check_files(state: &State, change: &CatalogChange) -> Result<(), Rejection> {
+    match change {
+        CatalogChange::Segments { collection, grow, .. } if state.collects_garbage() => {
+            let mut keys =
+                grow.iter().map(|it| SegmentKey { collection: *collection, segment: it.segment });
+            // Only a fresh orphan can still turn out to be a growing segment.
+            let is_taken = |it: &Arc<Removed>| {
+                it.segment.is_some() || it.unneeded_at.is_none() || state.may_be_deleted(it)
+            };
+            let taken = keys.find(|key| state.removed_segment(*key).is_some_and(is_taken));
+            taken.map_or(Ok(()), |key| Err(used_again(key)))
+        }
+        CatalogChange::Metadata { collection, metadata } => {
+            let listed = metadata.iter().find_map(|(segment, bytes)| {
+                let (old, removed) = state.query().unneeded_with(bytes)?;
+                state.may_be_deleted(removed).then_some((segment, old))
+            });
+            let Some((segment, old)) = listed else { return Ok(()) };
+            let problem = format!(
+                "{segment} has the metadata of {} of {}, whose files may have been deleted",
+                old.segment, old.collection
+            );
+            Err(refuse(*collection, problem))
+        }
+        CatalogChange::Segments { .. }
+        | CatalogChange::Database { .. }
+        | CatalogChange::Collection(_)
+        | CatalogChange::Partition { .. }
+        | CatalogChange::DropPartition { .. }
+        | CatalogChange::DropCollection { .. } => Ok(()),
+    }
 }
 
 pub(crate) fn confirm(
@@ -161,7 +202,10 @@ pub(crate) fn report_stored(tx: &mut Tx<'_>, stored: &[(SegmentKey, Opaque)]) ->
     }
     let longest = stored.iter().map(|(_, metadata)| metadata.0.len()).max().unwrap_or(0);
     limit_len("bytes of a segment's metadata", longest, limits::METADATA_BYTES_MAX)?;
-    let orphans = Vec::from_iter(stored.iter().filter(|(key, _)| state.is_orphan(*key)).cloned());
+    let is_unknown = |(key, metadata): &&(SegmentKey, Opaque)| {
+        state.is_orphan(*key) && !state.query().is_shared(*key, metadata)
+    };
+    let orphans = Vec::from_iter(stored.iter().filter(is_unknown).cloned());
     if orphans.is_empty() {
         return ALREADY;
     }

@@ -1,6 +1,7 @@
 //! How much of a channel nobody reads any more. Positions are opaque, so the group remembers a few
 //! of those that were published, each with the time since which nothing before it has been needed.
 
+use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Bound;
@@ -8,11 +9,13 @@ use core::ops::Bound;
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::Opaque;
+use crate::catalog::put::refuse;
 use crate::epoch::Timestamp;
 use crate::ids::{ChannelName, CollectionId, Shard};
 use crate::items::{Item, ItemKey, Place, ShardKey};
-use crate::serving::Writer;
+use crate::outcome::Rejection;
 use crate::serving::event::ChannelLook;
+use crate::serving::{Serving, Writer};
 use crate::state::State;
 
 /// About nine are needed. More come only from changes of the retention, and then wait.
@@ -46,26 +49,39 @@ impl State {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         self.query().trims.range((from, Bound::Unbounded)).map(|(channel, trim)| {
             let aged = trim.marks.iter().rfind(|mark| self.has_aged(mark.unneeded_at));
-            // Somebody has added a data channel of that name again.
+            // Its name was free while the setting was off for a moment.
             let is_free = |mark: &&Mark| mark.position.is_some() || self.channel(channel).is_none();
             (channel, trim.collection, aged.filter(is_free))
         })
     }
+}
 
-    /// Whether a cleaner may have been told to delete from this channel.
-    pub(crate) fn is_being_trimmed(&self, channel: &ChannelName) -> bool {
-        let first = self.query().trims.get(channel).and_then(|trim| trim.marks.first());
-        first.is_some_and(|mark| self.has_aged(mark.unneeded_at))
-    }
+/// Refuses the name of a dropped collection's channel until its deletion is confirmed. Before it is
+/// listed it still has the old rows, and afterwards a cleaner may be deleting it.
+pub(crate) fn check_channel(
+    state: &State,
+    query: &Serving,
+    name: &ChannelName,
+) -> Result<(), Rejection> {
+    let is_dropped = state.collects_garbage() && !query.counts.channels.contains_key(name);
+    let Some(trim) = query.trims.get(name).filter(|_| is_dropped) else { return Ok(()) };
+    let problem = format!(
+        "it was dropped, and its channel {name} is garbage; take another name for the channel, or \
+         wait until its deletion is confirmed"
+    );
+    Err(refuse(trim.collection, problem))
 }
 
 /// What nobody needs of this channel now.
 pub(super) fn look(state: &State, name: &ChannelName) -> ChannelLook {
     let (channel, unneeded_at) = (name.clone(), state.now());
-    let marks = state.query().trims.get(name).map_or(&[][..], |trim| &trim.marks);
+    let trim = state.query().trims.get(name);
+    let marks = trim.map_or(&[][..], |trim| &trim.marks);
+    // A leader that has not released its segments may not have let go of the channel either.
+    let is_held = || trim.is_some_and(|it| state.leaving_of(it.collection).next().is_some());
     let found = match state.shard_named(name) {
         Some(shard) => first_needed(state, shard).map(|(it, is_last)| (Some(it.clone()), is_last)),
-        None => state.channel(name).is_none().then_some((None, true)),
+        None => (state.channel(name).is_none() && !is_held()).then_some((None, true)),
     };
     let Some((position, is_last)) = found.filter(|_| marks.len() < MARKS_MAX) else {
         return ChannelLook { channel, mark: None, is_behind: true };

@@ -163,6 +163,8 @@ pub(crate) struct Counts {
     pub(crate) leaving_items: OrdSet<(CollectionId, Item, ReplicaId, NodeId)>,
     /// Removed segments that have no copy, by the time since which that is so.
     pub(crate) unneeded: OrdSet<(Timestamp, SegmentKey)>,
+    /// Segments by their metadata; none: no garbage is collected.
+    pub(crate) files: Option<crate::garbage::Files>,
     /// Channels by the times of their marks.
     pub(crate) marks: OrdMap<Timestamp, OrdSet<ChannelName>>,
     /// Channels that have moved on since their last mark, by the time since which that is so.

@@ -286,6 +286,10 @@ fn garbage_is_unneeded(state: &State, out: &mut Vec<String>) {
         if query.segments.contains_key(key) || is_held == removed.unneeded_at.is_some() {
             out.push(format!("{segment} of {collection} is in use and garbage, or neither"));
         }
+        let is_wanted = query.is_shared(*key, &removed.metadata);
+        if removed.unneeded_at.is_some() && state.collects_garbage() && is_wanted {
+            out.push(format!("the files of {segment} of {collection} are in use and garbage"));
+        }
     }
     for (channel, trim) in &query.trims {
         let is_whole = trim.marks.iter().any(|mark| mark.position.is_none());

@@ -159,8 +159,8 @@ pub enum QueryRejection {
     NotGarbage { what: String },
     /// 1100: nothing can be removed until some of the garbage is confirmed.
     #[error(
-        "the list of garbage is full with {max} segments; delete and confirm those that are \
-         listed, or raise the setting garbage_max"
+        "the list of garbage takes {max} segments, and has no room for these; delete and confirm \
+         any that are listed, or raise the setting garbage_max"
     )]
     GarbageFull { max: u64 },
 }

@@ -266,7 +266,6 @@ plain! {
     Pauses, pauses, Checker, Arc<Pause>, put_pause, take_pause;
     Plans, plans, PlanId, Arc<KeptPlan>, put_plan, take_plan;
     Usages, usages, NodeId, Usage, put_usage, take_usage;
-    Metadata, metadata, SegmentKey, Arc<Opaque>, put_metadata, take_metadata;
     Published, published, (CollectionId, Shard), Arc<Published>, put_published, take_published;
     Staged, staged, CopyKey, Timestamp, put_staged, take_staged;
     Reservations, reservations, NodeName, Arc<Reservation>, put_reservation, take_reservation;
@@ -308,6 +307,7 @@ counted! {
     Leaving, leaving, CopyKey, Leaving, put_leaving, take_leaving, count_leaving;
     Pins, pins, ItemKey, Arc<Pin>, put_pin, take_pin, count_pin;
     ItemLoads, item_loads, ItemKey, u64, put_item_load, take_item_load, count_item_load;
+    Metadata, metadata, SegmentKey, Arc<Opaque>, put_metadata, take_metadata, count_metadata;
     Removed, removed, SegmentKey, Arc<Removed>, put_removed, take_removed, count_removed;
     Trims, trims, ChannelName, Arc<Trim>, put_trim, take_trim, count_trim;
 }

@@ -31,7 +31,7 @@ impl State {
             Event::SilenceReported { seq } => self.scalars_mut().leader.observed_seq = *seq,
             Event::PolicyChanged { policy } => self.scalars_mut().policy = policy.clone(),
             Event::LevelRaised { level } => self.level_raised(*level),
-            Event::ChoiceChanged { setting, value } => self.put_choice(setting, value),
+            Event::ChoiceChanged { setting, value } => self.choice_changed(setting, value),
             Event::CleanerRegistered { name } => self.put_cleaner(name),
             Event::CleanerDeregistered { name } => self.take_cleaner(name),
             Event::NodeCameUp { node, registration } => self.came_up(*node, registration),
@@ -86,6 +86,14 @@ impl State {
         let collects_garbage = self.collects_garbage();
         let query = Arc::make_mut(&mut self.query);
         change(&mut Writer { query, sum: &mut self.sum, now, revision, level, collects_garbage });
+    }
+
+    fn choice_changed(&mut self, setting: &Text, value: &Text) {
+        let collected_garbage = self.collects_garbage();
+        self.put_choice(setting, value);
+        if self.collects_garbage() != collected_garbage {
+            self.evolve_query(|writer| writer.collection_of_garbage_changed());
+        }
     }
 
     fn leader_started(&mut self, term: Term, member: MemberId) {

@@ -112,6 +112,9 @@ impl State {
             poison: crate::internals::Poison::None,
         };
         state.index = state.index_of_records();
+        if state.collects_garbage() {
+            Arc::make_mut(&mut state.query).index_files(true);
+        }
         state
     }
 

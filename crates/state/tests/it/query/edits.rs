@@ -5,6 +5,7 @@ use super::publishing::refuses;
 use crate::build::{channel, spec, text};
 use state::catalog::edit::CollectionEdit;
 use state::catalog::{Collection, CollectionSpec};
+use state::channel::ChannelSpec;
 use state::command::Command;
 use state::ids::CollectionId;
 use state::level;
@@ -75,15 +76,18 @@ fn names_and_aliases_move_and_all_else_stays() {
 
 #[test]
 fn a_drop_releases_and_takes_its_data_channels_along_if_asked() {
-    let mut cluster = two_collections();
-    cluster.node("q");
-    cluster.accept(Command::WatchChannels([spec("a"), spec("b")].into()));
-    cluster.load(2, 1);
-    cluster.serve_all();
-    for (collection, with_channels) in [(ONE, false), (TWO, true)] {
-        cluster.accept_query(edit(CollectionEdit::Drop { collection, with_channels }));
+    for fed in [TWO, ONE] {
+        let mut cluster = two_collections();
+        cluster.node("q");
+        let second = ChannelSpec { collection: fed, ..spec("b") };
+        cluster.accept(Command::WatchChannels([spec("a"), second].into()));
+        cluster.load(2, 1);
+        cluster.serve_all();
+        for (collection, with_channels) in [(ONE, false), (TWO, true)] {
+            cluster.accept_query(edit(CollectionEdit::Drop { collection, with_channels }));
+        }
+        let has = |name| cluster.state.channel(&channel(name)).is_some();
+        assert_eq!((cluster.state.collection_count(), has("a"), has("b")), (0, true, fed != TWO));
+        assert_eq!(cluster.state.leaving_of(TWO).count(), 1, "the node still has segment 7");
     }
-    let has = |name| cluster.state.channel(&channel(name)).is_some();
-    assert_eq!((cluster.state.collection_count(), has("a"), has("b")), (0, true, false));
-    assert_eq!(cluster.state.leaving_of(TWO).count(), 1, "the node still has segment 7");
 }

@@ -2,12 +2,12 @@
 
 use super::fixture::{Cluster, collection_spec, sealed, segments_of};
 use super::publishing::{loaded, publish, refuses};
-use crate::build::channel;
+use crate::build::{channel, spec};
 use state::catalog::edit::CollectionEdit;
-use state::catalog::{CatalogChange, Opaque, SegmentKey};
+use state::catalog::{CatalogChange, GrowingSpec, Opaque, SegmentKey};
 use state::command::{Command, OwnerClaim};
 use state::epoch::Timestamp;
-use state::ids::{CollectionId, SegmentId};
+use state::ids::{CollectionId, PartitionId, SegmentId};
 use state::level;
 use state::serving::command::QueryCommand;
 
@@ -133,6 +133,8 @@ fn a_drop_lists_everything_once_the_nodes_have_let_go() {
     pass(&mut cluster, 2 * RETENTION_MS);
     assert_eq!((listed(&cluster), trimmed(&cluster)), (Vec::from([2]), None));
     cluster.revoke(claim.node.node);
+    pass(&mut cluster, 2 * RETENTION_MS);
+    assert_eq!(trimmed(&cluster), None, "its leader has released nothing");
     cluster.ack_all();
     pass(&mut cluster, 2 * RETENTION_MS);
     assert_eq!((listed(&cluster), trimmed(&cluster).unwrap().1), (Vec::from([2, 1, 100]), None));
@@ -140,7 +142,9 @@ fn a_drop_lists_everything_once_the_nodes_have_let_go() {
     // A cleaner may be deleting these right now.
     let put = |changes: &[CatalogChange]| QueryCommand::PutCatalog { changes: changes.into() };
     let create = |name| CatalogChange::Collection(collection_spec(1, &[name]));
-    refuses(&mut cluster, put(&[create("own_1")]), "channel own_1 is listed as garbage");
+    refuses(&mut cluster, put(&[create("own_1")]), "channel own_1 is garbage");
+    let watched = cluster.run(Command::WatchChannels([spec("own_1")].into()));
+    assert!(watched.to_string().contains("channel own_1 is garbage"), "{watched}");
     let again = segments_of(1, [sealed(100, "new")].into());
     refuses(&mut cluster, put(&[create("new"), again.clone()]), "its id is not used again");
     cluster.accept_query(confirm(&[100]));
@@ -154,17 +158,74 @@ fn what_is_put_again_in_time_is_never_listed() {
     cluster.revoke(claim.node.node);
     cluster.ack_all();
     pass(&mut cluster, RETENTION_MS / 2);
-    cluster.collection(1, &["own_1"], &[100]);
-    let another_file = segments_of(1, [sealed(1, "own_1")].into());
+    let with_old_rows = [CatalogChange::Collection(collection_spec(2, &["own_1"]))].into();
+    refuses(&mut cluster, QueryCommand::PutCatalog { changes: with_old_rows }, "is garbage");
+    cluster.collection(1, &["new"], &[100]);
+    let another_file = segments_of(1, [sealed(1, "new")].into());
     refuses(&mut cluster, QueryCommand::PutCatalog { changes: [another_file].into() }, "not used");
     pass(&mut cluster, 2 * RETENTION_MS);
-    assert_eq!((listed(&cluster), trimmed(&cluster)), (Vec::from([1, 2]), None));
+    assert_eq!(listed(&cluster), [1, 2]);
+}
+
+/// Into collection 2, which is not loaded.
+fn import(segment: u64, metadata: u8) -> QueryCommand {
+    let put = segments_of(2, [sealed(segment, "two")].into());
+    let metadata = [(SegmentId(segment), Opaque([metadata].into()))].into();
+    let changes = [put, CatalogChange::Metadata { collection: CollectionId(2), metadata }].into();
+    QueryCommand::PutCatalog { changes }
+}
+
+#[test]
+fn a_file_that_two_segments_share_is_listed_with_the_last() {
+    for imported_first in [true, false] {
+        let (mut cluster, _) = compacting();
+        cluster.collection(2, &["two"], &[]);
+        for is_due in [imported_first, !imported_first] {
+            if is_due {
+                cluster.accept_query(import(51, 1));
+            }
+            cluster.serve_all();
+            cluster.ack_all();
+        }
+        let found = [(key(52), Opaque([1].into()))].into();
+        cluster.unchanged(QueryCommand::ReportStored { segments: found });
+        pass(&mut cluster, 2 * RETENTION_MS);
+        assert_eq!(listed(&cluster), [0; 0]);
+
+        let changes = [CatalogChange::DropCollection { collection: CollectionId(2) }].into();
+        cluster.accept_query(QueryCommand::PutCatalog { changes });
+        pass(&mut cluster, 2 * RETENTION_MS);
+        assert_eq!(listed(&cluster), [51]);
+        let changes = [CatalogChange::Collection(collection_spec(2, &["other"]))].into();
+        cluster.accept_query(QueryCommand::PutCatalog { changes });
+        let QueryCommand::PutCatalog { mut changes } = import(53, 1) else { unreachable!() };
+        changes[0] = segments_of(2, [sealed(53, "other")].into());
+        refuses(&mut cluster, QueryCommand::PutCatalog { changes }, "may have been deleted");
+    }
+}
+
+#[test]
+fn an_orphan_may_turn_out_to_be_growing_until_it_is_listed() {
+    let (mut cluster, _) = compacting();
+    let grow = |segment| {
+        let (segment, partition) = (SegmentId(segment), PartitionId(1));
+        let grow = [GrowingSpec { segment, partition, channel: channel("own_1"), rows: 0 }].into();
+        let (put, remove) = (Vec::new(), Vec::new());
+        let changes = [CatalogChange::Segments { collection: ONE, put, grow, remove }].into();
+        QueryCommand::PutCatalog { changes }
+    };
+    let segments = [3, 4].map(|id| (key(id), Opaque::default())).into();
+    cluster.accept_query(QueryCommand::ReportStored { segments });
+    cluster.accept_query(grow(3));
+    pass(&mut cluster, 2 * RETENTION_MS);
+    assert_eq!(listed(&cluster), [4]);
+    refuses(&mut cluster, grow(4), "its id is not used again");
 }
 
 #[test]
 fn an_orphan_is_listed_unless_it_is_published_in_time() {
     let (mut cluster, claim) = compacting();
-    let segments = [1, 2, 3, 4].map(|id| (key(id), Opaque(b"path".into()))).into();
+    let segments = [1, 2, 3, 4].map(|id: u8| (key(id.into()), Opaque([id].into()))).into();
     let report = QueryCommand::ReportStored { segments };
     cluster.accept_query(report.clone());
     pass(&mut cluster, RETENTION_MS / 2);
@@ -172,17 +233,20 @@ fn an_orphan_is_listed_unless_it_is_published_in_time() {
     cluster.accept_query(publish(claim, 3, 3, &[]));
     pass(&mut cluster, RETENTION_MS);
     assert_eq!(listed(&cluster), [4]);
-    refuses(&mut cluster, publish(claim, 4, 4, &[]), "its id is not used again");
+    refuses(&mut cluster, publish(claim, 4, 4, &[]), "may have been deleted");
 }
 
 #[test]
 fn a_restore_begins_the_retention_anew() {
     let (mut cluster, _) = compacting();
     cluster.serve_all();
+    cluster.ack_all();
     cluster.now += 10 * RETENTION_MS;
     cluster.state = cluster.state.in_generation(1, Timestamp(cluster.now)).unwrap();
     pass(&mut cluster, RETENTION_MS - 1);
     assert_eq!(listed(&cluster), [0; 0]);
+    cluster.collection(2, &["two"], &[]);
+    refuses(&mut cluster, import(51, 1), "may have been deleted");
     pass(&mut cluster, 3_000);
     assert_eq!(listed(&cluster), [1]);
 }
@@ -208,6 +272,7 @@ fn without_the_setting_nothing_stays_on_record() {
     pass(&mut cluster, 10_000);
     cluster.accept_query(publish(claim, 3, 3, &[2]));
     cluster.serve_all();
+    cluster.ack_all();
     let empty = state::internals::query_records(&cluster.state).empty();
     assert!(empty.contains(&"removed") && empty.contains(&"trims"), "{empty:?}");
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::changes;
 use super::choose;
-use super::fixture::collection_spec;
+use super::fixture::{collection_spec, sealed, segments_of};
 use super::worker;
 use crate::balance;
 use crate::build::{at, registration, text, worker as name_of};
@@ -13,7 +13,7 @@ use crate::dice::Dice;
 use state::Context;
 use state::State;
 use state::catalog::edit::CollectionEdit;
-use state::catalog::{Opaque, SegmentKey};
+use state::catalog::{CatalogChange, Opaque, SegmentKey};
 use state::command::{Command, Request};
 use state::decision::Basis;
 use state::epoch::{Revision, Term, Timestamp};
@@ -129,7 +129,7 @@ impl World {
         let suspect =
             dice.pick(&Vec::from_iter(state.suspects().map(|(of, it)| (*of, it.failed_trials))));
         let edit = |edit: CollectionEdit| QueryCommand::EditCollection(edit.into());
-        Command::Query(match (dice.below(16), loader, suspect) {
+        Command::Query(match (dice.below(22), loader, suspect) {
             (0..=3, Some(node), _) => return Command::NodeExited { node },
             (4..=6, _, Some((item, failed_trials))) => {
                 let until = Timestamp(self.now + dice.below(5_000));
@@ -146,7 +146,7 @@ impl World {
             (8, ..) => {
                 QueryCommand::ConfirmGarbage { segments: [key].into(), channels: Vec::new() }
             }
-            (9, ..) => QueryCommand::ReportStored { segments: [(key, Opaque::default())].into() },
+            (9, ..) => QueryCommand::ReportStored { segments: [(key, file(dice))].into() },
             (10, ..) => edit(CollectionEdit::Rename { collection, name }),
             (11, ..) => edit(CollectionEdit::SetAlias { collection, alias: name }),
             (12, ..) if dice.once_in(3) => {
@@ -156,6 +156,7 @@ impl World {
                 let channel = format!("c{}_0", collection.0);
                 edit(CollectionEdit::Create(collection_spec(collection.0, &[&channel])))
             }
+            (14..=18, ..) => shared_files(state, collection, dice),
             _ => return self.overdue(state, dice),
         })
     }
@@ -379,4 +380,24 @@ fn switch(dice: &mut Dice) -> QueryCommand {
     let checker = dice.pick(&CHECKERS).unwrap();
     let reason = if dice.once_in(2) { text("upgrade") } else { Text::default() };
     QueryCommand::SetSwitch { checker, active: dice.once_in(2), reason }
+}
+
+/// There are few, so that segments share them.
+fn file(dice: &mut Dice) -> Opaque {
+    Opaque(["", "a", "b", "c", "d"][usize::try_from(dice.below(5)).unwrap()].into())
+}
+
+fn shared_files(state: &State, collection: CollectionId, dice: &mut Dice) -> QueryCommand {
+    let segment = SegmentId(500 + dice.below(3));
+    let channel = state.collection(collection).and_then(|it| it.channels.first());
+    let channel = channel.map_or("none", |it| it.name.as_str());
+    let changes = if state.segment(collection, segment).is_some() {
+        let (put, grow, remove) = (Vec::new(), Vec::new(), [segment].into());
+        [CatalogChange::Segments { collection, put, grow, remove }].into()
+    } else {
+        let put = segments_of(collection.0, [sealed(segment.0, channel)].into());
+        [put, CatalogChange::Metadata { collection, metadata: [(segment, file(dice))].into() }]
+            .into()
+    };
+    QueryCommand::PutCatalog { changes }
 }

@@ -34,17 +34,30 @@ pub(crate) const TABLES: [&str; 5] = ["removed", "former_indexes", "trims", "sus
 #[derive(Default)]
 struct Observer {
     told: BTreeMap<(NodeId, ItemKey, AssignmentEpoch), String>,
-    /// When each segment was last in the catalogue or on a node.
-    needed_at: BTreeMap<SegmentKey, Timestamp>,
-    /// Segments whose files nobody has been told to delete.
-    stored: BTreeSet<SegmentKey>,
+    /// When each file was last in the catalogue or on a node.
+    needed_at: BTreeMap<File, Timestamp>,
+    /// Those that nobody has been told to delete.
+    stored: BTreeSet<File>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum File {
+    Named(Vec<u8>),
+    Of(SegmentKey),
+}
+
+fn file_of(state: &State, key: SegmentKey) -> File {
+    let listed = state.removed_segment(key).map(|it| &it.metadata.0[..]);
+    match listed.unwrap_or(state.segment_metadata(key.collection, key.segment)) {
+        [] => File::Of(key),
+        name => File::Named(name.into()),
+    }
 }
 
 impl Observer {
     fn see(&mut self, before: &State, command: &Command, state: &State) {
         for state_of_then in [before, state] {
-            let needed = segments_needed(state_of_then).into_iter();
-            self.needed_at.extend(needed.map(|key| (key, state.now())));
+            self.needed_at.extend(files_needed(state_of_then).map(|it| (it, state.now())));
         }
         for (node, key, epoch, segment) in copies(state) {
             if state.leaving(node, key).is_some_and(|it| it.told) {
@@ -55,16 +68,19 @@ impl Observer {
             assert_eq!(*first, content, "{key} under {epoch}, after {command}");
         }
         for (_, key) in state.garbage_segments(None) {
+            let file = file_of(state, key);
             let unneeded_ms =
-                self.needed_at.get(&key).map_or(u64::MAX, |at| state.now().since(*at));
+                self.needed_at.get(&file).map_or(u64::MAX, |at| state.now().since(*at));
             assert!(unneeded_ms >= state.garbage_retention_ms(), "{key:?} after {command}");
-            self.stored.remove(&key);
+            self.stored.remove(&file);
         }
         if !state.collects_garbage() {
             return self.stored.clear();
         }
-        self.stored.extend(segments_needed(state));
-        assert!(!self.stored.iter().any(|key| state.is_orphan(*key)), "lost by {command}");
+        self.stored.extend(files_needed(state));
+        let removed = state::internals::query_records(state).removed.into_iter();
+        let known = removed.map(|(key, _)| file_of(state, key)).chain(files_needed(state));
+        assert_eq!(self.stored.difference(&known.collect()).next(), None, "lost by {command}");
     }
 }
 
@@ -80,11 +96,11 @@ fn copies(state: &State) -> Vec<(NodeId, ItemKey, AssignmentEpoch, SegmentKey)> 
     segments.collect()
 }
 
-fn segments_needed(state: &State) -> Vec<SegmentKey> {
+fn files_needed(state: &State) -> impl Iterator<Item = File> {
     let catalogue = state.collections_after(None).flat_map(|(&collection, _)| {
         state.segments_of(collection).map(move |(segment, _)| SegmentKey { collection, segment })
     });
-    catalogue.chain(copies(state).into_iter().map(|it| it.3)).collect()
+    catalogue.chain(copies(state).into_iter().map(|it| it.3)).map(|key| file_of(state, key))
 }
 
 fn assert_trials_are_alone(state: &State) {
