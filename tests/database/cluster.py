@@ -44,7 +44,7 @@ class Cluster(Processes):
         super().__init__(str(quorate_binary()), folder, self.host)
         self.store, self.seed = Store.create(folder / "store", config), seed
         self.worker_module = "rigged"
-        self.node_module = "rigged"
+        self.modules: dict[str, str] = {}  # of workers that run another
         # The package that this process has is that of its workers too.
         path = [Path(quorate.__file__).parents[1], Path(__file__).parent, EXAMPLE]
         self.worker_env = {"PYTHONPATH": os.pathsep.join(map(str, path))}
@@ -85,8 +85,8 @@ class Cluster(Processes):
                     first = first.exceptions[0]
                 raise first from None
 
-    def module_of(self, role: str) -> str:
-        return self.node_module if role == "query" else self.worker_module
+    def module_of(self, name: str) -> str:
+        return self.modules.get(name, self.worker_module)
 
     async def add_nodes(self, *names: str, flags: tuple[str, ...] = ()) -> None:
         for name in names:

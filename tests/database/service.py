@@ -58,7 +58,8 @@ async def serving(
     replicas: Callable[[int], int] = lambda _: 2,
 ) -> AsyncIterator[Service]:
     """Four nodes in two zones. Loads take 0.3 s, and up to four tenants are busy."""
-    cluster.node_module = KINDS[kind]
+    kinds = [*KINDS, *KINDS][cluster.seed % 3 :] if kind == "mixed" else [kind] * len(NODES)
+    cluster.modules = {name: KINDS[it] for name, it in zip(NODES, kinds, strict=False)}
     cluster.rig(load_seconds=0.3, overheads=EVEN["overheads"], segment_bytes=4 << 20)
     await cluster.operator.configure(**SETTINGS)
     tenants = Tenants(cluster)

@@ -132,7 +132,7 @@ async def test_its_database(work: Path, old: str, level: int) -> None:
     """Its writer and query nodes under the judge, and at the level of a new group its demo."""
     release, env = sources(work, old)
     async with upgraded(work, old, level) as cluster:
-        cluster.worker_module = cluster.node_module = "vectordb.worker"
+        cluster.worker_module = "vectordb.worker"
         cluster.worker_env = env
         await cluster.serve(2, rows=400)
         cluster.beside(cluster.judge.keep_writing())

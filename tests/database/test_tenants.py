@@ -15,17 +15,23 @@ from tenant_seeds import plan, run
 AGENT = "LAB_QUERY_AGENT"
 
 
-@pytest.fixture(params=KINDS)
-def kind(request: pytest.FixtureRequest) -> str:
+@pytest.fixture(scope="module")
+def agent() -> None:
     """The Rust agent is built, unless the environment names the program."""
-    if request.param == "agent" and AGENT not in os.environ:
+    if AGENT not in os.environ:
         build = ["cargo", "build", "--example", "piped_query_node", "--message-format=json"]
         built = map(json.loads, subprocess.check_output(build, cwd=ROOT).splitlines())
         os.environ[AGENT] = next(it["executable"] for it in built if it.get("executable"))
-    return str(request.param)
 
 
-async def test_tenants(work: Path, kind: str, seed: int, pytestconfig: pytest.Config) -> None:
+@pytest.mark.usefixtures("agent")
+async def test_mixed(work: Path, seed: int, pytestconfig: pytest.Config) -> None:
+    await run(work, seed, "mixed", pytestconfig.getoption("tenants"), plan(seed))
+
+
+@pytest.mark.usefixtures("agent")
+@pytest.mark.parametrize("kind", KINDS)
+async def test_one_kind(work: Path, kind: str, seed: int, pytestconfig: pytest.Config) -> None:
     await run(work, seed, kind, pytestconfig.getoption("tenants"), plan(seed))
 
 

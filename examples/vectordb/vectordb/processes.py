@@ -53,11 +53,11 @@ class Processes:
 
     def start_worker(self, role: str, name: str, *flags: str) -> None:
         self.workers[name] = [role, name, *flags]
-        command = [sys.executable, "-m", self.module_of(role), role, name]
+        command = [sys.executable, "-m", self.module_of(name), role, name]
         command += [str(self.folder / "store"), *flags]
         self.spawn(name, command, {"QUORATE_COORDINATORS": self.coordinators, **self.worker_env})
 
-    def module_of(self, role: str) -> str:
+    def module_of(self, name: str) -> str:
         return self.worker_module
 
     async def restart(self, name: str) -> None:
