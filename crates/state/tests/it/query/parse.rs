@@ -153,7 +153,6 @@ fn segment_keys(words: &mut Words<'_>) -> Vec<SegmentKey> {
     numbers(words).into_iter().map(|it| SegmentKey { collection, segment: SegmentId(it) }).collect()
 }
 
-/// `s10 of 1`: a segment of a collection.
 fn suspect(words: &mut Words<'_>) -> CollectionItem {
     let item = Item::Segment(SegmentId(words.number("s")));
     words.skip("of");
@@ -373,7 +372,6 @@ fn nodes(words: &mut Words<'_>) -> Vec<NodeId> {
     nodes
 }
 
-/// `n1 joins G`, `n1 goes from G to G`, `r1 uses whole`, `r1 uses n1 n2`, `r1 streams n1`
 fn step(words: &mut Words<'_>) -> Step {
     if words.skip("excuse") {
         return Step::Excuse { item: suspect(words) };
@@ -454,7 +452,6 @@ fn one_move(words: &mut Words<'_>) -> ItemMove {
     ItemMove { key, guard, action, cause }
 }
 
-/// `Report n1 e2 loaded KEY aE [view R]; released KEY aE; failed KEY aE REASON; knows KEY R`
 fn report(words: &mut Words<'_>) -> QueryCommand {
     let node = words.node();
     let (mut acks, mut views) = (Vec::new(), Vec::new());
