@@ -64,6 +64,8 @@ async def end(service: Service, random: Random) -> None:
 def main(folder: str, kind: str, count: str, fault: str) -> None:
     config = dataclasses.replace(CONFIG, keep_files_seconds=math.inf)
     chosen = [getattr(tenant_faults, fault), end]
+    if fault == "drain":  # else the hand-offs that stop with it would be found first
+        patch("health.UNEXPLAINED_SECONDS", math.inf).start()
     for seed in SEEDS:
         (work := Path(folder, str(seed))).mkdir()
         try:
