@@ -139,7 +139,10 @@ class Shelf:
             answer = SearchResponse(parts=growing.parts, position=growing.position)
             for address, ids in plan.sealed.items():
                 asked = SearchSegmentsRequest(
-                    replica_id=request.replica_id, segment_ids=ids, query=growing.query
+                    collection_id=request.collection_id,
+                    replica_id=request.replica_id,
+                    segment_ids=ids,
+                    query=growing.query,
                 )
                 answer.parts.extend((await self.ask(address, asked, seconds)).parts)
         return answer

@@ -146,7 +146,9 @@ async def fill_the_nodes(service: Service, random: Random) -> None:
     service.cluster.rig(overheads=[15 << 30])
     await until("a hand-off stands still", lambda: tenant in health.explained)
     said = health.explained[tenant]
-    assert re.search(r"\d (bytes|[KMG]iB)", said.get("hand_off_stalled", "")), said
+    # If its shard is changing hands, the hand-off waits for that, and that waits for room.
+    stalls = [said.get(it, "") for it in ("hand_off_stalled", "hand_over_stalled")]
+    assert re.search(r"\d (bytes|[KMG]iB)", " ".join(stalls)), said
     service.cluster.rig(overheads=EVEN["overheads"])
 
 

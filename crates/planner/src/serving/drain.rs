@@ -85,6 +85,17 @@ fn leads_any(state: &State, replica: &Replica, node: NodeId) -> bool {
     })
 }
 
+/// Whether this stage would move the item now: its node is being emptied, and channels go first.
+pub(super) fn is_due(state: &State, replica: &Replica, key: ItemKey) -> bool {
+    let Some(Place::Serving { on }) = state.item(key).map(|it| it.place) else { return false };
+    let has_channel = |items: &NodeItems| {
+        let channels = ItemKey::first(key.replica)..ItemKey::segment(key.replica, SegmentId(0));
+        items.items.range(channels).any(|(_, told)| !told.release)
+    };
+    !is_member(state, replica, on)
+        && (matches!(key.item, Item::Channel(_)) || !state.node_items(on).is_some_and(has_channel))
+}
+
 #[expect(clippy::too_many_arguments, reason = "one step of `drain`, with all it works on")]
 fn empty(
     state: &State,
@@ -129,7 +140,7 @@ fn empty(
 }
 
 /// What is done about one item on a node that the replica may not use.
-fn leave(
+pub(super) fn leave(
     state: &State,
     nodes: &mut Nodes<'_>,
     replica: &Replica,

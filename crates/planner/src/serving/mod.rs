@@ -75,7 +75,7 @@ pub fn plan_query(view: &View<'_>, budget: &Budget) -> QueryPlan {
     let moves_max = budget.moves_max.min(limits::MOVES_MAX);
     let mut report = QueryReport::new(view.state.revision(), view.time());
     let basis = Basis { term: view.term, revision: view.state.revision() };
-    let mut steps = trials::verdicts(view);
+    let mut steps = trials::verdicts(view, &mut report);
     if steps.is_empty() {
         steps = groups::groups(view, &mut report);
     }
@@ -98,6 +98,7 @@ pub fn plan_query(view: &View<'_>, budget: &Budget) -> QueryPlan {
 pub fn has_query_work(state: &State) -> bool {
     state.lacking().next().is_some()
         || state.unindexed().next().is_some()
+        || state.suspects().any(|(item, it)| trials::lapses_at(state, *item, it).is_some())
         || state.nodes().any(|node| {
             let joins = state.may_join(node);
             node.registration.role == Role::Query

@@ -426,7 +426,9 @@ impl<'a> Nodes<'a> {
     ) -> Result<(), NotItemCandidate> {
         let load = self.loads.get(&node).ok_or(NotItemCandidate::NotUp)?;
         self.state.is_item_candidate(key, replica, load.node, self.now)?;
-        if load.slots == 0 {
+        // A channel keeps its slot until its deletions are loaded, and those need slots too.
+        let is_short = || load.slots <= self.state.loads_max(node) / 2;
+        if load.slots == 0 || (self.state.awaits_deletions(node, key) && is_short()) {
             return Err(NotItemCandidate::Busy { loading: 0 });
         }
         match load.usable.map(|usable| usable.saturating_sub(load.used)) {

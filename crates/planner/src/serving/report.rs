@@ -20,7 +20,7 @@ pub enum QueryStage {
     Groups,
     /// Which nodes a replica may use.
     Replicas,
-    /// Suspects that nobody serves.
+    /// Suspects that need a node.
     Trials,
     /// Channels that nobody serves.
     Channels,
@@ -289,6 +289,10 @@ impl QueryReport {
         self.wake_at
     }
 
+    pub(super) fn wake(&mut self, at: Timestamp) {
+        self.wake_at = self.wake_at.into_iter().chain([at]).min();
+    }
+
     pub(super) fn waits(&mut self, waiting: QueryWaiting) {
         if let QueryWhy::CoolingDown { until }
         | QueryWhy::Failing { until, .. }
@@ -301,7 +305,7 @@ impl QueryReport {
         | QueryWhy::Suspect { until: Some(until) }
         | QueryWhy::Rests { until } = waiting.why
         {
-            self.wake_at = self.wake_at.into_iter().chain([until]).min();
+            self.wake(until);
         }
         let lacks = matches!(waiting.stage, QueryStage::Channels | QueryStage::Segments);
         if let Some(replica) = waiting.replica.filter(|_| lacks && waiting.why.passes()) {

@@ -10,12 +10,13 @@ use state::ids::NodeId;
 use state::items::candidate::NotItemCandidate;
 use state::items::decision::{ItemAction, ItemMove, Step};
 use state::items::suspects::{CollectionItem, Death, Suspect, SuspectStatus};
-use state::items::{Item, ItemKey, ShardKey};
+use state::items::{Item, ItemKey, Place, ShardKey};
 use state::loads::replica::{Replica, ReplicaPhase};
 use state::node::{DownCause, Role};
 use state::overrides::switch::Checker;
 use state::settings::Setting;
 
+use super::drain;
 use super::nodes::Nodes;
 use super::refused::candidates;
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
@@ -31,19 +32,23 @@ const PATIENCE_MS: u64 = 5_000;
 const PAUSE_GROWTH: u64 = 8;
 const PAUSE_MS_MAX: u64 = 6 * 3_600_000;
 
-pub(super) fn verdicts(view: &View<'_>) -> Vec<Step> {
+pub(super) fn verdicts(view: &View<'_>, report: &mut QueryReport) -> Vec<Step> {
     let state = view.state;
-    let verdict =
-        |(&item, suspect): (&CollectionItem, &alloc::sync::Arc<Suspect>)| match suspect.status {
-            SuspectStatus::FailedTrial => {
-                let until = view.time().plus_ms(pause_ms(state, suspect.failed_trials));
-                Some(Step::Quarantine { item, failed_trials: suspect.failed_trials, until })
-            }
-            SuspectStatus::Suspected => {
-                died_with_zone(state, item, suspect).then_some(Step::Excuse { item })
-            }
-            SuspectStatus::Quarantined { .. } | SuspectStatus::Excused => None,
-        };
+    let verdict = |(&item, suspect): (&CollectionItem, &alloc::sync::Arc<Suspect>)| match suspect
+        .status
+    {
+        SuspectStatus::FailedTrial => {
+            let until = view.time().plus_ms(pause_ms(state, suspect.failed_trials));
+            Some(Step::Quarantine { item, failed_trials: suspect.failed_trials, until })
+        }
+        SuspectStatus::Suspected => {
+            let lapses = lapses_at(state, item, suspect);
+            lapses.filter(|at| view.time() < *at).inspect(|at| report.wake(*at));
+            let has_lapsed = lapses.is_some_and(|at| at <= view.time());
+            (has_lapsed || died_with_zone(state, item, suspect)).then_some(Step::Excuse { item })
+        }
+        SuspectStatus::Quarantined { .. } | SuspectStatus::Excused => None,
+    };
     state.suspects().filter_map(verdict).collect()
 }
 
@@ -51,6 +56,22 @@ fn pause_ms(state: &State, failed_trials: u32) -> u64 {
     let first = state.number(Setting::QuarantinePauseMs);
     let growth = PAUSE_GROWTH.saturating_pow(failed_trials.saturating_sub(1));
     first.saturating_mul(growth).min(PAUSE_MS_MAX.max(first))
+}
+
+/// An item that was only being moved is still served, so it may get no trial for weeks. When its
+/// node dies then, hundreds like it would come back one at a time. So it is excused, once.
+pub(super) fn lapses_at(
+    state: &State,
+    item: CollectionItem,
+    suspect: &Suspect,
+) -> Option<Timestamp> {
+    let is_served = |key| matches!(state.item(key).map(|it| it.place), Some(Place::Serving { .. }));
+    let lapses = suspect.status == SuspectStatus::Suspected
+        && !suspect.was_excused
+        && state.load(item.collection).is_some()
+        && state.copies_of(item).all(is_served);
+    let death = suspect.deaths.last().filter(|_| lapses)?;
+    Some(death.at.plus_ms(state.number(Setting::QuarantinePauseMs)))
 }
 
 /// Whether all its deaths were in one zone, and no node of that time is left there. An item that
@@ -89,7 +110,8 @@ pub(super) fn ready_at(suspect: &Suspect) -> Timestamp {
     }
 }
 
-/// Places suspects that nobody serves, and keeps all others of them from the later stages.
+/// Places suspects that nobody serves, then those whose node is being emptied, and keeps all others
+/// of these from the later stages: those would fill every idle node before a suspect had its turn.
 pub(super) fn trials(
     view: &View<'_>,
     nodes: &mut Nodes<'_>,
@@ -98,41 +120,53 @@ pub(super) fn trials(
 ) -> Vec<ItemMove> {
     let (state, mut moves) = (view.state, Vec::new());
     let mut is_recovering = None;
-    for (item, suspect) in state.suspects() {
-        for key in state.copies_of(*item) {
-            let Some(replica) = state.replica(key.replica) else { continue };
-            if state.item(key).is_some() || !state.needed(key).any() || nodes.is_given(key) {
-                continue;
-            }
-            let (ready, overdue) = (ready_at(suspect), ready_at(suspect).plus_ms(PATIENCE_MS));
-            let found = if view.time() < ready {
-                Err(held_until(suspect, ready))
-            } else if view.time() < overdue && *is_recovering.get_or_insert_with(|| recovers(state))
-            {
-                Err(QueryWhy::Suspect { until: Some(overdue) })
-            } else if moves.len() >= moves_max {
-                Err(QueryWhy::Deferred)
-            } else {
-                pick(state, nodes, replica, key)
-            };
-            match found {
-                Ok(to) => moves.push(ItemMove {
-                    key,
-                    guard: AssignmentEpoch::default(),
-                    action: ItemAction::Assign { to },
-                    cause: Cause::Unassigned,
-                }),
-                Err(why) => {
-                    if why == (QueryWhy::Suspect { until: None }) {
-                        make_way(view, nodes, replica, key);
-                    }
-                    nodes.set_aside(key);
-                    report.waits(QueryWaiting::of(QueryStage::Trials, replica, key, why));
+    let copies = || {
+        let all = state
+            .suspects()
+            .flat_map(|(item, suspect)| state.copies_of(*item).map(move |key| (key, suspect)));
+        all.filter_map(|(key, suspect)| Some((key, suspect, state.replica(key.replica)?)))
+    };
+    let unserved = copies().filter(|(key, ..)| state.item(*key).is_none());
+    let leaving = copies().filter(|(key, _, replica)| drain::is_due(state, replica, *key));
+    for (key, suspect, replica) in unserved.chain(leaving) {
+        if !state.needed(key).any() || nodes.is_given(key) {
+            continue;
+        }
+        let (ready, overdue) = (ready_at(suspect), ready_at(suspect).plus_ms(PATIENCE_MS));
+        let found = if view.time() < ready {
+            Err(held_until(suspect, ready))
+        } else if view.time() < overdue && *is_recovering.get_or_insert_with(|| recovers(state)) {
+            Err(QueryWhy::Suspect { until: Some(overdue) })
+        } else if moves.len() >= moves_max {
+            Err(QueryWhy::Deferred)
+        } else {
+            trial(state, nodes, replica, key)
+        };
+        match found {
+            Ok(chosen) => moves.extend(chosen),
+            Err(why) => {
+                if why == (QueryWhy::Suspect { until: None }) {
+                    make_way(view, nodes, replica, key);
                 }
+                nodes.set_aside(key);
+                report.waits(QueryWaiting::of(QueryStage::Trials, replica, key, why));
             }
         }
     }
     moves
+}
+
+fn trial(
+    state: &State,
+    nodes: &mut Nodes<'_>,
+    replica: &Replica,
+    key: ItemKey,
+) -> Result<Option<ItemMove>, QueryWhy> {
+    if let Some((item, node)) = state.item(key).and_then(|it| Some((it, it.place.serving()?))) {
+        return drain::leave(state, nodes, replica, node, key, item);
+    }
+    let action = ItemAction::Assign { to: pick(state, nodes, replica, key)? };
+    Ok(Some(ItemMove { key, guard: AssignmentEpoch::default(), action, cause: Cause::Unassigned }))
 }
 
 pub(super) fn held_until(suspect: &Suspect, until: Timestamp) -> QueryWhy {

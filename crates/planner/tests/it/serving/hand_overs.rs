@@ -83,3 +83,20 @@ fn a_new_segment_waits_for_its_index_by_a_setting() {
         assert_eq!(wait.is_some_and(|it| it.what.contains("wait_for_index")), served == 1);
     }
 }
+
+#[test]
+fn channels_leave_slots_for_the_deletions_that_they_wait_for() {
+    let mut cluster = Cluster::at_level(8, &[("item_loads_per_node_max", "4")]);
+    let drained = cluster.nodes(&["a"])[0];
+    for id in 1..=8 {
+        let channel = format!("c{id}");
+        cluster.collection(id, &[&channel], 1);
+        cluster.put(id, [sealed(99, &channel, 1, SegmentLevel::L0)].into());
+        cluster.load(id, 1, &[]);
+    }
+    cluster.rest();
+    cluster.nodes(&["b"]);
+    cluster.accept(Command::SetStopping { node: cluster.state.node_ref(drained).unwrap() });
+    cluster.rest();
+    assert!(cluster.state.node_items(drained).is_none_or(|it| it.items.is_empty()));
+}

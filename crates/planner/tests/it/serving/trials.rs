@@ -210,6 +210,50 @@ fn a_suspect_gets_its_turn_during_a_large_load() {
     assert_eq!(cluster.state.suspects().count(), 0);
 }
 
+/// Node `b` has exited while it took over from `a`, which still serves all of it.
+fn after_a_failed_drain() -> (Cluster, NodeId) {
+    let mut cluster = Cluster::at_level(9, &[]);
+    let serving = cluster.nodes(&["a"])[0];
+    for id in 1..=4 {
+        cluster.collection(id, &[&format!("c{id}")], 3);
+        cluster.load(id, 1, &[]);
+    }
+    cluster.rest();
+    let dying = cluster.nodes(&["b"])[0];
+    cluster.accept(Command::SetStopping { node: cluster.state.node_ref(serving).unwrap() });
+    while cluster.step() {}
+    exit(&mut cluster, dying);
+    assert_eq!(cluster.state.suspects().count(), 4);
+    (cluster, serving)
+}
+
+#[test]
+fn suspects_leave_a_drained_node_although_the_other_is_never_idle() {
+    let (mut cluster, drained) = after_a_failed_drain();
+    cluster.nodes(&["c"]);
+    cluster.collection(5, &["c5"], 0);
+    cluster.load(5, 1, &[]);
+    // Less than a pause, after which they would be excused.
+    for segment in 1..=40 {
+        cluster.put(5, [sealed(segment, "c5", 1, SegmentLevel::L1)].into());
+        while cluster.step() {}
+        cluster.answer();
+        cluster.now = cluster.now.plus_ms(STEP_MS);
+    }
+    assert!(cluster.state.node_items(drained).is_none_or(|it| it.items.is_empty()));
+}
+
+#[test]
+fn suspects_that_are_still_served_are_excused_after_a_pause() {
+    let (mut cluster, drained) = after_a_failed_drain();
+    cluster.accept(Command::UnsetStopping { node: cluster.state.node_ref(drained).unwrap() });
+    cluster.rest();
+    let died_at = cluster.state.suspects().next().unwrap().1.deaths[0].at;
+    assert_eq!(cluster.plan().wake_at, Some(died_at.plus_ms(15_000)));
+    cluster.pass_ms(15_000);
+    assert_eq!(cluster.state.suspects().count(), 0);
+}
+
 #[test]
 fn a_served_segment_that_breaks_moves_alone() {
     for (level, moved) in [(8, 0), (9, 1)] {
