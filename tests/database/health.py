@@ -12,6 +12,8 @@ from quorate.v1.placement_pb2 import Finding
 from tenants import Tenant, Tenants
 
 UNEXPLAINED_SECONDS = 15.0
+# Within this time a write is published, also on a busy machine.
+SEAL_SECONDS = 10.0
 # These concern everybody. The other causes count only for a collection that they name.
 OF_ALL = {"worker_silent", "no_quorum", "commit_stalled"}
 OF_SEARCHES = {"collection_unreadable", "item_quarantined", "load_failing"}
@@ -25,6 +27,7 @@ class Unexplained(AssertionError):
 class Health:
     def __init__(self, tenants: Tenants) -> None:
         self.tenants, self.operator = tenants, tenants.operator
+        self.looked_at = 0.0
         self.latest: deque[list[Finding]] = deque(maxlen=3)
         # Which segments are searched while newer ones are not, and since when.
         self.waiting: dict[Tenant, tuple[set[int], float]] = {}
@@ -40,13 +43,14 @@ class Health:
     async def look(self) -> None:
         """Any of the last three answers counts, since the trouble may just have ended."""
         self.latest.append(await self.operator.health())
-        asked = time.monotonic()
+        before, asked = self.looked_at, time.monotonic()
+        self.looked_at = asked
         for tenant in list(self.tenants.served):
             failed = tenant.failing
             lasted = failed[-1].began - failed[0].began if failed else 0
             if lasted >= UNEXPLAINED_SECONDS and asked - failed[-1].ended < 1:
                 self.explain(tenant, OF_SEARCHES, f"searches fail: {failed[-1].error}")
-            if tenant in self.waiting or asked - tenant.written_at < 5:
+            if tenant in self.waiting or before - tenant.written_at < SEAL_SECONDS:
                 await self.look_at_hand_offs(tenant, asked)
 
     async def look_at_hand_offs(self, tenant: Tenant, asked: float) -> None:

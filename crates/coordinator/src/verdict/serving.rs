@@ -23,8 +23,8 @@ pub(crate) fn loads(state: &State, now: Timestamp, verdict: &mut Verdict) {
     for load in state.loads() {
         collection(state, load, now, verdict);
         zones(state, load, verdict);
-        waits::hand_off(state, load, now, verdict);
     }
+    waits::hand_offs(state, now, verdict);
     waits::hand_overs(state, now, verdict);
     waits::quarantined(state, verdict);
     waits::garbage(state, now, verdict);

@@ -1,5 +1,7 @@
 //! Findings about work on collections that stands still: hand-offs, hand-overs, quarantined items,
-//! and garbage that nobody deletes. Segments are visited only of loads that have stood still.
+//! and garbage that nobody deletes. Segments are visited only of targets that are overdue.
+
+use std::collections::BTreeSet;
 
 use planner::{LoadWait, WaitCause};
 use state::State;
@@ -12,26 +14,36 @@ use state::settings::Setting;
 use super::findings::{Reason, Shared, Verdict};
 use super::serving::name_of;
 
-/// Without progress for this long, a hand-off or a hand-over is a finding.
+/// After this long, a hand-off or a hand-over is a finding.
 const STILL_MS: u64 = 10_000;
 /// Garbage that stays listed for another retention, within these bounds, has no cleaner.
 const UNCONFIRMED_MS: (u64, u64) = (10_000, 3_600_000);
 const FULL_PERCENT: u64 = 90;
 
-pub(super) fn hand_off(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict) {
-    let Some(next) = load.next.as_ref().filter(|_| load.current.is_some()) else { return };
-    if now.since(load.progress_at) < STILL_MS {
+pub(super) fn hand_offs(state: &State, now: Timestamp, verdict: &mut Verdict) {
+    let lacking = BTreeSet::from_iter(state.lacking());
+    for load in state.loads() {
+        hand_off(state, load, load.replicas.iter().any(|it| lacking.contains(it)), now, verdict);
+    }
+}
+
+fn hand_off(state: &State, load: &Load, is_lacking: bool, now: Timestamp, verdict: &mut Verdict) {
+    let Some((current, next)) = load.current.as_ref().zip(load.next.as_ref()) else { return };
+    let [is_still, is_old] = [load.progress_at, next.made_at].map(|at| now.since(at) >= STILL_MS);
+    // A target that finds no room is made anew at every compaction, and small parts of it may fit.
+    let may_lack_room = is_lacking && now.since(current.made_at) >= STILL_MS;
+    if !is_old && !may_lack_room {
         return;
     }
     let Some(wait) = planner::explain_load(state, load, now) else { return };
-    // A target that finds no room is made anew at every compaction.
-    if wait.cause != WaitCause::Room && now.since(next.made_at) < STILL_MS {
+    if wait.cause != WaitCause::Room && !is_old {
         return;
     }
     let reason = match wait.cause {
         // These have findings of their own.
         WaitCause::Restart | WaitCause::Failure | WaitCause::Quarantine => return,
         WaitCause::Loading | WaitCause::Index | WaitCause::Trial => Reason::HandOffSlow,
+        WaitCause::Node | WaitCause::Pause | WaitCause::View if !is_still => Reason::HandOffSlow,
         WaitCause::Node | WaitCause::Room | WaitCause::Pause | WaitCause::View => {
             Reason::HandOffStalled
         }

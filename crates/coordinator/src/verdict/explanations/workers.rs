@@ -86,9 +86,9 @@ pub(crate) const ITEM_QUARANTINED: Explanation = Explanation {
 };
 
 pub(crate) const HAND_OFF_STALLED: Explanation = Explanation {
-    meaning: "The next target of a collection has made no progress for 10 s. Searches go on by the \
-        current one, so shard leaders carry ever more growing rows, and imported segments are not \
-        searched yet.",
+    meaning: "The next target of a collection has no room or has stood still for 10 s. Searches \
+        go on by the current one, so shard leaders carry ever more growing rows, and imported \
+        segments are not searched yet.",
     advice: "The finding says what it waits for. If that is memory, add query nodes with at least \
         the missing bytes, or release other collections.",
 };
