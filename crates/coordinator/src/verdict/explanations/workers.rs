@@ -94,8 +94,8 @@ pub(crate) const HAND_OFF_STALLED: Explanation = Explanation {
 };
 
 pub(crate) const HAND_OFF_SLOW: Explanation = Explanation {
-    meaning: "The next target of a collection has waited for more than 10 s for a load that is \
-        under way, or for an index. That is normal for large segments.",
+    meaning: "The next target of a collection is more than 10 s old, and is making progress or \
+        waits for a load, a trial or an index. That is normal for large segments.",
     advice: "If it lasts, read the log of the node that the finding names. A load is tried \
         elsewhere after `segment_timeout_ms`.",
 };
