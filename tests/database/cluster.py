@@ -153,9 +153,12 @@ class Cluster(Processes):
         replicas = (await self.operator.describe(COLLECTION)).replicas
         return all(shard.serviceable for it in replicas for shard in it.shards)
 
-    async def is_empty(self, name: str) -> bool:
+    async def items_on(self, name: str) -> int:
         nodes = [it for it in await self.operator.nodes() if it.name == name]
-        return not any(it.segments or it.query_channels for it in nodes)
+        return sum(it.segments + it.query_channels for it in nodes)
+
+    async def is_empty(self, name: str) -> bool:
+        return not await self.items_on(name)
 
     async def health_says(self, words: str) -> bool:
         return any(words in f"{it.reason}: {it.text}" for it in await self.operator.health())

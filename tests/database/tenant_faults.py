@@ -3,13 +3,12 @@
 import asyncio
 import re
 import time
-from functools import partial
 from random import Random
 
 import quorate
 from quorate.v1.collection_pb2 import SEGMENT_LEVEL_L0
 
-from cluster import EVEN, NODES
+from cluster import EVEN, NODES, Cluster
 from harness.checks import Failed
 from harness.waiting import until
 from service import Service
@@ -34,6 +33,20 @@ class Contagion(AssertionError):
     """One tenant's trouble has become that of the others."""
 
 
+async def until_empty(cluster: Cluster, name: str) -> None:
+    """How long a drain takes depends on the machine. One that does not end stops getting closer."""
+    begun, least = time.monotonic(), await cluster.items_on(name)
+
+    async def has_fewer() -> bool:
+        nonlocal least
+        before, least = least, min(least, await cluster.items_on(name))
+        return least < before
+
+    while least:
+        await until(f"{name} has fewer than {least} items", has_fewer, DRAIN_SECONDS)
+    print(f"{name} was drained in {time.monotonic() - begun:.0f} s")
+
+
 async def drain(service: Service, random: Random) -> None:
     """The nodes of a zone in turn, so that shards change hands while their views change."""
     cluster, zone, busy = service.cluster, random.choice("ab"), service.tenants.busy[-1]
@@ -49,7 +62,7 @@ async def drain(service: Service, random: Random) -> None:
         cluster.rig(successor, deletions_seconds=0.9)
         await cluster.operator.drain(name)
         try:
-            await until(f"{name} is empty", partial(cluster.is_empty, name), DRAIN_SECONDS)
+            await until_empty(cluster, name)
         except Failed as error:
             said = [it.text for it in await cluster.operator.health()]
             raise StuckDrain(f"{error}; health says {said}") from None
