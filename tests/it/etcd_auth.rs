@@ -56,7 +56,10 @@ fn a_change_of_rights_holds_at_once_on_another_member() {
         tenant.refused("kv/put", key("a/1"), 403, DENIED);
         root.must("kv/put", key("a/1"));
         tenant.refused("kv/range", key("a/1"), 403, DENIED);
-        assert!(watch.message()["result"]["cancel_reason"].as_str().unwrap().ends_with(DENIED));
+        let ended = watch.message();
+        assert_eq!(ended["error"]["grpc_code"], 14, "UNAVAILABLE, so that clients retry: {ended}");
+        let mut again = tenant.open("watch", json!({"create_request": key("a/1")}));
+        assert!(again.message()["result"]["cancel_reason"].as_str().unwrap().ends_with(DENIED));
         root.must("auth/user/grant", json!({"user": name, "role": "administer"}));
     }
     root.must("auth/disable", "");

@@ -8,6 +8,8 @@ from access.judge import Known, denial, is_refusal
 from access.trio import OURS, Login, Trio
 from wire import Message
 
+REOPEN = ("needs a new token", "has lost its permission")
+
 
 class Watch(NamedTuple):
     asked: Call
@@ -24,7 +26,7 @@ class Watch(NamedTuple):
         last = trio.ask(call("Put", key=key))[0].header.revision
         (theirs, _), (ours, end) = (events(self.streams[it], last) for it in (0, OURS))
         trio.judge.seen["events"] += len(theirs)
-        is_ended = denial(end) or "needs a new token" in shown(end)
+        is_ended = denial(end) or any(it in shown(end) for it in REOPEN)
         if is_revoked and is_ended and ours == theirs[: len(ours)]:
             trio.judge.known[Known.REVOKED_WATCH] += 1
         elif is_revoked or ours != theirs:

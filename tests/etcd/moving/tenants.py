@@ -65,6 +65,24 @@ def grants(store: Group) -> list[str]:
     return [as_root(store, kind, "get", name) for kind in ("user", "role") for name in TENANTS]
 
 
+def learns_of_a_revocation(scene: Scene, address: Relay) -> None:
+    """Go's client would close the channel without an error if only the watch were cancelled."""
+    group, may = scene.group, ("role", "grant-permission", "carla", "--prefix")
+    as_root(group, "role", "add", "carla")
+    as_root(group, *may, "readwrite", "carla/")
+    as_root(group, "user", "add", "carla:secret")
+    as_root(group, "user", "grant-role", "carla", "carla")
+    arguments = (address.endpoint, "carla", "secret", "by-dev/")
+    log = scene.processes.start("carla", [TOOLS / "tenant/usr/bin/tenant", *arguments]).log
+    wait_for("her first event", 30, lambda: "\nevent " in log.read_text())
+    as_root(group, *may, "write", "carla/")
+    wait_for("her exit", 30, lambda: "\nfault " in log.read_text())
+    said = log.read_text().partition("\nfault ")[2]
+    require("its own watch ended" in said and "permission denied" in said, said)
+    as_root(group, "user", "delete", "carla")
+    as_root(group, "role", "delete", "carla")
+
+
 def there_and_back(scene: Scene, version: str) -> dict[str, Counter[str]]:
     root = secure(scene, version)
     etcd, group, address = scene.etcd, scene.group, Relay(scene.etcd.endpoints)
@@ -80,6 +98,7 @@ def there_and_back(scene: Scene, version: str) -> dict[str, Counter[str]]:
     scene.switch(*root, "--yes").succeeds("login: on")
     etcd.stop()
     go_on(clients, group)
+    learns_of_a_revocation(scene, address)
 
     token, file = scene.data / "token", scene.data / "back.db"
     files = ("--password-file", password_file(scene, "root"), "--token-out", token)

@@ -41,6 +41,7 @@ const PROGRESS_LOOK: Duration = Duration::from_secs(2);
 /// What answers say that belong to no watch.
 const NO_WATCH: i64 = -1;
 /// As etcd's Go client expects it.
+const REVOKED: &str = "a watch has lost its permission: open this stream again";
 const DENIED: &str = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
 
 #[derive(Clone)]
@@ -137,7 +138,7 @@ impl Stream {
     async fn hear(&mut self, asked: Bytes) -> Result<(), Status> {
         match decode::<pb::WatchRequest>(asked, &mut self.out.pace).await?.request_union {
             Some(RequestUnion::CreateRequest(asked)) => self.create(&asked).await?,
-            Some(RequestUnion::CancelRequest(asked)) => self.cancel(asked.watch_id, "").await?,
+            Some(RequestUnion::CancelRequest(asked)) => self.cancel(asked.watch_id).await?,
             Some(RequestUnion::ProgressRequest(_)) => {
                 self.present().await;
                 self.progress_requests += 1;
@@ -175,18 +176,16 @@ impl Stream {
         self.send(created, pb::WatchResponse { watch_id, ..answer }).await
     }
 
-    async fn cancel(&mut self, watch_id: i64, reason: &str) -> Result<(), Status> {
+    async fn cancel(&mut self, watch_id: i64) -> Result<(), Status> {
         if self.watches.remove(&watch_id).is_none() {
             return Ok(());
         }
         self.forget(watch_id);
-        let cancel_reason = reason.to_owned();
-        let ended =
-            pb::WatchResponse { watch_id, canceled: true, cancel_reason, ..Default::default() };
+        let ended = pb::WatchResponse { watch_id, canceled: true, ..Default::default() };
         self.send(self.present().await, ended).await
     }
 
-    /// A missing permission ends one watch, and any other refusal the stream.
+    /// False: a permission is missing. Any other refusal ends the stream.
     fn is_permitted(&self, checked: Result<(), Refusal>) -> Result<bool, Status> {
         match checked {
             Ok(()) => Ok(true),
@@ -272,11 +271,12 @@ impl Stream {
             // This state has every revocation that came before one of the events.
             let core = &self.etcd.core;
             let checked = core.gate.check(&core.views.now().state, |it| it.may_read(&wanted.keys));
-            if self.is_permitted(checked)? {
-                Box::pin(self.advance(watch_id, revision)).await?;
-            } else {
-                Box::pin(self.cancel(watch_id, DENIED)).await?;
+            if !self.is_permitted(checked)? {
+                // Go clients drop the reason if a watch that is open is cancelled. After this they
+                // create their watches again: each resumes, or fails with "permission denied".
+                return Err(Status::unavailable(REVOKED));
             }
+            Box::pin(self.advance(watch_id, revision)).await?;
         }
         Ok(revision)
     }
