@@ -6,7 +6,7 @@ use std::net::TcpStream;
 
 use rustix::process::Signal;
 use serde_json::json;
-use tests::members::{Group, MEMBERS, Workers, turnover};
+use tests::members::{Group, MEMBERS, Workers, Writer, others, turnover};
 use tests::processes::wait_for;
 
 /// Waits until a member that is not ready gives this as its only reason.
@@ -51,6 +51,25 @@ fn a_wiped_member_names_its_group_and_founds_no_second_one() {
     assert_eq!(group.must("member replace 2")["changed"], true);
     assert_eq!(group.must("member replace 2")["changed"], false);
     wait_for("its port to open", || TcpStream::connect(&addresses.etcd).is_ok());
+}
+
+#[test]
+fn an_empty_member_rejoins_by_itself_under_writes() {
+    let mut group = Group::found(None, |member| member.flags.push("--auto-rejoin".into()));
+    let (leader, _) = group.agreed();
+    let [wiped, other] = others(leader);
+    let writer = Writer::start(&mut group, other);
+    group.member(wiped).wipe();
+    group.start(&[wiped]);
+    wait_for("its etcd port", || TcpStream::connect(&group.member(wiped).addresses.etcd).is_ok());
+    wait_for("its vote", || {
+        let members = group.must("member list");
+        members.as_array().unwrap().iter().all(|it| it["voter"] == true)
+    });
+    // From here on, no write is acknowledged without it.
+    group.member(leader).stop();
+    writer.wait_for_more(20);
+    writer.finish(&mut group);
 }
 
 #[test]

@@ -42,6 +42,25 @@ fn the_last_of_three_becomes_a_group_and_grows_to_three_again() {
 }
 
 #[test]
+fn a_member_on_an_old_volume_does_not_count_as_a_survivor() {
+    let mut group = Group::found(None, |_| {});
+    let (data, old) = (group.member(3).data.clone(), group.file("old"));
+    group.member(3).kill();
+    fs::rename(&data, &old).unwrap();
+    group.start(&[3]);
+    group.must("member replace 3");
+    group.must("channel watch --collection 1 a");
+    group.agreed();
+    group.member(1).kill();
+    group.member(2).wipe();
+    group.member(3).wipe();
+    fs::rename(old, data).unwrap();
+    group.start(&[3]);
+    let recovered = group.must("member recover --data-dir 1 --yes");
+    assert_eq!(recovered["members_lost"], json!([2, 3]));
+}
+
+#[test]
 fn of_two_survivors_only_the_newer_is_recovered_and_the_other_is_passed_over() {
     let mut group = Group::default();
     let all = [1, 2, 3, 4, 5];

@@ -1,13 +1,15 @@
 //! Goal: no fault of network, disk, power, clock or operator makes members forget or differ, or
 //! keeps a connected majority from writing. tests/README.md says how to run one seed, or more.
 
+use raft::simulation::Defect;
 use tests::stack::{Planted, Scenario, find, hold, run, run_one};
 
 const ONE: &str = "stack::one_seed";
 const LASTING: &str = "stack::one_lasting_seed";
 const DEADLINES: &str = "stack::one_seed_with_deadlines";
+const VOLUMES: &str = "stack::one_seed_with_lost_volumes";
 
-/// The other tests run these three, in a process for each seed.
+/// The other tests run these four, in a process for each seed.
 #[test]
 fn one_seed() {
     run_one(Scenario::Brief);
@@ -21,6 +23,24 @@ fn one_lasting_seed() {
 #[test]
 fn one_seed_with_deadlines() {
     run_one(Scenario::Deadlines);
+}
+
+#[test]
+fn one_seed_with_lost_volumes() {
+    run_one(Scenario::Volumes);
+}
+
+#[test]
+fn lost_volumes_cost_no_write_and_make_no_second_group() {
+    hold(VOLUMES, Scenario::Volumes, 3);
+}
+
+#[test]
+fn wrong_assumptions_about_names_and_volumes_are_found() {
+    find(DEADLINES, Planted::InRaft(Defect::ForgetsAddresses), 1);
+    find(DEADLINES, Planted::InRaft(Defect::ForgetsLostEntries), 1);
+    find(DEADLINES, Planted::InRaft(Defect::HandsOverWithoutLog), 1);
+    find(VOLUMES, Planted::InRaft(Defect::TakesOldVolumes), 4);
 }
 
 #[test]

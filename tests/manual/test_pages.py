@@ -14,7 +14,7 @@ from shell import follow
 from transcript import steps
 
 PAGES = ["start", "members", "repair", "fence", "migrate", "upgrade", "loading", "moving"]
-PAGES += ["restore", "undo", "garbage"]
+PAGES += ["restore", "undo", "garbage", "rejoin"]
 PRACTICE = "$ source docs/sample/practice.sh"
 
 

@@ -49,6 +49,7 @@ pub fn config(member: u64, dir: &Path) -> Config {
         advertise_client: None,
         advertise_peer: None,
         advertise_etcd: None,
+        auto_rejoin: false,
         insecure: false,
         tls: None,
         access: server::config::Layers::default().access().expect("the defaults"),

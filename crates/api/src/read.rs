@@ -69,7 +69,7 @@ impl Reads {
             status::bad_field("read.consistency", options.consistency, allowed)
         })?;
         // What it has only gets older, and others in the caller's list know better.
-        if matches!(self.raft.trouble(), Some(Trouble::Removed { .. })) {
+        if self.raft.trouble().as_ref().is_some_and(Trouble::is_final) {
             return Err(status::no_leader(&self.raft));
         }
         if let Some(revision) = past::asked() {

@@ -22,6 +22,9 @@ pub(crate) struct KeyFlags {
     /// Directory of log, snapshots and history.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
+    /// Rejoin the group without a command after a loss of data.
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
+    auto_rejoin: Option<String>,
     /// Where clients and workers connect.
     #[arg(long, value_name = "IP:PORT")]
     client_listen: Option<String>,
@@ -200,6 +203,7 @@ impl KeyFlags {
         let flags = [
             ("member", &self.member),
             ("data_dir", &self.data_dir),
+            ("auto_rejoin", &self.auto_rejoin),
             ("client_listen", &self.client_listen),
             ("peer_listen", &self.peer_listen),
             ("http_listen", &self.http_listen),

@@ -47,6 +47,8 @@ pub trait Simulated {
     fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Connection>>;
     /// A channel that connects when it is used.
     fn channel(&self, endpoint: &Endpoint) -> Channel;
+    /// Asks its name server for `host:port`.
+    fn lookup(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
 }
 
 thread_local! {
@@ -113,6 +115,13 @@ pub async fn connect(address: &str) -> io::Result<Connection> {
     match simulated(|host| host.connect(address)) {
         Some(connected) => connected.await,
         None => TcpStream::connect(address).await.map(Stream::Left).map(Connection::from),
+    }
+}
+
+pub(crate) async fn lookup(address: &str) -> io::Result<Vec<SocketAddr>> {
+    match simulated(|host| host.lookup(address)) {
+        Some(found) => found.await,
+        None => tokio::net::lookup_host(address).await.map(Vec::from_iter),
     }
 }
 

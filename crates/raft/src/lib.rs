@@ -51,6 +51,7 @@ pub use member::{ClusterId, Member};
 pub use membership::bootstrap::Seed;
 pub use membership::probing::Probed;
 pub use membership::recovery::Survivor;
+pub use membership::rejoin::Rejoin;
 pub use membership::trouble::Trouble;
 pub use membership::{MemberChange, Requirements};
 pub use options::{BackendKind, Options, Timers};

@@ -11,6 +11,7 @@ use crate::divergence::witness::Ring;
 use crate::error::Fault;
 use crate::log::record::Position;
 use crate::member::Member;
+use crate::membership::tenure::{Node, Tenure};
 use crate::types::{Membership, StoredMembership};
 
 /// A member of the group and whether it votes.
@@ -18,6 +19,7 @@ use crate::types::{Membership, StoredMembership};
 pub(crate) struct Seat {
     pub(crate) member: Member,
     pub(crate) voter: bool,
+    pub(crate) tenure: Tenure,
 }
 
 /// The members, by the newer of two sources.
@@ -121,6 +123,18 @@ impl MemberStatus {
         self.seats.lock().present.contains_key(&member)
     }
 
+    /// The directory that holds this number, by what this member knows.
+    pub(crate) fn incarnation(&self, member: u64) -> u64 {
+        self.seats.lock().present.get(&member).map_or(0, |seat| seat.tenure.incarnation)
+    }
+
+    /// The same by what is known to be committed.
+    pub(crate) fn applied_incarnation(&self, member: u64) -> u64 {
+        let seats = self.seats.lock();
+        let seat = seats.applied.as_ref().and_then(|(_, applied)| applied.get(&member));
+        seat.map_or(0, |seat| seat.tenure.incarnation)
+    }
+
     /// One member.
     pub(crate) fn member(&self, member: u64) -> Option<Member> {
         let seats = self.seats.lock();
@@ -130,9 +144,9 @@ impl MemberStatus {
 
 fn seats_of(membership: &Membership) -> BTreeMap<u64, Seat> {
     let voters: Vec<u64> = membership.voter_ids().collect();
-    let seat = |(id, node): (&u64, &Member)| {
-        let member = Member { member: *id, ..node.clone() };
-        (*id, Seat { member, voter: voters.contains(id) })
+    let seat = |(id, node): (&u64, &Node)| {
+        let member = Member { member: *id, ..node.member.clone() };
+        (*id, Seat { member, voter: voters.contains(id), tenure: node.tenure })
     };
     membership.nodes().map(seat).collect()
 }

@@ -78,6 +78,8 @@ pub struct Options {
     pub known_level: u32,
     /// Whether, as a leader on loopback, it refuses members on other machines, or only warns.
     pub refuses_unreachable_growth: bool,
+    /// Whether, if it has no data, it asks the leader of a group that counts it for a replacement.
+    pub auto_rejoin: bool,
     /// The behaviour level of the group, as far as the machine has applied.
     pub level: Arc<AtomicU32>,
     /// Reads the wall clock in milliseconds since 1970, only to compare it with the others'.
@@ -135,6 +137,7 @@ impl Options {
             service_addresses: BTreeMap::new(),
             known_level: 0,
             refuses_unreachable_growth: false,
+            auto_rejoin: false,
             level: Arc::new(u32::MAX.into()),
             wall_ms: || 0,
             tls: None,

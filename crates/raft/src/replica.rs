@@ -82,6 +82,8 @@ pub(crate) struct Replica {
     pub(crate) receiving: Semaphore,
     /// One change of the members at a time.
     pub(crate) changing: Semaphore,
+    /// Held for an operator's change, or for one step of a rejoin, which must not refuse that.
+    pub(crate) change_step: tokio::sync::Mutex<()>,
     pub(crate) stopping: AtomicBool,
     /// Ends the tasks, then the listener.
     pub(crate) tasks_end: CancellationToken,
@@ -164,7 +166,7 @@ impl Replica {
         self.note_visitor(&header.cluster_id, header.from_member, None);
         let mut told = self.stranger.lock();
         if told.as_ref() != Some(header) {
-            let PeerHeader { cluster_id, from_member, to_member } = header;
+            let PeerHeader { cluster_id, from_member, to_member, .. } = header;
             tracing::error!(
                 "member {from_member} of group {cluster_id} looks here for its member {to_member}"
             );

@@ -19,6 +19,8 @@ pub trait Disk: std::fmt::Debug + Send + Sync {
     fn folder(&self, real: Box<dyn Folder>) -> Box<dyn Folder>;
     /// The size at which the journal begins a new file.
     fn segment_bytes(&self) -> u64;
+    /// The room that it shows.
+    fn free_bytes(&self) -> u64;
 }
 
 /// A fault that a simulation puts in, to see that it would find it.
@@ -28,6 +30,14 @@ pub enum Defect {
     IgnoresLateHeartbeats,
     /// A leader without a quorum goes on sending heartbeats.
     NeverFallsSilent,
+    /// Each new connection needs an answer of the name server.
+    ForgetsAddresses,
+    /// A leader hands over to a follower without asking whether that has the log.
+    HandsOverWithoutLog,
+    /// A member on an older copy keeps what it has lost only in memory.
+    ForgetsLostEntries,
+    /// A directory that was replaced counts as the member again.
+    TakesOldVolumes,
 }
 
 /// From now on the members on this thread have it.

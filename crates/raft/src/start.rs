@@ -84,7 +84,8 @@ pub async fn start(
     let parts = Parts::open(&options, &dir, machine).await?;
     let replica = Arc::new(parts.replica(options, dir, address));
     serve(&replica, listener);
-    if let Some(owed) = joined_at.filter(|joined| joined.index > replica.log.end().index) {
+    let end = replica.log.end();
+    if let Some(owed) = joined_at.filter(|it| (it.term, it.index) > (end.term, end.index)) {
         replica.election.debt.incur(owed);
     }
     let config = config(&replica.options)?;
@@ -109,6 +110,7 @@ pub async fn start(
     host::spawn(driver::run(Arc::clone(&replica)));
     host::spawn(trouble::watch(Arc::clone(&replica)));
     host::spawn(membership::finish_changes(Arc::clone(&replica)));
+    host::spawn(membership::rejoin::watch(Arc::clone(&replica)));
     host::spawn(compare::watch(Arc::clone(&replica)));
     host::spawn(probing::watch(Arc::clone(&replica)));
     host::spawn(maintenance::catch_up(Arc::clone(&replica)));
@@ -198,7 +200,8 @@ impl Parts {
         let restored_at =
             restored.as_ref().map(|file| Position { index: file.info.index, term: file.info.term });
         let log = open_store(options, dir, restored_at, &meters, &status).await?;
-        let peers = Peers::new(Arc::clone(dir), options.faults.clone());
+        let peers =
+            Peers::new(Arc::clone(dir), options.faults.clone()).of_member(Arc::clone(&status));
         peers.fence.send_replace(Successor::of_directory(dir.path())?);
         let peers = Arc::new(peers.secured(options.tls.clone(), net::tls::MemberTls::channel));
         let divergence = Arc::new(DivergenceCheck {
@@ -208,7 +211,7 @@ impl Parts {
             patience: options.suspect_timeout,
             examining: AtomicBool::new(false),
         });
-        let disk = Arc::new(DiskWatch::new(dir.path().to_owned(), options.disk_low_bytes));
+        let disk = Arc::new(DiskWatch::new(options));
         let dir = Arc::clone(dir);
         let machine =
             StateMachine { tasks, applier, snapshots, status, divergence, meters, dir, log, disk };
@@ -255,6 +258,7 @@ impl Parts {
             restored_from: self.restored_from,
             receiving: Semaphore::new(1),
             changing: Semaphore::new(1),
+            change_step: tokio::sync::Mutex::default(),
             stopping: AtomicBool::new(false),
             tasks_end: CancellationToken::new(),
             service_end: CancellationToken::new(),

@@ -6,7 +6,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use crate::machine::Reply;
-use crate::member::Member;
+use crate::membership::tenure::Node;
 use crate::state_machine::StateMachine;
 
 /// An encoded proposal: what a normal entry holds. See `proposal.rs`.
@@ -35,7 +35,7 @@ openraft::declare_raft_types!(
         D = Body,
         R = Answer,
         NodeId = u64,
-        Node = Member,
+        Node = Node,
         Term = u64,
         LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>,
 );
@@ -45,7 +45,7 @@ pub(crate) type Entry = openraft::alias::EntryOf<TypeConfig>;
 pub(crate) type Payload = openraft::alias::PayloadOf<TypeConfig>;
 pub(crate) type LogId = openraft::alias::LogIdOf<TypeConfig>;
 pub(crate) type Vote = openraft::alias::VoteOf<TypeConfig>;
-pub(crate) type Membership = openraft::Membership<u64, Member>;
+pub(crate) type Membership = openraft::Membership<u64, Node>;
 pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 pub(crate) type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;

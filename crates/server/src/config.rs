@@ -117,6 +117,8 @@ pub struct Config {
     pub advertise_peer: Option<String>,
     /// `host:port` told to etcd clients; unset: the bound address.
     pub advertise_etcd: Option<String>,
+    /// Whether this member, if it has lost its data, asks its group to replace it.
+    pub auto_rejoin: bool,
     /// Whether callers without TLS or a name are served, outside loopback too.
     pub insecure: bool,
     /// Unset: no port has TLS.
@@ -162,6 +164,7 @@ impl Config {
             advertise_client: layers.optional("advertise_client")?,
             advertise_peer: layers.optional("advertise_peer")?,
             advertise_etcd: layers.optional("advertise_etcd")?,
+            auto_rejoin: layers.switch("auto_rejoin")?,
             insecure: layers.switch("insecure")?,
             tls: TlsConfig::from_layers(layers)?,
             access: layers.access()?,

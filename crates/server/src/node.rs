@@ -83,6 +83,7 @@ fn options(config: &Config, client: SocketAddr, backend: BackendKind) -> Options
     let mut options = Options::new(config.data_dir.clone(), config.member, config.peer_listen);
     options.client_address = config.advertise_client.clone().unwrap_or_else(|| client.to_string());
     options.peer_address = config.advertise_peer.clone().unwrap_or_default();
+    options.auto_rejoin = config.auto_rejoin;
     options.known_level = state::level::KNOWN;
     options.wall_ms = coordinator::clock::wall_ms;
     options.backend = backend;

@@ -88,6 +88,16 @@ impl Client {
         self.put(member, KEYS + 1, 0).await.ok()?.1
     }
 
+    /// Writes so many values of this size outside the history, which no compression would shrink.
+    pub(super) async fn write_bulk(self, member: usize, count: usize, bytes: usize) {
+        let mut chance = Rng::new(1);
+        for _ in 0..count {
+            let value = (0..bytes / 8).flat_map(|_| chance.next().to_le_bytes()).collect();
+            let asked = pb::PutRequest { key: "bulk".into(), value, ..pb::PutRequest::default() };
+            self.members[member].0.clone().put(asked).await.unwrap();
+        }
+    }
+
     pub(super) async fn bootstrap(&self, members: Vec<v1::MemberAddress>) -> Result<(), Status> {
         let asked = v1::BootstrapRequest { members };
         self.members[0].1.clone().bootstrap(asked).await.map(drop)

@@ -18,6 +18,8 @@ pub(super) struct Disk(Arc<Mutex<Condition>>);
 pub(super) struct Condition {
     pub(super) sync_delay: Duration,
     pub(super) is_full: bool,
+    /// None: there is plenty of room.
+    pub(super) free_bytes: Option<u64>,
     /// A sync makes durable only what was written before the previous one.
     pub(super) acknowledges_early: bool,
     pub(super) fails_in_next_sync: bool,
@@ -74,6 +76,10 @@ impl raft::simulation::Disk for Disk {
     /// A few dozen entries.
     fn segment_bytes(&self) -> u64 {
         12 << 10
+    }
+
+    fn free_bytes(&self) -> u64 {
+        self.condition().free_bytes.unwrap_or(1 << 40)
     }
 }
 

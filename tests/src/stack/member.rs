@@ -17,6 +17,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{advance, sleep};
 
 use super::disk::Disk;
+use super::seeds::Scenario;
 use super::wire;
 use crate::harness;
 
@@ -93,7 +94,7 @@ pub(super) struct Member {
 }
 
 impl Member {
-    pub(super) fn new(number: usize, root: &Path) -> Self {
+    pub(super) fn new(number: usize, root: &Path, scenario: Scenario) -> Self {
         let address = |port| SocketAddr::from(([10, 0, 0, u8::try_from(number).unwrap()], port));
         let mut config = harness::config(u64::try_from(number).unwrap(), root);
         config.client_listen = address(CLIENT_PORT);
@@ -101,6 +102,9 @@ impl Member {
         config.http_listen = address(HTTP_PORT);
         config.etcd_listen = Some(address(ETCD_PORT));
         config.raft.snapshot_every_entries = 60;
+        config.auto_rejoin = scenario == Scenario::Volumes;
+        let has_name = matches!(scenario, Scenario::Deadlines | Scenario::Volumes);
+        config.advertise_peer = has_name.then(|| format!("member-{number}:{PEER_PORT}"));
         Self {
             number,
             config,
@@ -118,9 +122,10 @@ impl Member {
     }
 
     pub(super) fn address(&self) -> MemberAddress {
+        let Config { advertise_peer, peer_listen, .. } = &self.config;
         MemberAddress {
             member: self.config.member,
-            peer_address: self.config.peer_listen.to_string(),
+            peer_address: advertise_peer.clone().unwrap_or_else(|| peer_listen.to_string()),
             client_address: self.config.client_listen.to_string(),
         }
     }
@@ -154,6 +159,20 @@ impl Member {
     pub(super) fn wipe(&mut self) {
         self.kill(0);
         self.lives += 1;
+    }
+
+    /// The same, and keeps its volume.
+    pub(super) fn detach(&mut self) -> PathBuf {
+        self.kill(0);
+        let volume = self.dir();
+        self.wipe();
+        volume
+    }
+
+    /// Ends it, and starts it on a copy of this volume.
+    pub(super) fn attach(&mut self, volume: &Path) {
+        self.wipe();
+        copy(volume, &self.root.join(self.lives.to_string()));
     }
 
     pub(super) fn start(&mut self, now: u64) {

@@ -15,6 +15,7 @@ mod net;
 mod operator;
 mod seeds;
 mod streams;
+mod volumes;
 mod watched;
 mod wire;
 mod world;

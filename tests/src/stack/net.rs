@@ -37,6 +37,15 @@ impl Way {
     pub(super) const SOUND: Self = Self::Open(2);
 }
 
+/// What becomes of a lookup of `member-N`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum NameServer {
+    #[default]
+    Answers,
+    Fails,
+    Silent,
+}
+
 /// One end of a connection: who opened it has `false`.
 pub(super) type EndId = (u64, bool);
 
@@ -88,6 +97,7 @@ pub(super) struct State {
     held: BTreeMap<u64, Sent>,
     /// Machines without power: they answer nothing, and nobody is told.
     dark: [bool; super::world::MACHINES_MAX + 1],
+    name_server: NameServer,
     listeners: BTreeMap<SocketAddr, mpsc::Sender<Wire>>,
     pairs: BTreeMap<u64, Pair>,
     wake: Vec<Waker>,
@@ -156,6 +166,14 @@ impl Net {
             state.dark[machine] = dark;
             state.release();
         });
+    }
+
+    pub(super) fn set_name_server(&self, name_server: NameServer) {
+        self.with(|state| state.name_server = name_server);
+    }
+
+    pub(super) fn name_server(&self) -> NameServer {
+        self.with(|state| state.name_server)
     }
 
     /// A number for everything that was ever delivered, and when; and how many packets that was.

@@ -98,7 +98,7 @@ impl Client {
 
     /// What a leader answers, if one does.
     async fn change(&self, change: &Change) -> Option<Result<bool, Status>> {
-        for at in 0..SPARE {
+        for at in 0..SPARE.max(self.voters()) {
             let (change, actor) = (Some(change.clone()), String::new());
             let request = v1::ChangeMembersRequest { change, catch_up_ms: 2_000, actor };
             match timeout(PATIENCE, self.maintenance(at).change_members(request)).await {

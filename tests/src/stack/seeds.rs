@@ -10,7 +10,7 @@ use std::thread;
 use raft::simulation::{Defect, plant};
 use serde_json::{Value, json};
 
-use super::{deadlines, disaster, faults, lasting, operator, world};
+use super::{deadlines, disaster, faults, lasting, operator, volumes, world};
 use sim::running::{number, on_all_cores, say};
 
 /// Says to a process of the tests which seed to run, and what to break in it.
@@ -39,6 +39,8 @@ pub enum Scenario {
     Lasting,
     /// One at a time, each with the time in which the group must get over it.
     Deadlines,
+    /// Volumes are lost and old ones return, while members rejoin by themselves.
+    Volumes,
 }
 
 /// A fault of the product, put in to see that it is found.
@@ -64,6 +66,8 @@ pub enum Planted {
     SkippedEvent,
     /// Renewals do not reach their lease.
     LostRenewals,
+    /// One that the raft crate knows how to have.
+    InRaft(Defect),
 }
 
 impl Planted {
@@ -73,6 +77,8 @@ impl Planted {
             plant(Defect::IgnoresLateHeartbeats);
         } else if self == Self::LeaderOfMinority {
             plant(Defect::NeverFallsSilent);
+        } else if let Self::InRaft(defect) = self {
+            plant(defect);
         }
         matches!(self, Self::LeaderOfMinority | Self::OwnLinksOnly).then_some(7)
     }
@@ -89,6 +95,10 @@ const PLANTED: &[Planted] = &[
     Planted::OwnLinksOnly,
     Planted::SkippedEvent,
     Planted::LostRenewals,
+    Planted::InRaft(Defect::ForgetsAddresses),
+    Planted::InRaft(Defect::HandsOverWithoutLog),
+    Planted::InRaft(Defect::ForgetsLostEntries),
+    Planted::InRaft(Defect::TakesOldVolumes),
 ];
 
 /// How a run ended.
@@ -223,6 +233,7 @@ pub fn hold(test: &str, scenario: Scenario, seeds: u64) {
             [faults::ALL, &["torn writes"], operator::MET, disaster::MET, MET].concat()
         }
         Scenario::Lasting => [&lasting::met(), MET].concat(),
+        Scenario::Volumes => [&volumes::met(), MET].concat(),
         Scenario::Deadlines => deadlines::CASES.iter().map(|it| it.0).collect(),
     };
     let missing: Vec<_> = own.iter().filter(|it| !counts.contains_key(**it)).collect();

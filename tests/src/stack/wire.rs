@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
@@ -15,10 +16,11 @@ use net::host::{Connection, Incoming, Simulated};
 use raft::simulation::Starts;
 use raft::{Machine, Options};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::sleep;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 
-use super::net::{EndId, Net};
+use super::net::{EndId, NameServer, Net};
 use super::watched::{Applied, Watched};
 
 thread_local! {
@@ -103,8 +105,6 @@ impl Starts for Machines {
     ) -> (Options, Box<dyn Machine>) {
         // Few enough that a member which comes back needs a snapshot now and then.
         (options.keep_log_entries, options.keeps_past) = (20, false);
-        // The room on the disk of this machine is no matter of chance.
-        options.disk_low_bytes = 0;
         options.known_level = self.level;
         let applied = Arc::clone(&self.applied);
         let watched = Watched { member: options.member, machine, applied };
@@ -125,6 +125,22 @@ impl Simulated for Machines {
 
     fn channel(&self, endpoint: &Endpoint) -> Channel {
         self.dial_channel(endpoint)
+    }
+
+    fn lookup(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
+        let (name_server, numeric) =
+            (self.net.name_server(), address.replace("member-", "10.0.0."));
+        Box::pin(async move {
+            // A resolver of glibc gives up after two tries of 5 s.
+            sleep(Duration::from_millis(if name_server == NameServer::Silent {
+                10_000
+            } else {
+                1
+            }))
+            .await;
+            let found = numeric.parse().ok().filter(|_| name_server == NameServer::Answers);
+            found.map(|it| vec![it]).ok_or_else(|| io::Error::other("no name resolution"))
+        })
     }
 }
 

@@ -22,6 +22,7 @@ use super::net::Net;
 use super::operator::Turnover;
 use super::seeds::{Ended, Planted, Scenario};
 use super::streams::Watcher;
+use super::volumes;
 use super::watched::Applied;
 use super::wire::{self, Machines};
 use sim::Rng;
@@ -61,6 +62,10 @@ pub(super) fn run(scenario: Scenario, seed: u64, planted: Option<Planted>, dir: 
     let (voters, machine_count, level) = match scenario {
         Scenario::Brief => (3, SPARE, state::level::KNOWN),
         Scenario::Deadlines => (3, 3, state::level::KNOWN),
+        Scenario::Volumes => {
+            let voters = if seed.is_multiple_of(3) { 5 } else { 3 };
+            (voters, voters, state::level::KNOWN)
+        }
         Scenario::Lasting => {
             let voters = 3 + chance.index(3);
             (voters, voters, lasting::level(seed))
@@ -73,7 +78,7 @@ pub(super) fn run(scenario: Scenario, seed: u64, planted: Option<Planted>, dir: 
     let mut world = World {
         now: 0,
         net,
-        members: (1..=machine_count).map(|number| Member::new(number, dir)).collect(),
+        members: (1..=machine_count).map(|number| Member::new(number, dir, scenario)).collect(),
         clients: Process::new(0),
         chance: Rng::new(chance.next()),
         counts: Counts::default(),
@@ -95,6 +100,7 @@ pub(super) fn run(scenario: Scenario, seed: u64, planted: Option<Planted>, dir: 
             Scenario::Brief => world.live(&client, chance, seed.is_multiple_of(2))?,
             Scenario::Lasting => lasting::live(&mut world, &client, lasting::level(seed))?,
             Scenario::Deadlines => deadlines::live(&mut world, &client)?,
+            Scenario::Volumes => volumes::live(&mut world, &client)?,
         }
         client.complaint.get().cloned().map_or(Ok(()), Err)?;
         watcher.finish(&mut world, &client)?;

@@ -131,6 +131,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("group/simulated", Heavy, "STACK_SEEDS=300 test stack::every_connected"),
     ("group/simulated-deadlines", Heavy, "STACK_SEEDS=100 test stack::a_group_gets_over"),
     ("group/simulated-histories", Heavy, "STACK_SEEDS=100 test stack::every_history"),
+    ("group/simulated-volumes", Heavy, "STACK_SEEDS=1000 test stack::lost_volumes"),
     ("group/simulated-channels", Heavy, "SIM_SEEDS=2000 test sim::nothing_forbidden"),
     ("group/simulated-queries", Heavy, "QUERY_SIM_SEEDS=2000 test query_sim::loaded_collections"),
     ("group/large", Heavy, "AT_SCALE=1 test cluster::the_witness rolling_restarts"),

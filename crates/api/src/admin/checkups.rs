@@ -77,7 +77,7 @@ async fn judge(
         tokio::join!(timeout(wait, api.reads.view(Some(&options))), members::ask(&api.core.raft));
     let for_leader =
         options.consistency() == v1::Consistency::Leader && api.core.readiness().writable;
-    let for_others = for_leader || matches!(api.core.raft.trouble(), Some(Trouble::Removed { .. }));
+    let for_others = for_leader || api.core.raft.trouble().as_ref().is_some_and(Trouble::is_final);
     let (view, failed) = match view.unwrap_or_else(|_| Err(status::read(&ReadError::Timeout))) {
         Ok(view) => (view, None),
         Err(status) if for_others || status.code() == Code::InvalidArgument => return Err(status),

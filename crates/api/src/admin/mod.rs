@@ -255,6 +255,11 @@ impl AdminService for Admin {
         };
         let (leader, term) =
             self.0.core.raft.transfer_leader(to).await.map_err(|error| transfer_error(&error))?;
+        if let Some(to) = to.filter(|to| *to != leader) {
+            let why =
+                format!("member {to} did not take over: member {leader} leads in term {term}");
+            return Err(status::precondition("NOT_TRANSFERRED", why));
+        }
         Ok(Response::new(v1::TransferLeaderResponse { leader, term }))
     }
 

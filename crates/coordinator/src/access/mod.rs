@@ -357,7 +357,7 @@ impl Gate {
         };
         if proof.user().is_some()
             && self.is_known_to_demand_login()
-            && let Some(removed @ raft::Trouble::Removed { .. }) = self.raft.trouble()
+            && let Some(removed) = self.raft.trouble().filter(raft::Trouble::is_final)
         {
             return Err(Refusal::Removed(removed.to_string()));
         }

@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use proto::raft::v1::OldMember;
-use raft::{Member, MemberWitness, PeerStatus};
+use raft::{Member, MemberWitness, PeerStatus, Rejoin};
+use state::State;
 
 use super::findings::{Reason, Verdict};
 
@@ -36,6 +37,7 @@ pub async fn ask(raft: &raft::Handle) -> Answers {
 pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
     differing(&answers.witnesses, verdict);
     absent(answers, verdict);
+    answers.probed.rejoins.iter().for_each(|(member, it)| rejoin(*member, *it, verdict));
     super::stalls::judge(seats, answers, verdict);
     super::commits::judge(seats, answers, verdict);
     lagging(&answers.witnesses, verdict);
@@ -54,7 +56,8 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
             led, times in events and backups stay ahead";
         verdict.add(Reason::ClockSkew, || (text, remedy));
     }
-    for learner in seats.iter().filter(|seat| !seat.voter) {
+    let rejoins = &answers.probed.rejoins;
+    for learner in seats.iter().filter(|it| !it.voter && !rejoins.contains_key(&it.member.member)) {
         let Member { member, peer_address, client_address, .. } = &learner.member;
         let remedy = format!(
             "unless it is being added right now, finish with `quorate member add \
@@ -62,7 +65,7 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
         );
         verdict.add(Reason::Learner, || (format!("member {member} does not vote yet"), remedy));
     }
-    if seats.iter().filter(|seat| seat.voter).count() == 2 {
+    if seats.iter().filter(|seat| seat.voter).count() == 2 && rejoins.is_empty() {
         let text = "two members vote: the loss of either stops all writes";
         let remedy = "start a third and run `quorate member add ID=PEER,CLIENT`";
         verdict.add(Reason::TwoVoters, || (text, remedy));
@@ -104,15 +107,29 @@ fn differing(found: &[MemberWitness], verdict: &mut Verdict) {
 }
 
 fn absent(answers: &Answers, verdict: &mut Verdict) {
-    let silent = answers.witnesses.iter().filter_map(|it| Some((it.member, it.error.as_ref()?)));
-    let has_tls = !answers.tls.is_empty();
-    for (member, error) in silent.filter(|(member, _)| !answers.probed.fenced.contains(member)) {
-        let text = match answers.strangers.get(&member) {
-            Some(says) => {
+    let (probed, has_tls) = (&answers.probed, !answers.tls.is_empty());
+    let is_explained = |it: &u64| probed.fenced.contains(it) || probed.rejoins.contains_key(it);
+    for found in answers.witnesses.iter().filter(|it| !is_explained(&it.member)) {
+        let (member, unresolved) = (found.member, probed.unresolved.get(&found.member));
+        let Some(error) = &found.error else {
+            if let Some(why) = unresolved {
+                let text = format!("the host name of member {member} does not resolve: {why}");
+                let remedy = "repair the name server or that record, and restart no member before";
+                verdict.add(Reason::NameUnresolved, || (text, remedy));
+            }
+            continue;
+        };
+        let text = match (answers.strangers.get(&member), unresolved) {
+            (Some(says), _) => {
                 format!("what answers at the address of member {member} is not that member: {says}")
             }
-            None if has_tls => format!("member {member} does not answer: {error}"),
-            None => format!("member {member} does not answer"),
+            (None, Some(why)) => {
+                format!(
+                    "member {member} does not answer, and its host name does not resolve: {why}"
+                )
+            }
+            (None, None) if has_tls => format!("member {member} does not answer: {error}"),
+            (None, None) => format!("member {member} does not answer"),
         };
         let or_tls = if has_tls { ", or check its tls.ca and tls.cert" } else { "" };
         let remedy = format!(
@@ -120,6 +137,55 @@ fn absent(answers: &Answers, verdict: &mut Verdict) {
              moved, `quorate member update {member}=PEER,CLIENT`"
         );
         verdict.add(Reason::MemberAway, || (text, remedy));
+    }
+}
+
+/// A member that answers, but not from the directory that the group knows.
+fn rejoin(member: u64, rejoin: Rejoin, verdict: &mut Verdict) {
+    let (lost, replace) = (
+        format!("member {member} has lost its data"),
+        format!("`quorate member replace {member}`"),
+    );
+    let wait = || String::from("wait, and stop no other member meanwhile");
+    let (text, remedy) = match rejoin {
+        Rejoin::Due => (format!("{lost}, and is replaced once the others have a quorum"), wait()),
+        Rejoin::After(other) => (
+            format!("{lost}, and is replaced after member {other}"),
+            format!("wait; if member {other} stays away, run {replace}"),
+        ),
+        Rejoin::CatchingUp => (format!("{lost}, and is copying that of the others"), wait()),
+        Rejoin::NotAsked => (lost, format!("run {replace}")),
+        Rejoin::LevelTooLow => {
+            (format!("{lost}, and rejoins by itself only from level 9"), format!("run {replace}"))
+        }
+        Rejoin::EmptyAgain => (
+            format!("{lost} for the second time within an hour, and waits for a person"),
+            format!(
+                "make sure that its data directory is on a persistent volume; then run {replace}"
+            ),
+        ),
+        Rejoin::OldVolume => {
+            let trouble = raft::Trouble::Superseded { member };
+            (trouble.cause(), trouble.remedy())
+        }
+    };
+    // Scripts and alerts know by `member_away` that a member does not follow the log.
+    let reason = if rejoin == Rejoin::CatchingUp { Reason::Learner } else { Reason::MemberAway };
+    verdict.add(reason, || (text, remedy));
+}
+
+/// Raising it is a person's decision, since it ends the way back to the previous version.
+pub(super) fn level(state: &State, answers: &Answers, verdict: &mut Verdict) {
+    let level = state.level();
+    // The leader raises a group in which nothing has happened yet.
+    if let Some(known) =
+        answers.probed.known_level.filter(|it| *it > level && !state.is_untouched())
+    {
+        let text = format!("the group is at level {level}, and all members know level {known}");
+        let remedy = format!(
+            "once you will not roll back any more, run `quorate member raise-level {known}`"
+        );
+        verdict.add(Reason::LevelCanRise, || (text, remedy));
     }
 }
 

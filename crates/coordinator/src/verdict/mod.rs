@@ -49,6 +49,7 @@ pub async fn judge(
     let status = core.raft.status();
     this_member(core, &status, unconfirmed, &mut verdict);
     members::judge(&status.members, answers, &mut verdict);
+    members::level(&view.state, answers, &mut verdict);
     security::judge(&core.gate, &view.state, answers, &mut verdict);
     let mut loads_are_ours = true;
     for door in &core.doors {

@@ -71,7 +71,7 @@ impl Connector {
 /// A client's channel, plain if there is no connector. It connects when it is used, and again after
 /// a break. Requests that are ready at the same time are sent together.
 pub fn client_channel(endpoint: &Endpoint, connector: Option<Connector>) -> Channel {
-    channel(endpoint, move |dialer| {
+    channel(endpoint, None, move |dialer| {
         let connector = connector.clone();
         async move {
             let socket = dialer.dial().await?;

@@ -18,7 +18,6 @@ use tokio_rustls::rustls::{ClientConfig, Error, ServerConfig};
 use tonic::transport::{Channel, Endpoint};
 use tracing::warn;
 
-use crate::LogThrottle;
 use crate::dialer::{Dialer, channel};
 use crate::remote::{Remote, Stream};
 use crate::tls::certificate::{Authorities, Identity, KeyPairFiles, provider};
@@ -27,6 +26,7 @@ use crate::tls::distrust::{Distrust, explain};
 use crate::tls::expiring::Expiring;
 use crate::tls::files::FileError;
 use crate::tls::watched::Watched;
+use crate::{LogThrottle, Names};
 
 /// The common name of members, unless others are configured.
 pub const MEMBER_NAME: &str = "quorate-member";
@@ -143,9 +143,9 @@ impl MemberTls {
     }
 
     /// A channel to another member that connects when it is used.
-    pub fn channel(self: &Arc<Self>, endpoint: &Endpoint) -> Channel {
+    pub fn channel(self: &Arc<Self>, endpoint: &Endpoint, names: &Names) -> Channel {
         let tls = Arc::clone(self);
-        channel(endpoint, move |dialer| {
+        channel(endpoint, Some(names.clone()), move |dialer| {
             let tls = Arc::clone(&tls);
             async move {
                 tls.connect(&dialer).await.inspect_err(|error| tls.warn(dialer.address(), error))

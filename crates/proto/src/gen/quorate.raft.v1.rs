@@ -8,6 +8,9 @@ pub struct PeerHeader {
     pub from_member: u64,
     #[prost(uint64, tag = "3")]
     pub to_member: u64,
+    /// The directory that the caller expects there: an older one refuses the call. From level 9.
+    #[prost(uint64, tag = "4")]
+    pub to_incarnation: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendRequest {
@@ -146,6 +149,9 @@ pub struct ProbeRequest {
     /// Ignored. It keeps a link that passes only small packets from passing for a sound one.
     #[prost(bytes = "bytes", tag = "9")]
     pub padding: ::prost::bytes::Bytes,
+    /// The group has committed the incarnation in the header, so an older directory is out of it for good. From level 9.
+    #[prost(bool, tag = "10")]
+    pub supersedes: bool,
 }
 /// What a member says of itself to whoever has the address of another member.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -265,6 +271,12 @@ pub struct ProbeResponse {
     /// How it reaches the other members. From level 8.
     #[prost(message, repeated, tag = "24")]
     pub links: ::prost::alloc::vec::Vec<PeerLink>,
+    /// The identity of its directory. From level 9.
+    #[prost(uint64, tag = "25")]
+    pub incarnation: u64,
+    /// Of a member without data that asks to be taken back into its group: for how long it has run.
+    #[prost(uint64, optional, tag = "26")]
+    pub rejoins_for_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PeerLink {

@@ -51,4 +51,8 @@ impl Simulated for Network {
             network.connect(uri.authority().expect("an address").as_str()).map_ok(TokioIo::new)
         }))
     }
+
+    fn lookup(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
+        ready(address.parse().map(|it| vec![it]).map_err(io::Error::other)).boxed()
+    }
 }

@@ -2,10 +2,37 @@
 //! copy, or it has just joined. Until it holds all of that, it calls no election and votes for
 //! nobody who lacks it as well.
 
+use std::sync::Arc;
+
 use parking_lot::Mutex;
 
 use super::facts::LastEntry;
 use crate::log::record::Position;
+use crate::replica::Replica;
+use crate::simulation::{self, Defect};
+
+/// The leader says that this member had acknowledged this entry, which is not in its log. Returns
+/// once a restart would not make it forget that.
+pub(crate) async fn found(replica: &Replica, owed: Position) {
+    let (debt, dir) = (&replica.election.debt, Arc::clone(&replica.dir));
+    if debt.owed() >= Some((owed.term, owed.index)) {
+        return;
+    }
+    if debt.is_none() {
+        tracing::error!(
+            acknowledged = owed.index,
+            log_end = replica.log.end().index,
+            "this member lost entries that it had acknowledged: its directory is an older \
+             copy. It does not vote before it has them again"
+        );
+    }
+    debt.incur(owed);
+    if !simulation::has(Defect::ForgetsLostEntries)
+        && let Ok(Err(error)) = net::host::spawn_blocking(move || dir.owe(owed)).await
+    {
+        tracing::error!(%error, "cannot store what this member lacks: do not restart it yet");
+    }
+}
 
 /// What this member acknowledged and does not hold, as far as a leader has told it.
 #[derive(Default)]
@@ -18,19 +45,6 @@ impl Debt {
 
     pub(crate) fn is_none(&self) -> bool {
         self.owed().is_none()
-    }
-
-    /// The leader says that this member had acknowledged this entry, which is not in its log.
-    pub(crate) fn found(&self, owed: Position, log_end: u64) {
-        if self.is_none() {
-            tracing::error!(
-                acknowledged = owed.index,
-                log_end,
-                "this member lost entries that it had acknowledged: its directory is an older \
-                 copy. It does not vote before it has them again"
-            );
-        }
-        self.incur(owed);
     }
 
     /// Keeps this member out of elections until its log reaches this entry.

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::member::Member;
 use crate::options::Timers;
 use crate::replica::Replica;
-use net::host::{self, Connection};
+use net::host::Connection;
 
 /// Long enough for a name to be looked up.
 const LOOK_DEADLINE: Duration = Duration::from_millis(150);
@@ -37,7 +37,7 @@ pub(crate) async fn look(replica: &Replica, member: &Member, deadline: Duration)
     if replica.peers.faults.is_refused(replica.me.member, member.member) {
         return Look::Refused;
     }
-    let reached = host::connect(member.peer_address.as_str());
+    let reached = replica.peers.names.connect(&member.peer_address);
     match tokio::time::timeout(deadline, reached).await {
         Ok(Ok(stream)) => Look::Reached(stream),
         Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => Look::Refused,

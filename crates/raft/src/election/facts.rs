@@ -136,6 +136,9 @@ pub(crate) struct Follower {
     pub(crate) peer: Peer,
     /// The last entry that it has synced.
     pub(crate) matched: Option<u64>,
+    /// It holds all that was committed a moment ago. Raft ignores a hand-over to a member whose
+    /// log is behind, and by then the leader has given up its term.
+    pub(crate) has_log: bool,
     /// The age of the last heartbeat that it has answered.
     pub(crate) silence: Duration,
 }

@@ -11,6 +11,7 @@ use super::evidence::is_gone;
 use super::facts::{Disk, Facts, Follower, Opinion, Peer, Role, Sight, Voters};
 use crate::member::Member;
 use crate::replica::Replica;
+use crate::simulation::{self, Defect};
 
 /// None: raft does not run yet.
 pub(super) fn facts(replica: &Replica) -> Option<Facts> {
@@ -87,9 +88,13 @@ pub(super) fn other_voters(replica: &Replica, facts: &Facts) -> Vec<Member> {
 pub(super) fn followers(replica: &Replica, facts: &Facts) -> Vec<Follower> {
     let metrics = replica.metrics().and_then(|it| it.replication.zip(it.heartbeat));
     let (matched, answered) = metrics.unwrap_or_default();
+    let matched = |member| matched.get(&member).copied().flatten().map(|at| at.index);
+    let is_unchecked = simulation::has(Defect::HandsOverWithoutLog);
+    let needed = replica.election.recent_commit.lock().index();
     let follower = |Member { member, .. }| Follower {
         peer: last_probed(replica, member),
-        matched: matched.get(&member).copied().flatten().map(|at| at.index),
+        matched: matched(member),
+        has_log: matched(member) >= Some(needed) || is_unchecked,
         silence: answered.get(&member).copied().flatten().map_or(Duration::MAX, |at| at.elapsed()),
     };
     other_voters(replica, facts).into_iter().map(follower).collect()

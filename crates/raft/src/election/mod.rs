@@ -8,6 +8,7 @@ pub(crate) mod facts;
 pub(crate) mod gather;
 pub(crate) mod leadership;
 pub(crate) mod quorum_test;
+mod recent_commit;
 pub(crate) mod rules;
 mod sensors;
 mod vacancy;
@@ -27,6 +28,7 @@ pub(crate) struct Election {
     pub(crate) debt: debt::Debt,
     /// Of the entries of the leader, be it this member or another.
     pub(crate) commits: Mutex<waiting::Waiting>,
+    recent_commit: Mutex<recent_commit::RecentCommit>,
     resignation: Mutex<Option<Resignation>>,
     /// Told when the leader's address refuses a connection.
     refused: Notify,

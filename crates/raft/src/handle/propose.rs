@@ -112,7 +112,7 @@ impl Handle {
         match error {
             RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
                 let known = forward.leader_id.and_then(|id| self.replica.status.member(id));
-                ProposeError::NotLeader { hint: known.or(forward.leader_node) }
+                ProposeError::NotLeader { hint: known.or(forward.leader_node.map(|it| it.member)) }
             }
             RaftError::APIError(_) | RaftError::Fatal(_) => ProposeError::Unknown,
         }

@@ -4,8 +4,10 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
+use serde::de::DeserializeOwned;
 
 use crate::error::StartError;
 use crate::log::record::{Kind, Position, decode_small, encode_small};
@@ -34,8 +36,11 @@ impl Layout {
     }
 }
 
-/// How far the group had committed when this member was added to it.
+/// The entry that this member's log must reach before it votes freely: how far the group had
+/// committed when it was added, or what it had acknowledged before it was put on an older copy.
 pub(crate) const JOINED: &str = "joined";
+/// Tells this directory from others that have had the same member's number; missing: 0.
+pub(crate) const INCARNATION: &str = "incarnation";
 const TITLE: &str = "quorate data directory";
 
 /// What the FORMAT file says.
@@ -51,6 +56,7 @@ pub(crate) struct DataDir {
     path: PathBuf,
     /// Readers include every probe, so they are kept out only after the disk has taken a change.
     format: RwLock<Format>,
+    incarnation: AtomicU64,
     _lock: File,
 }
 
@@ -107,13 +113,17 @@ impl DataDir {
             let dir = path.to_owned();
             return Err(StartError::OtherMember { dir, found: format.member, wanted: member });
         }
-        Ok(Self { path: path.to_owned(), format: RwLock::new(format), _lock: lock })
+        // Without a group, the file is of an admission that broke off.
+        let stored =
+            format.cluster.as_ref().map(|_| read_small(path, INCARNATION, Kind::INCARNATION));
+        let incarnation = AtomicU64::new(stored.transpose()?.flatten().unwrap_or_default());
+        Ok(Self { path: path.to_owned(), format: RwLock::new(format), incarnation, _lock: lock })
     }
 
     /// A locked directory that is taken for this member's, whatever is left of its FORMAT file.
     pub(crate) fn assume(path: &Path, lock: File, member: u64, cluster: Option<ClusterId>) -> Self {
         let format = RwLock::new(Format { version: FORMAT, member, cluster });
-        Self { path: path.to_owned(), format, _lock: lock }
+        Self { path: path.to_owned(), format, incarnation: AtomicU64::default(), _lock: lock }
     }
 
     /// The directory.
@@ -142,36 +152,80 @@ impl DataDir {
         Ok(())
     }
 
-    /// How far the group had committed when this member was added; none for a founder.
+    /// See [`INCARNATION`].
+    pub(crate) fn incarnation(&self) -> u64 {
+        self.incarnation.load(Ordering::Relaxed)
+    }
+
+    /// See [`JOINED`]; none for a founder that has never lost an entry.
     pub(crate) fn joined_at(&self) -> Result<Option<Position>, StartError> {
-        let file = self.path.join(JOINED);
-        match fs::read(&file) {
-            // Without a group, the file is of an admission that broke off.
-            Ok(_) if self.cluster().is_none() => Ok(None),
-            Ok(record) => decode_small(Kind::POSITION, &record)
-                .map(Some)
-                .map_err(|error| StartError::Damaged { file, detail: error.to_string() }),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(source) => Err(unwritable(&self.path, source)),
+        // Without a group, the file is of an admission that broke off.
+        let stored = self.cluster().map(|_| read_small(&self.path, JOINED, Kind::POSITION));
+        stored.transpose().map(Option::flatten)
+    }
+
+    /// Raises [`JOINED`] to this entry; durable when it returns.
+    pub(crate) fn owe(&self, owed: Position) -> io::Result<()> {
+        let _one_writer = self.format.upgradable_read();
+        self.raise_joined(owed)
+    }
+
+    fn raise_joined(&self, owed: Position) -> io::Result<()> {
+        let stored = read_small::<Position>(&self.path, JOINED, Kind::POSITION).ok().flatten();
+        if stored.is_some_and(|it| (it.term, it.index) >= (owed.term, owed.index)) {
+            return Ok(());
         }
+        write_whole(&self.path, JOINED, &encode_small(Kind::POSITION, &owed))
     }
 
     /// Makes this a member of a group; durable when it returns. The same group twice is fine.
-    pub(crate) fn found(&self, cluster: &ClusterId, joins_at: Option<Position>) -> io::Result<()> {
+    pub(crate) fn found(&self, cluster: &ClusterId, joins: Option<Admission>) -> io::Result<()> {
         let mut format = self.format.upgradable_read();
-        if let Some(present) = format.cluster.as_ref().filter(|present| *present != cluster) {
-            return Err(io::Error::other(format!("it belongs to group {present}")));
+        match &format.cluster {
+            Some(present) if present != cluster => {
+                return Err(io::Error::other(format!("it belongs to group {present}")));
+            }
+            Some(_) => {}
+            None => {
+                [JOINED, INCARNATION].iter().try_for_each(|it| set_file(&self.path, it, None))?
+            }
         }
-        let joined = self.path.join(JOINED);
-        match joins_at {
-            Some(at) => write_whole(&self.path, JOINED, &encode_small(Kind::POSITION, &at))?,
-            None if format.cluster.is_none() && joined.exists() => fs::remove_file(joined)?,
-            None => {}
+        // A request that was held up must not undo a later one.
+        let incarnation = joins.map_or(0, |it| it.incarnation).max(self.incarnation());
+        if let Some(Admission { at, .. }) = joins {
+            self.raise_joined(at)?;
+        }
+        if incarnation > 0 {
+            write_whole(&self.path, INCARNATION, &encode_small(Kind::INCARNATION, &incarnation))?;
         }
         let founded = Format { cluster: Some(cluster.clone()), ..format.clone() };
         write_format(&self.path, &founded)?;
+        self.incarnation.store(incarnation, Ordering::Relaxed);
         format.with_upgraded(|format| *format = founded);
         Ok(())
+    }
+}
+
+/// How a member joins a group that runs already.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Admission {
+    /// How far the group has committed.
+    pub(crate) at: Position,
+    pub(crate) incarnation: u64,
+}
+
+fn read_small<T: DeserializeOwned>(
+    dir: &Path,
+    name: &str,
+    kind: Kind,
+) -> Result<Option<T>, StartError> {
+    let file = dir.join(name);
+    match fs::read(&file) {
+        Ok(record) => decode_small(kind, &record)
+            .map(Some)
+            .map_err(|error| StartError::Damaged { file, detail: error.to_string() }),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(unwritable(dir, source)),
     }
 }
 
@@ -303,7 +357,7 @@ mod tests {
         let pipe = home.path().join(format!("{JOINED}.tmp"));
         mkfifoat(CWD, &pipe, Mode::RWXU).unwrap();
         std::thread::scope(|scope| {
-            let at = Some(Position { index: 1, term: 1 });
+            let at = Some(Admission { at: Position { index: 1, term: 1 }, incarnation: 0 });
             let dir = &dir;
             scope.spawn(move || dir.found(&ClusterId::random().unwrap(), at));
             while !dir.format.is_locked() {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::election::facts::is_majority;
 use crate::member::Member;
+use crate::membership::tenure::{self, Node};
 use crate::types::{Body, Entry, LogId, Membership, Payload, Vote, log_id, term_of, vote};
 
 /// Bytes in front of every payload: magic 4, kind 1, version 2, flags 1, length 4, checksum 4.
@@ -38,6 +39,7 @@ impl Kind {
     pub(crate) const SNAPSHOT_HEAD: Self = Self(10);
     pub(crate) const SNAPSHOT_SECTION: Self = Self(11);
     pub(crate) const SNAPSHOT_FOOT: Self = Self(12);
+    pub(crate) const INCARNATION: Self = Self(13);
     pub(crate) const APPEND: Self = Self(20);
     pub(crate) const APPEND_REPLY: Self = Self(21);
     pub(crate) const VOTE: Self = Self(22);
@@ -219,6 +221,7 @@ struct SeatRecord {
     seat: u64,
     member: u64,
     peer_address: String,
+    /// See [`Node::stored_address`].
     client_address: String,
 }
 
@@ -238,9 +241,9 @@ impl MembershipRecord {
                 .nodes()
                 .map(|(id, node)| SeatRecord {
                     seat: *id,
-                    member: node.member,
-                    peer_address: node.peer_address.clone(),
-                    client_address: node.client_address.clone(),
+                    member: node.member.member,
+                    peer_address: node.member.peer_address.clone(),
+                    client_address: node.stored_address(),
                 })
                 .collect(),
         }
@@ -248,8 +251,8 @@ impl MembershipRecord {
 
     /// These members, who all vote.
     pub(crate) fn voting(members: &[Member]) -> Self {
-        let nodes: BTreeMap<u64, Member> =
-            members.iter().map(|member| (member.member, member.clone())).collect();
+        let nodes: BTreeMap<u64, Node> =
+            members.iter().map(|member| (member.member, member.clone().into())).collect();
         Self::of(&Membership::from(nodes))
     }
 
@@ -260,8 +263,11 @@ impl MembershipRecord {
 
     pub(crate) fn membership(&self) -> Result<Membership, RecordError> {
         let voters = self.voters.iter().map(|set| set.iter().copied().collect()).collect();
-        let seats = self.seats.iter().map(|record| record.seat);
-        let nodes: BTreeMap<u64, Member> = seats.zip(self.members()).collect();
+        let node = |(record, member): (&SeatRecord, Member)| {
+            Ok((record.seat, Node { member, tenure: tenure::of(&record.client_address)? }))
+        };
+        let nodes = self.seats.iter().zip(self.members()).map(node);
+        let nodes = nodes.collect::<Result<BTreeMap<u64, Node>, RecordError>>()?;
         if self.voters.is_empty() && nodes.is_empty() {
             return Ok(Membership::default());
         }
@@ -272,7 +278,7 @@ impl MembershipRecord {
         let member = |record: &SeatRecord| Member {
             member: record.member,
             peer_address: record.peer_address.clone(),
-            client_address: record.client_address.clone(),
+            client_address: tenure::client_address(&record.client_address).to_owned(),
         };
         self.seats.iter().map(member).collect()
     }

@@ -15,6 +15,7 @@ use crate::log::record::{MembershipRecord, Position};
 use crate::machine::SnapshotJob;
 use crate::member::{ClusterId, Member};
 use crate::membership::probing;
+use crate::membership::tenure::Node;
 use crate::membership::trouble::Trouble;
 use crate::replica::Replica;
 use crate::state_machine::raft_snapshot;
@@ -70,7 +71,10 @@ pub(crate) async fn bootstrap(
         let heartbeats = Duration::from_millis(replica.options.timers.heartbeat_ms) * 3;
         sleep(heartbeats.saturating_sub(replica.started.elapsed())).await;
     }
-    let wiped = |member, cluster| Err(BootstrapError::Wiped(Trouble::Wiped { member, cluster }));
+    let wiped = |member, cluster| {
+        let rejoins = replica.options.auto_rejoin;
+        Err(BootstrapError::Wiped(Trouble::Wiped { member, cluster, rejoins }))
+    };
     if let Some(cluster) = replica.wanted_by() {
         return wiped(replica.me.member, cluster);
     }
@@ -80,8 +84,8 @@ pub(crate) async fn bootstrap(
         }
     }
     let cluster = enrol(replica, &members, None).await?;
-    let nodes: BTreeMap<u64, Member> =
-        members.into_iter().map(|member| (member.member, member)).collect();
+    let nodes: BTreeMap<u64, Node> =
+        members.into_iter().map(|member| (member.member, member.into())).collect();
     raft.initialize(nodes).await.map_err(failed)?;
     Ok(cluster)
 }

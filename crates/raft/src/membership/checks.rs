@@ -136,7 +136,7 @@ impl Leader<'_> {
             return refused(format!("member {other} has that number or address"));
         }
         let told = self.identify(new).await?;
-        let is_free = told.cluster_id.is_empty() || self.replica.peers.is_ours(new, &told);
+        let is_free = told.cluster_id.is_empty() || self.replica.peers.is_of_group(new, &told);
         if told.has_data || !is_free {
             let group = told.cluster_id;
             return refused(format!(

@@ -6,6 +6,8 @@ pub(crate) mod bootstrap;
 mod checks;
 pub(crate) mod probing;
 pub(crate) mod recovery;
+pub(crate) mod rejoin;
+pub(crate) mod tenure;
 pub(crate) mod trouble;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,13 +19,15 @@ use openraft::error::{ClientWriteError, RaftError};
 use proto::raft::v1::LogEnd;
 use tokio::time::{Instant, timeout};
 
+use self::rejoin::{has_tenures, set_node};
+use self::tenure::{Node, Stage, Tenure};
 use crate::error::MembershipError;
 use crate::member::Member;
 use crate::member_status::Seat;
+use crate::operate;
 use crate::replica::Replica;
 use crate::status::Leadership;
 use crate::types::{Metrics, Raft};
-use crate::{operate, reads};
 
 const PROBE_DEADLINE: Duration = Duration::from_secs(2);
 const LOOK: Duration = Duration::from_millis(20);
@@ -76,9 +80,8 @@ pub(crate) async fn change(
     let leader = Leader { replica, raft: replica.raft().ok_or_else(not_leader)? };
     leader.must_lead()?;
     let _one = replica.changing.try_acquire().map_err(|_| MembershipError::Busy)?;
-    // A change that cannot be committed would wait in the log, and take effect much later.
-    reads::read(replica).await.map_err(|_| not_leader())?;
-    leader.leave_joint().await?;
+    let _step = replica.change_step.lock().await;
+    leader.begin().await?;
     match change {
         MemberChange::Add(new) => leader.add(&new, requirements).await,
         MemberChange::AddLearner(new) => leader.add_learner(&new, requirements).await,
@@ -127,17 +130,21 @@ impl Leader<'_> {
             self.check_same(seat, new).await?;
         } else {
             self.check_new(new, requirements).await?;
-            let applied = self.replica.status.applied();
-            let end = applied.map(|at| LogEnd { term: at.term, index: at.index });
-            let admitted = self.replica.peers.admit(new, end.unwrap_or_default(), PROBE_DEADLINE);
-            admitted.await.map_err(|status| checks::unreachable(new, &status))?;
-            self.commit(ChangeMembers::AddNodes(BTreeMap::from([(new.member, new.clone())])))
-                .await?;
+            let incarnation = if has_tenures(self.replica) { self.applied().index } else { 0 };
+            self.admit(new, incarnation).await?;
+            let tenure = Tenure { incarnation, ..Tenure::default() };
+            let node = Node { member: new.clone(), tenure };
+            self.commit(ChangeMembers::AddNodes(BTreeMap::from([(new.member, node)]))).await?;
         }
         if seat.as_ref().is_none_or(|seat| !seat.voter) {
             self.catch_up(new, requirements.catch_up).await?;
         }
         Ok(seat.is_none())
+    }
+
+    async fn admit(&self, new: &Member, incarnation: u64) -> Result<(), MembershipError> {
+        let admitted = self.replica.peers.admit(new, self.applied(), incarnation, PROBE_DEADLINE);
+        admitted.await.map_err(|status| checks::unreachable(new, &status))
     }
 
     async fn remove(&self, member: u64) -> Result<(), MembershipError> {
@@ -169,6 +176,12 @@ impl Leader<'_> {
             // It has its data, or this is repeated.
             return self.add(&new, requirements).await;
         }
+        // One whose replacement has begun gets a vote too.
+        let votes = old.voter || old.tenure.stage != Stage::Settled;
+        if new == old.member && votes && has_tenures(self.replica) {
+            self.renew_directory(&new, requirements).await?;
+            return self.promote(&new, requirements).await.map(|()| true);
+        }
         if new.member == member || checks::share_address(&new, &old.member) {
             // What the old one voted for and acknowledged is forgotten. Once a majority of the
             // others has committed its removal, no quorum can rest on that any more.
@@ -177,14 +190,14 @@ impl Leader<'_> {
             if !checks::share_address(&new, &old.member) {
                 self.replica.peers.dismiss(&old.member).await;
             }
-            if !old.voter {
+            if !votes {
                 return self.add_learner(&new, requirements).await;
             }
             return self.add(&new, requirements).await;
         }
         self.check_swap(&old, &new)?;
         self.add_learner(&new, requirements).await?;
-        if old.voter {
+        if votes {
             let others = self.voters().into_iter().filter(|voter| *voter != member);
             self.set_voters(others.chain([new.member]).collect()).await?;
         }
@@ -192,11 +205,12 @@ impl Leader<'_> {
     }
 
     async fn update(&self, moved: Member) -> Result<bool, MembershipError> {
-        if self.seat(moved.member)?.member == moved {
+        let seat = self.seat(moved.member)?;
+        if seat.member == moved {
             return Ok(false);
         }
         self.check_has_data(&moved).await?;
-        self.commit(ChangeMembers::SetNodes(BTreeMap::from([(moved.member, moved)]))).await?;
+        self.commit(set_node(&moved, seat.tenure)).await?;
         Ok(true)
     }
 
@@ -210,7 +224,9 @@ impl Leader<'_> {
             handed.map_err(|error| MembershipError::Refused(error.to_string()))?;
             return Err(MembershipError::NotLeader { hint: self.replica.leader() });
         }
-        self.commit(ChangeMembers::ReplaceAllVoters(voters)).await
+        let mut edits = self.settle(&voters);
+        edits.push(ChangeMembers::ReplaceAllVoters(voters));
+        self.commit(ChangeMembers::Batch(edits)).await
     }
 
     async fn leave_joint(&self) -> Result<(), MembershipError> {
@@ -227,7 +243,7 @@ impl Leader<'_> {
         let (begun, mut rounds) = (Instant::now(), 0);
         loop {
             let round = Instant::now();
-            let wanted = self.replica.status.applied().map_or(0, |at| at.index);
+            let wanted = self.applied().index;
             loop {
                 let told = self.replica.peers.witness(new, 0, Vec::new(), PROBE_DEADLINE).await;
                 self.must_lead()?;
@@ -251,7 +267,7 @@ impl Leader<'_> {
 
     /// Waits for a member to hold all that is applied now; returns how many entries it lacks then.
     async fn lag_after(&self, member: u64, patience: Duration) -> u64 {
-        let wanted = self.replica.status.applied().map_or(0, |at| at.index);
+        let wanted = self.applied().index;
         let lag = move |now: &Metrics| {
             let matched = now.replication.as_ref().and_then(|all| *all.get(&member)?);
             wanted.saturating_sub(matched.map_or(0, |at| at.index))
@@ -261,12 +277,12 @@ impl Leader<'_> {
         self.replica.metrics().as_ref().map_or(wanted, lag)
     }
 
-    async fn commit(&self, change: ChangeMembers<u64, Member>) -> Result<(), MembershipError> {
+    async fn commit(&self, change: ChangeMembers<u64, Node>) -> Result<(), MembershipError> {
         let changed = timeout(COMMIT_DEADLINE, self.raft.change_membership(change, true)).await;
         let changed = changed.map_err(|_| MembershipError::Unknown("no quorum answered".into()))?;
         changed.map(drop).map_err(|error| match error {
             RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
-                MembershipError::NotLeader { hint: forward.leader_node }
+                MembershipError::NotLeader { hint: forward.leader_node.map(|it| it.member) }
             }
             RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => {
                 MembershipError::Refused(error.to_string())
@@ -288,6 +304,11 @@ impl Leader<'_> {
             }
             Leadership::Unknown { .. } => Err(MembershipError::NotLeader { hint: None }),
         }
+    }
+
+    fn applied(&self) -> LogEnd {
+        let applied = self.replica.status.applied();
+        applied.map(|at| LogEnd { term: at.term, index: at.index }).unwrap_or_default()
     }
 
     fn voters(&self) -> BTreeSet<u64> {

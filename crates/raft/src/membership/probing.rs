@@ -13,6 +13,7 @@ use proto::raft::v1::{DiskStall, OldMember, PeerLink, ProbeResponse, Prober};
 use tokio::time::{Instant, sleep_until};
 
 use super::addresses::Addresses;
+use super::rejoin::{self, Directory, Rejoin};
 use crate::election::leadership;
 use crate::election::waiting::Progress;
 use crate::member::Member;
@@ -53,6 +54,12 @@ pub struct Probed {
     pub commit_wait: Duration,
     /// The members that have received those entries, whether or not they have synced them.
     pub holders: Vec<u64>,
+    /// Other members that run without the directory which the group knows, or have just got one.
+    pub rejoins: BTreeMap<u64, Rejoin>,
+    /// Why the host name of another member does not resolve here.
+    pub unresolved: BTreeMap<u64, String>,
+    /// The newest level that all members know; none unless all have answered.
+    pub known_level: Option<u32>,
 }
 
 pub(crate) struct Probes {
@@ -72,6 +79,10 @@ impl Probes {
             answers: Mutex::default(),
             addresses: Addresses::read(dir),
         }
+    }
+
+    pub(crate) fn rejoins(&self) -> BTreeMap<u64, Rejoin> {
+        self.others.lock().rejoins.clone()
     }
 
     pub(crate) fn answer_of(&self, member: u64) -> Option<ProbeResponse> {
@@ -197,13 +208,13 @@ async fn round(replica: &Replica) {
     let mut answers = ask_all(replica).await;
     let after_ms = (replica.options.wall_ms)();
     fence::judge(replica, &answers, &mut stored).await;
+    let mut probed = of_members(replica, &answers, after_ms);
     answers.retain(|(asked, told)| replica.peers.is_ours(asked, told));
     *replica.probes.answers.lock() =
         answers.iter().map(|(_, it)| (it.member, it.clone())).collect();
     if followed == *replica.leadership.borrow() {
         note_progress(replica, &followed, begun.elapsed().clamp(EVERY, EVERY * 2));
     }
-    let mut probed = Probed::default();
     for (asked, told) in answers {
         replica.probes.addresses.note(&asked, &told);
         replica.learn_lineage(&told.lineage).await;
@@ -229,6 +240,24 @@ async fn round(replica: &Replica) {
         }
     }
     *replica.probes.others.lock() = probed;
+}
+
+/// What follows from all answers together, also from those of empty members.
+fn of_members(replica: &Replica, answers: &[(Member, ProbeResponse)], now_ms: u64) -> Probed {
+    let (options, (others, _)) = (&replica.options, replica.others());
+    let directory =
+        |(asked, told): &(Member, _)| Some((asked.member, Directory::of(replica, asked, told)?));
+    let found: BTreeMap<u64, Directory> = answers.iter().filter_map(directory).collect();
+    let level = options.level.load(Ordering::Relaxed);
+    let failure = |it: &Member| Some((it.member, replica.peers.names.check(&it.peer_address)?));
+    let known =
+        answers.iter().map(|(_, told)| told.known_level).fold(options.known_level, u32::min);
+    Probed {
+        rejoins: rejoin::judge(&replica.status.seats(), &found, level, now_ms),
+        unresolved: others.iter().filter_map(failure).collect(),
+        known_level: others.iter().all(|it| found.contains_key(&it.member)).then_some(known),
+        ..Probed::default()
+    }
 }
 
 /// A follower's own log would not show the entries that do not reach it.

@@ -18,6 +18,7 @@ use crate::log::high_water::HighWater;
 use crate::log::record::{Ballot, Kind, MembershipRecord, encode_small};
 use crate::log::stores::{self, Store};
 use crate::member::{ClusterId, Member};
+use crate::member_status::MemberStatus;
 use crate::membership::bootstrap::Seed;
 use crate::offline::{self, Beginning};
 use crate::snapshot::past::Replay;
@@ -26,7 +27,7 @@ use crate::succession::fence::{self, Successor};
 use crate::succession::lineage::Lineage;
 use crate::transport::faults::Faults;
 use crate::transport::peers::Peers;
-use crate::types::Membership;
+use crate::types::{Membership, StoredMembership};
 
 const ASK_DEADLINE: Duration = Duration::from_secs(2);
 /// Has the new files while they are made; it means nothing.
@@ -35,7 +36,8 @@ const DRAFT: &str = "recovery.tmp";
 const SWAP: &str = "recovery";
 const NEW: &str = "new";
 /// What a new group does not go on with, beside the files that it has its own of.
-const LEFT_BEHIND: [&str; 5] = ["log", "verdicts", "events", data_dir::JOINED, fence::FILE];
+const LEFT_BEHIND: [&str; 6] =
+    ["log", "verdicts", "events", data_dir::JOINED, data_dir::INCARNATION, fence::FILE];
 
 /// The locked directory of a stopped member.
 pub struct Survivor {
@@ -112,8 +114,12 @@ impl Survivor {
         tls: Option<net::tls::Connector>,
     ) -> Result<Vec<u64>, OfflineError> {
         let refused = |why: String| Err(OfflineError::Refused(why));
-        let peers = Peers::new(Arc::clone(&self.dir), Faults::default());
-        let peers = peers.secured(tls, |tls, to| net::tls::client_channel(to, Some(tls.clone())));
+        // A member that runs on an old volume is no part of any quorum.
+        let known = Arc::new(MemberStatus::default());
+        known.learn(&StoredMembership::new(None, self.membership.membership().unwrap_or_default()));
+        let peers = Peers::new(Arc::clone(&self.dir), Faults::default()).of_member(known);
+        let peers =
+            peers.secured(tls, |tls, to, _| net::tls::client_channel(to, Some(tls.clone())));
         // A member that refuses us is not lost.
         for other in &self.others {
             if !net::host::is_simulated()

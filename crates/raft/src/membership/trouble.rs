@@ -28,6 +28,13 @@ pub enum Trouble {
         member: u64,
         /// The group.
         cluster: ClusterId,
+        /// It asks the leader to replace it.
+        rejoins: bool,
+    },
+    /// It runs on an old volume: its group has given its number to a newer directory.
+    Superseded {
+        /// Its number.
+        member: u64,
     },
     /// Its group goes on without it.
     Removed {
@@ -53,11 +60,23 @@ pub enum Trouble {
 }
 
 impl Trouble {
+    /// Whether its group goes on without this directory for good, so that it must serve nobody.
+    #[must_use]
+    pub fn is_final(&self) -> bool {
+        match self {
+            Self::Removed { .. } | Self::Superseded { .. } => true,
+            Self::Wiped { .. } | Self::Moved { .. } | Self::Fenced { .. } => false,
+        }
+    }
+
     /// What is wrong.
     pub fn cause(&self) -> String {
         match self {
-            Self::Wiped { member, cluster } => {
+            Self::Wiped { member, cluster, .. } => {
                 format!("member {member} belonged to group {cluster} and has lost its data")
+            }
+            Self::Superseded { member } => {
+                format!("member {member} runs on an old volume, which its group has replaced")
             }
             Self::Removed { member } => format!("member {member} was removed from its group"),
             Self::Moved { here, expected } => {
@@ -76,7 +95,16 @@ impl Trouble {
     /// What mends it.
     pub fn remedy(&self) -> String {
         match self {
-            Self::Wiped { member, .. } => format!(
+            Self::Wiped { member, rejoins: true, .. } => format!(
+                "it rejoins by itself, unless `quorate health` on another member says why not; \
+                 then run `quorate member replace {member}`, or `quorate member recover` if most \
+                 members have lost theirs"
+            ),
+            Self::Superseded { member } => format!(
+                "start it on its newest volume; if that is lost, start it on an empty directory \
+                 and run `quorate member replace {member}`"
+            ),
+            Self::Wiped { member, rejoins: false, .. } => format!(
                 "run `quorate member replace {member}`, or `quorate member recover` if most \
                  members have lost theirs"
             ),
@@ -115,7 +143,10 @@ impl Replica {
     pub(crate) fn wanted_by(&self) -> Option<ClusterId> {
         match self.trouble()? {
             Trouble::Wiped { cluster, .. } => Some(cluster),
-            Trouble::Removed { .. } | Trouble::Moved { .. } | Trouble::Fenced { .. } => None,
+            Trouble::Removed { .. }
+            | Trouble::Superseded { .. }
+            | Trouble::Moved { .. }
+            | Trouble::Fenced { .. } => None,
         }
     }
 
@@ -126,7 +157,8 @@ impl Replica {
         if let Some(cluster) = ClusterId::parse(&header.cluster_id)
             && header.to_member == member
         {
-            self.note_trouble(Some(Trouble::Wiped { member, cluster }));
+            let rejoins = self.options.auto_rejoin;
+            self.note_trouble(Some(Trouble::Wiped { member, cluster, rejoins }));
         }
     }
 
@@ -135,7 +167,7 @@ impl Replica {
         if self.removed.is_cancelled() {
             return;
         }
-        if matches!(trouble, Some(Trouble::Removed { .. })) {
+        if trouble.as_ref().is_some_and(Trouble::is_final) {
             self.removed.cancel();
             self.election.given_up.send_replace(Some(self.log.voted_term()));
         }

@@ -1,7 +1,7 @@
 //! Watches the room on the disk. It is *low* below the watermark, *full* when more data would keep
 //! the next snapshot from fitting, and *exhausted* when even a vote might not fit.
 
-use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::log::disk::free_bytes;
+use crate::options::{BackendKind, Options};
 
 /// Snapshots and new data leave this much to deletes, votes and purges.
 pub(crate) const RESERVE_BYTES: u64 = 8 << 20;
@@ -43,7 +44,8 @@ impl Usage {
 }
 
 pub(crate) struct DiskWatch {
-    dir: PathBuf,
+    /// Asks the file system, and blocks meanwhile.
+    pub(crate) measure: Arc<dyn Fn() -> Option<u64> + Send + Sync>,
     low_bytes: u64,
     /// What the file system said last.
     free: Mutex<Option<u64>>,
@@ -53,10 +55,15 @@ pub(crate) struct DiskWatch {
 }
 
 impl DiskWatch {
-    pub(crate) fn new(dir: PathBuf, low_bytes: u64) -> Self {
-        let free = Mutex::new(free_bytes(&dir));
+    pub(crate) fn new(options: &Options) -> Self {
+        let (dir, backend) = (options.data_dir.clone(), options.backend.clone());
+        let measure = Arc::new(move || match &backend {
+            BackendKind::Simulated(disk) => Some(disk.free_bytes()),
+            BackendKind::Journal | BackendKind::Sled | BackendKind::Memory(_) => free_bytes(&dir),
+        });
+        let (free, low_bytes) = (Mutex::new(measure()), options.disk_low_bytes);
         let snapshot_waits = watch::Sender::new(false);
-        Self { dir, low_bytes, free, full: AtomicBool::new(false), snapshot_waits }
+        Self { measure, low_bytes, free, full: AtomicBool::new(false), snapshot_waits }
     }
 
     /// Unlimited where the file system does not tell.
@@ -68,8 +75,8 @@ impl DiskWatch {
     /// that must be no thread of the runtime.
     pub(crate) async fn follow(&self) {
         loop {
-            let dir = self.dir.clone();
-            if let Ok(free) = net::host::spawn_blocking(move || free_bytes(&dir)).await {
+            let measure = Arc::clone(&self.measure);
+            if let Ok(free) = net::host::spawn_blocking(move || measure()).await {
                 *self.free.lock() = free;
             }
             tokio::time::sleep(LOOK_EVERY).await;

@@ -8,6 +8,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::log::record::Position;
+
 /// A follower that has acknowledged nothing new for so long is not waited for.
 const PROGRESS_LASTS: Duration = Duration::from_secs(10);
 
@@ -22,6 +24,10 @@ struct Follower {
     snapshot: Option<(u64, CancellationToken)>,
     /// Breaks its stream of entries.
     stream: CancellationToken,
+    /// The last entry that it has acknowledged, and the term of the leader that it told.
+    acknowledged: Option<(u64, Position)>,
+    /// It has refused an append that followed an entry which it had acknowledged.
+    has_lost: bool,
 }
 
 impl Followers {
@@ -49,6 +55,31 @@ impl Followers {
         if matched.is_none_or(|(before, _)| before < index) {
             *matched = Some((index, Instant::now()));
         }
+    }
+
+    /// Takes in that a follower has acknowledged this entry to the leader of this term.
+    pub(crate) fn acknowledges(&self, member: u64, term: u64, entry: Position) {
+        let mut all = self.0.lock();
+        let follower = all.entry(member).or_default();
+        if follower.acknowledged.is_none_or(|(to, it)| (to, it.index) <= (term, entry.index)) {
+            (follower.acknowledged, follower.has_lost) = (Some((term, entry)), false);
+        }
+    }
+
+    /// Takes in that a follower lacks this entry. True: it is news that it has lost some.
+    pub(crate) fn lacks(&self, member: u64, term: u64, index: u64) -> bool {
+        let mut all = self.0.lock();
+        let follower = all.entry(member).or_default();
+        follower.acknowledged.is_some_and(|(to, it)| to == term && index <= it.index)
+            && !std::mem::replace(&mut follower.has_lost, true)
+    }
+
+    /// The last entry that a follower has acknowledged in this term, while it does not hold that.
+    /// openraft forgets it at the first conflict.
+    pub(crate) fn lost(&self, member: u64, term: u64) -> Option<Position> {
+        let all = self.0.lock();
+        let (to, entry) = all.get(&member).filter(|it| it.has_lost)?.acknowledged?;
+        (to == term).then_some(entry)
     }
 
     /// The lowest entry, from `least` on, after which some follower needs the log.

@@ -7,7 +7,6 @@ use std::time::Duration;
 use net::host;
 use tokio::time::{Instant, sleep};
 
-use crate::log::disk::free_bytes;
 use crate::replica::Replica;
 use crate::snapshot::past;
 use crate::space::disk::{RESERVE_BYTES, Usage};
@@ -120,7 +119,7 @@ async fn usage(replica: &Arc<Replica>) -> Option<Usage> {
     let replica = replica.disk.is_low().then(|| Arc::clone(replica))?;
     let measure = move || {
         let newest_snapshot = replica.snapshots.newest().map_or(0, |file| file.info.bytes);
-        let free = || free_bytes(replica.dir.path());
+        let free = &replica.disk.measure;
         // Before a snapshot or the log runs into the end of the disk.
         if free()? < newest_snapshot.saturating_add(RESERVE_BYTES * 4) {
             replica.snapshots.remove_older();

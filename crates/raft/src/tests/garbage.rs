@@ -16,7 +16,7 @@ use crate::types::{AppendRequest, Body, Entry, Payload, VoteRequest, log_id, vot
 
 fn header(group: &Group, to: u64) -> pb::PeerHeader {
     let cluster_id = group.handle(1).status().cluster_id.unwrap().to_string();
-    pb::PeerHeader { cluster_id, from_member: 2, to_member: to }
+    pb::PeerHeader { cluster_id, from_member: 2, to_member: to, to_incarnation: 0 }
 }
 
 #[test]

@@ -76,10 +76,14 @@ fn a_name_is_followed_although_another_member_answers_at_its_old_address() {
 /// Gives all a first entry with these sets of voters, in the name of a leader that then vanishes.
 fn send_members(group: &Group, joins_at: Option<pb::LogEnd>, sets: &[&[u64]]) {
     for to in group.alive() {
-        let header =
-            Some(pb::PeerHeader { cluster_id: "a".repeat(32), from_member: 9, to_member: to });
-        let nodes = group.members().into_iter().map(|one| (one.member, one));
-        let nodes: std::collections::BTreeMap<u64, Member> = nodes.collect();
+        let header = Some(pb::PeerHeader {
+            cluster_id: "a".repeat(32),
+            from_member: 9,
+            to_member: to,
+            to_incarnation: 0,
+        });
+        let nodes = group.members().into_iter().map(|one| (one.member, one.into()));
+        let nodes: std::collections::BTreeMap<u64, _> = nodes.collect();
         let sets = sets.iter().map(|set| set.iter().copied().collect()).collect();
         let payload = Payload::Membership(Membership::new(sets, nodes).unwrap());
         let record = wire::encode_append(&AppendRequest {

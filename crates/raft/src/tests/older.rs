@@ -91,6 +91,28 @@ fn a_member_on_an_older_copy_of_its_directory_gets_back_what_it_lost() {
 }
 
 #[test]
+fn an_older_copy_is_told_what_it_has_lost_although_an_append_reaches_it_first() {
+    let Copied { mut group, leader, old, behind, image } = copied();
+    let acknowledged = group.propose_at(leader, 3).unwrap().index;
+    // So that the leader keeps its quorum while no heartbeat reaches the copy.
+    group.start(behind).unwrap();
+    let (leading, copy) = (group.handle(leader).replica, group.member(old));
+    group.stop(old);
+    restore(&group, old, image.path());
+    group.block(leader, async |_| leading.peers.break_connection(&copy, Purpose::Control));
+    group.start(old).unwrap();
+    let term = group.handle(leader).status().term;
+    wait_for("a conflict", || {
+        let _unknown = group.propose_at(leader, 4);
+        leading.peers.followers.lost(old, term)
+    });
+    leading.peers.reconnect(&copy, Purpose::Control);
+    let owed = wait_for("its note", || group.handle(old).replica.dir.joined_at().unwrap());
+    assert!(owed.index >= acknowledged, "{owed:?}");
+    group.converge(group.propose(5).index);
+}
+
+#[test]
 fn a_member_that_applied_what_the_group_replaces_stops_before_anything_is_written() {
     let Copied { mut group, leader, old, behind, image } = copied();
     for value in 0..20 {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use futures::{Stream, future::BoxFuture};
 use openraft::error::{NetworkError, ReplicationClosed, StreamingError, Timeout, Unreachable};
@@ -18,13 +17,15 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 
-use crate::log::record::{Ballot, entry_bytes};
+use crate::log::record::{Ballot, Position, entry_bytes};
 use crate::log::store::LogStore;
 use crate::member::Member;
 use crate::member_status::MemberStatus;
 use crate::membership::probing::EXTENDED_LEVEL;
+use crate::membership::tenure::Node;
 use crate::options::Timers;
 use crate::simulation::{self, Defect};
+use crate::snapshot::send::chunks;
 use crate::snapshot::snapshot_file::SnapshotFile;
 use crate::state_machine::RaftSnapshot;
 use crate::transport::pace::{Pace, STALL};
@@ -36,12 +37,9 @@ use crate::types::{
     AppendRequest, AppendResult, RpcError, TransferRequest, TypeConfig, Vote, VoteRequest,
     VoteResponse, vote,
 };
-use net::host;
 
 /// A vote waits for the voter's disk, and counts whenever it comes within its term.
 const VOTE_DEADLINE: Duration = Duration::from_secs(30);
-/// Bytes of a snapshot in one message.
-const CHUNK: usize = 1 << 20;
 /// A snapshot that makes no progress for that long has failed.
 const SNAPSHOT_STALL: Duration = Duration::from_secs(60);
 
@@ -57,15 +55,15 @@ pub(crate) struct Network {
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Link;
 
-    async fn new_client(&mut self, target: u64, node: &Member) -> Link {
+    async fn new_client(&mut self, target: u64, node: &Node) -> Link {
         Link::new(self, target, node, Purpose::Append)
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> Link {
+    async fn new_heartbeat_client(&mut self, target: u64, node: &Node) -> Link {
         Link::new(self, target, node, Purpose::Control)
     }
 
-    async fn new_snapshot_client(&mut self, target: u64, node: &Member) -> Link {
+    async fn new_snapshot_client(&mut self, target: u64, node: &Node) -> Link {
         Link::new(self, target, node, Purpose::Snapshot)
     }
 }
@@ -85,8 +83,8 @@ pub(crate) struct Link {
 type ResponseStream<'s> = BoxStream<'s, Result<AppendResult, RpcError>>;
 
 impl Link {
-    fn new(network: &Network, target: u64, node: &Member, purpose: Purpose) -> Self {
-        let to = Member { member: target, ..node.clone() };
+    fn new(network: &Network, target: u64, node: &Node, purpose: Purpose) -> Self {
+        let to = Member { member: target, ..node.member.clone() };
         let (peers, status) = (Arc::clone(&network.peers), Arc::clone(&network.status));
         let (level, timers) = (Arc::clone(&network.level), network.timers);
         Self {
@@ -142,6 +140,16 @@ impl Link {
         self.client(purpose)
     }
 
+    /// Tells a follower on an older copy what it had acknowledged, before it gets anything else.
+    /// It learns that from a heartbeat that names the entry, as every release does.
+    async fn remind(&self, vote: Vote) -> Result<(), RpcError> {
+        let lost = self.peers.followers.lost(self.to.member, Ballot::of(&vote).term);
+        let Some(lost) = lost else { return Ok(()) };
+        let (prev_log_id, entries) = (Some(lost.log_id()), Vec::new());
+        let request = AppendRequest { vote, prev_log_id, entries, leader_commit: None };
+        self.heartbeat(&request).await.map(drop)
+    }
+
     async fn heartbeat(&self, request: &AppendRequest) -> Result<AppendResult, RpcError> {
         let mut client = self.leader_client(request, Purpose::Control)?;
         let header = Some(self.peers.header(self.to.member));
@@ -154,18 +162,16 @@ impl Link {
         };
         let answer =
             self.call(deadline, RPCTypes::AppendEntries, client.heartbeat(message)).await?;
-        let result = self.read(&answer)?;
+        let result = self.read(&answer, Ballot::of(&request.vote).term)?;
         if let Err(AppendError::Conflict { .. }) = &result {
             // A heartbeat names what that member is known to hold.
             // openraft would panic if that were nothing.
             request.prev_log_id.ok_or_else(|| network_error(&"a conflict with no entry"))?;
-            let member = &self.to;
-            tracing::error!(%member, "follower lost acknowledged entries; resending");
         }
         Ok(result)
     }
 
-    fn read(&self, answer: &pb::AppendResponse) -> Result<AppendResult, RpcError> {
+    fn read(&self, answer: &pb::AppendResponse, term: u64) -> Result<AppendResult, RpcError> {
         if answer.is_watched {
             self.peers.askers.note(self.to.member);
         }
@@ -173,6 +179,10 @@ impl Link {
         Ok(result.map_err(|error| match error {
             AppendError::HigherVote(vote) => AppendError::HigherVote(self.refusal(vote)),
             AppendError::Conflict { log_id, .. } => {
+                if self.peers.followers.lacks(self.to.member, term, log_id.index) {
+                    let member = &self.to;
+                    tracing::error!(%member, "follower lost acknowledged entries; resending");
+                }
                 AppendError::Conflict { log_id, hint: wire::decode_hint(&answer.log_samples) }
             }
         }))
@@ -216,7 +226,9 @@ impl Link {
     {
         // openraft ends a session before it has sent anything when its plan has changed.
         let Some(first) = input.next().await else { return Ok(stream::empty().boxed()) };
+        self.remind(first.vote).await?;
         let mut client = self.leader_client(&first, Purpose::Append)?;
+        let term = Ballot::of(&first.vote).term;
         let (me, to, pace) = (self.peers.me(), self.to.member, Arc::default());
         let broken = self.peers.followers.streams(to);
         let ((input, lent), spare) = (lent::lend(input), Arc::default());
@@ -228,9 +240,10 @@ impl Link {
             let (mut open, lent, broken, pace, spare) = open?;
             let answer = self.unless_stalled(&pace, &broken, open.message()).await.transpose()?;
             let took = pace.lock().answered();
-            let answer = answer.map_err(|it| rpc_error(&it)).and_then(|it| self.read(&it));
+            let answer = answer.map_err(|it| rpc_error(&it)).and_then(|it| self.read(&it, term));
             if let Ok(Ok(Some(held))) = &answer {
                 self.peers.followers.holds(to, held.index);
+                self.peers.followers.acknowledges(to, term, Position::of(held));
                 spare.acknowledged(held.index, self.log.committed(), took);
             }
             let open = answer.is_ok().then_some((open, lent, broken, pace, spare));
@@ -330,13 +343,14 @@ impl RaftNetworkV2<TypeConfig> for Link {
         rpc: AppendRequest,
         _option: RPCOption,
     ) -> Result<AppendResult, RpcError> {
+        self.remind(rpc.vote).await?;
         self.heartbeat(&rpc).await
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> BoxFuture<'s, Result<ResponseStream<'s>, RpcError>>
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
@@ -347,7 +361,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             }
             // A heartbeat is one request; a stream for each would cost more than the call.
             let Some(request) = input.next().await else { return Ok(stream::empty().boxed()) };
-            let answer = self.heartbeat(&request).await?;
+            let answer = self.append_entries(request, option).await?;
             Ok(stream::once(async { Ok(answer) }).boxed())
         })
     }
@@ -381,7 +395,9 @@ impl RaftNetworkV2<TypeConfig> for Link {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        self.remind(vote).await?;
         let mut client = self.client(Purpose::Snapshot)?;
+        let (term, last) = (Ballot::of(&vote).term, snapshot.meta.last_log_id);
         let header = self.peers.header(self.to.member);
         let index = snapshot.snapshot.info.index;
         let _sending = self.peers.followers.sends_snapshot(self.to.member, index);
@@ -411,6 +427,9 @@ impl RaftNetworkV2<TypeConfig> for Link {
         let vote = wire::decode_ballot(&answer.into_inner().record)
             .map_err(|error| network_error(&error))?;
         self.peers.followers.holds(self.to.member, index);
+        if let Some(last) = last.filter(|_| Ballot::of(&vote).term == term) {
+            self.peers.followers.acknowledges(self.to.member, term, Position::of(&last));
+        }
         Ok(SnapshotResponse::new(self.refusal(vote)))
     }
 
@@ -430,38 +449,4 @@ impl RaftNetworkV2<TypeConfig> for Link {
 
 fn stalled() -> Status {
     Status::deadline_exceeded("the snapshot makes no progress")
-}
-
-/// The messages of one snapshot; reading stops at the first error of the file.
-fn chunks(
-    vote: Vote,
-    snapshot: RaftSnapshot,
-    header: pb::PeerHeader,
-) -> impl Stream<Item = pb::InstallSnapshotRequest> + Send + 'static {
-    let file = snapshot.snapshot;
-    let first = pb::InstallSnapshotRequest {
-        header: Some(header),
-        vote: wire::encode_ballot(&vote),
-        meta: wire::encode_meta(&snapshot.meta),
-        total_bytes: file.info.bytes,
-        ..pb::InstallSnapshotRequest::default()
-    };
-    let rest = stream::unfold((file, 0_u64), |(file, offset)| async move {
-        let read = host::spawn_blocking(move || {
-            let piece = file.piece(offset, CHUNK);
-            (file, piece)
-        });
-        let (file, piece) = read.await.ok()?;
-        let chunk: Bytes = piece.ok().filter(|piece| !piece.is_empty())?.into();
-        let next = offset.saturating_add(u64::try_from(chunk.len()).unwrap_or(0));
-        let chunk_crc32 = crc32fast::hash(&chunk);
-        let message = pb::InstallSnapshotRequest {
-            offset,
-            chunk,
-            chunk_crc32,
-            ..pb::InstallSnapshotRequest::default()
-        };
-        Some((message, (file, next)))
-    });
-    stream::once(async { first }).chain(rest)
 }

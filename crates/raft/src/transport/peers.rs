@@ -22,13 +22,15 @@ use tonic::{Code, Status};
 use crate::election::rules::stay::Audience;
 use crate::log::data_dir::DataDir;
 use crate::member::{ClusterId, Member};
+use crate::member_status::MemberStatus;
+use crate::simulation::{self, Defect};
 use crate::space::followers::Followers;
 use crate::succession::fence::Successor;
 use crate::transport::exchange::client::{Exchange, Pending};
 use crate::transport::faults::Faults;
 use crate::transport::piggyback::Askers;
 use crate::transport::wire::MESSAGE_MAX;
-use net::host;
+use net::Names;
 
 /// TCP and TLS take a round trip each. Below the deadline of a probe: if its caller has given up,
 /// a failure to connect is reported to the next call, which then does not try at all.
@@ -59,13 +61,16 @@ pub(crate) enum Purpose {
 pub(crate) type Client = RaftServiceClient<Channel>;
 
 /// Makes a channel that connects when it is used.
-type Dial = Box<dyn Fn(&Endpoint) -> Channel + Send + Sync>;
+type Dial = Box<dyn Fn(&Endpoint, &Names) -> Channel + Send + Sync>;
 
 /// All connections of this member.
 pub(crate) struct Peers {
     me: u64,
     dir: Arc<DataDir>,
+    /// Says which directory is expected at each address.
+    status: Arc<MemberStatus>,
     dial: Dial,
+    pub(crate) names: Names,
     /// Raft's own. A connection stays on the runtime that made it, and callers have another.
     runtime: Option<Handle>,
     /// Of this member as the leader of a term.
@@ -88,7 +93,9 @@ impl Peers {
         Self {
             me: dir.member(),
             dir,
-            dial: Box::new(host::channel),
+            status: Arc::default(),
+            dial: Box::new(|endpoint, names| names.channel(endpoint)),
+            names: Names::default(),
             runtime: Handle::try_current().ok(),
             audience: Mutex::default(),
             faults,
@@ -102,14 +109,19 @@ impl Peers {
         }
     }
 
+    /// The same for a running member.
+    pub(crate) fn of_member(self, status: Arc<MemberStatus>) -> Self {
+        Self { status, ..self }
+    }
+
     /// The same with channels that `tls` makes, if there is any.
     pub(crate) fn secured<T: Send + Sync + 'static>(
         self,
         tls: Option<T>,
-        channel: fn(&T, &Endpoint) -> Channel,
+        channel: fn(&T, &Endpoint, &Names) -> Channel,
     ) -> Self {
         let Some(tls) = tls else { return self };
-        Self { dial: Box::new(move |endpoint| channel(&tls, endpoint)), ..self }
+        Self { dial: Box::new(move |endpoint, names| channel(&tls, endpoint, names)), ..self }
     }
 
     pub(crate) fn me(&self) -> u64 {
@@ -123,7 +135,13 @@ impl Peers {
             cluster_id: cluster.map(|cluster| cluster.to_string()).unwrap_or_default(),
             from_member: self.me,
             to_member: to,
+            to_incarnation: self.incarnation_of(to),
         }
+    }
+
+    fn incarnation_of(&self, member: u64) -> u64 {
+        let is_known = !simulation::has(Defect::TakesOldVolumes);
+        if is_known { self.status.incarnation(member) } else { 0 }
     }
 
     pub(crate) fn is_fenced(&self) -> bool {
@@ -171,7 +189,10 @@ impl Peers {
             Some(channel) => channel.clone(),
             None => {
                 let _entered = self.runtime.as_ref().map(Handle::enter);
-                let channel = (self.dial)(&endpoint(&to.peer_address, purpose)?);
+                if simulation::has(Defect::ForgetsAddresses) {
+                    self.names.forget(&to.peer_address);
+                }
+                let channel = (self.dial)(&endpoint(&to.peer_address, purpose)?, &self.names);
                 channels.insert(key, channel.clone());
                 channel
             }
@@ -184,7 +205,7 @@ impl Peers {
     /// From now on calls of this purpose fail, while the others arrive.
     #[cfg(test)]
     pub(crate) fn break_connection(&self, to: &Member, purpose: Purpose) {
-        let nowhere = (self.dial)(&endpoint("127.0.0.1:0", purpose).unwrap());
+        let nowhere = (self.dial)(&endpoint("127.0.0.1:0", purpose).unwrap(), &self.names);
         self.channels.lock().insert((to.peer_address.clone(), purpose), nowhere);
     }
 
@@ -236,6 +257,7 @@ impl Peers {
         match &answer {
             Err(status) if status.code() == Code::FailedPrecondition => {
                 // The name may resolve to another address by now; only a new connection asks.
+                self.names.forget(&by.peer_address);
                 self.disconnect(|address| address == by.peer_address);
                 let says = status.message();
                 if strangers.insert(by.member, says.to_owned()).is_none_or(|before| before != says)
@@ -272,6 +294,7 @@ impl Peers {
     /// Forgets all but these members.
     pub(crate) fn retain(&self, members: &[Member]) {
         self.disconnect(|address| members.iter().all(|member| member.peer_address != address));
+        self.names.retain(|address| members.iter().any(|member| member.peer_address == address));
         let is_member = |number| members.iter().any(|member| member.member == number);
         self.strangers.lock().retain(|number, _| is_member(*number));
         self.links.lock().retain(|number, _| is_member(*number));
@@ -299,6 +322,7 @@ impl Peers {
             cluster_id: found.map(ToString::to_string).unwrap_or_default(),
             from_member: self.me,
             to_member: to.member,
+            to_incarnation: 0,
         };
         let found = found.is_some();
         let request = ProbeRequest { header: Some(header), found, ..ProbeRequest::default() };
@@ -326,9 +350,11 @@ impl Peers {
         &self,
         to: &Member,
         joins_at: LogEnd,
+        to_incarnation: u64,
         deadline: Duration,
     ) -> Result<(), Status> {
-        let (header, joins_at) = (Some(self.header(to.member)), Some(joins_at));
+        let header = Some(PeerHeader { to_incarnation, ..self.header(to.member) });
+        let joins_at = Some(joins_at);
         let request = ProbeRequest { header, found: true, joins_at, ..ProbeRequest::default() };
         self.ask(to, request, deadline).await.map(drop)
     }
@@ -355,8 +381,20 @@ impl Peers {
         let _unheard = self.ask(to, request, CONNECT_TIMEOUT).await;
     }
 
-    /// Whether an answer is of that very member of this group.
+    /// Tells a member on an old volume that the group has committed its replacement.
+    pub(crate) async fn supersede(&self, to: &Member) {
+        let to_incarnation = self.status.applied_incarnation(to.member);
+        let header = Some(PeerHeader { to_incarnation, ..self.header(to.member) });
+        let request = ProbeRequest { header, supersedes: true, ..ProbeRequest::default() };
+        let _unheard = self.ask(to, request, CONNECT_TIMEOUT).await;
+    }
+
+    /// Whether an answer is of that very member of this group, and not from an old volume.
     pub(crate) fn is_ours(&self, member: &Member, told: &ProbeResponse) -> bool {
+        self.is_of_group(member, told) && told.incarnation >= self.incarnation_of(member.member)
+    }
+
+    pub(crate) fn is_of_group(&self, member: &Member, told: &ProbeResponse) -> bool {
         told.member == member.member
             && self.dir.cluster().is_some_and(|ours| ours.as_str() == told.cluster_id)
     }
@@ -406,6 +444,7 @@ impl Peers {
         let mut client = self.connect(to, purpose)?;
         let told = self.call(to.member, deadline, client.probe(request)).await?;
         if told.member != to.member {
+            self.names.forget(&to.peer_address);
             self.disconnect(|address| address == to.peer_address);
         }
         Ok(told)

@@ -2,6 +2,7 @@
 //! bytes that are no record of ours get an error and change nothing.
 
 use std::future::ready;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,8 +14,9 @@ use proto::raft::v1 as pb;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::election::driver::voting;
-use crate::election::quorum_test;
+use crate::election::{debt, quorum_test};
 use crate::error::AnswerError;
+use crate::log::data_dir::Admission;
 use crate::log::record::{Ballot, Position, RecordError};
 use crate::member::ClusterId;
 use crate::membership::probing;
@@ -33,6 +35,7 @@ pub(crate) struct Service {
 }
 
 const NO_GROUP: &str = "this member has no data: if it lost them, run `quorate member replace`";
+const OLD_VOLUME: &str = "this member runs on a directory that its group has replaced";
 
 impl Service {
     /// Refuses calls that are not meant for this member of this group.
@@ -53,6 +56,9 @@ impl Service {
         if header.to_member != me {
             self.replica.tell_stranger(header);
             return Err(Status::failed_precondition(format!("this is member {me}")));
+        }
+        if header.to_incarnation > self.replica.dir.incarnation() {
+            return Err(Status::failed_precondition(OLD_VOLUME));
         }
         if self.replica.peers.faults.is_cut(header.from_member, me) {
             return Err(Status::unavailable("the link is cut"));
@@ -158,10 +164,7 @@ impl pb::raft_service_server::RaftService for Service {
         let result = self.raft()?.append_entries(request).await.map_err(|it| stopped(&it))?;
         if let (Err(AppendError::Conflict { .. }), Some(acknowledged)) = (&result, &prev) {
             // A heartbeat names what the leader knows this member to hold.
-            self.replica
-                .election
-                .debt
-                .found(Position::of(acknowledged), self.replica.log.end().index);
+            debt::found(&self.replica, Position::of(acknowledged)).await;
         }
         Ok(Response::new(piggyback::response(&self.replica, &result)))
     }
@@ -295,6 +298,7 @@ impl pb::raft_service_server::RaftService for Service {
         &self,
         request: Request<pb::ProbeRequest>,
     ) -> Result<Response<pb::ProbeResponse>, Status> {
+        let from = request.extensions().get::<net::Remote>().map(|remote| remote.address);
         let message = request.into_inner();
         let header = message.header.unwrap_or_default();
         if self.replica.peers.faults.is_cut(header.from_member, self.replica.me.member) {
@@ -307,6 +311,13 @@ impl pb::raft_service_server::RaftService for Service {
         }
         if let Some(prober) = &message.prober {
             self.replica.note_visitor(&prober.cluster_id, header.from_member, Some(prober));
+            from.inspect(|from| self.note_caller(header.from_member, prober, *from));
+        }
+        if message.supersedes
+            && self.replica.has_data().await
+            && self.check_header(&header).is_err_and(|refusal| refusal.message() == OLD_VOLUME)
+        {
+            self.replica.note_trouble(Some(Trouble::Superseded { member: header.to_member }));
         }
         if message.removed && self.replica.has_data().await {
             self.check(Some(header.clone()))?;
@@ -353,8 +364,12 @@ impl Service {
             claimed_by: self.replica.claimed_by(),
             fenced: self.replica.peers.is_fenced(),
             old_members: self.replica.old_members(),
+            incarnation: self.replica.dir.incarnation(),
             ..pb::ProbeResponse::default()
         };
+        if self.replica.options.auto_rejoin && !told.has_data {
+            told.rejoins_for_ms = self.replica.started.elapsed().as_millis().try_into().ok();
+        }
         if is_introduced || probing::is_extended(&self.replica) {
             let seats = self.replica.status.seats().into_iter();
             told.member_addresses = seats.map(|seat| seat.member.peer_address).collect();
@@ -367,6 +382,14 @@ impl Service {
             told.links = probing::links(&self.replica);
         }
         told
+    }
+
+    fn note_caller(&self, member: u64, prober: &pb::Prober, from: IpAddr) {
+        let is_ours = self.replica.dir.cluster().is_some_and(|it| it.as_str() == prober.cluster_id);
+        let known = self.replica.status.member(member).filter(|_| is_ours);
+        if let Some(known) = known.filter(|it| it.peer_address == prober.peer_address) {
+            self.replica.peers.names.note_caller(&known.peer_address, from);
+        }
     }
 
     fn services(&self) -> Vec<pb::ServiceAddress> {
@@ -395,7 +418,8 @@ impl Service {
         }
         let dir = Arc::clone(&self.replica.dir);
         let joins_at = joins_at.map(|end| Position { index: end.index, term: end.term });
-        host::spawn_blocking(move || dir.found(&cluster, joins_at))
+        let joins = joins_at.map(|at| Admission { at, incarnation: header.to_incarnation });
+        host::spawn_blocking(move || dir.found(&cluster, joins))
             .await
             .map_err(|error| Status::internal(error.to_string()))?
             .map_err(|error| Status::failed_precondition(error.to_string()))?;

@@ -31,6 +31,14 @@ const MEMBER: Section<Entry> = Section {
              that disk. Never start a member on an old copy of it.",
         ),
         key(
+            "auto_rejoin",
+            "If this member starts on an empty directory while its group still counts it, the \
+             leader [replaces it](rejoin.md) without a command. It needs \
+             level 9.",
+            "Turn it on wherever a lost volume is replaced by an empty one, as on Kubernetes. \
+             Leave it off if a person should first find out why the data is gone.",
+        ),
+        key(
             "client_listen",
             "The address at which the command line, workers and other clients of Quorate's own \
              API connect.",

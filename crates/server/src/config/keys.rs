@@ -54,6 +54,7 @@ const MS: Kind = Kind::Number { min: 10, max: 60_000 };
 pub const KEYS: &[Key] = &[
     key("member", Kind::Number { min: 1, max: MEMBER_MAX }, "", "number of this member"),
     key("data_dir", Kind::Path, "", "directory of log, snapshots and history"),
+    key("auto_rejoin", Kind::Switch, "false", "rejoin the group by itself after a loss of data"),
     key("client_listen", Kind::Socket, "127.0.0.1:7420", "where clients and workers connect"),
     key("peer_listen", Kind::Socket, "127.0.0.1:7421", "where the other members connect"),
     key("http_listen", Kind::Socket, "127.0.0.1:7422", "metrics, health and the web page"),

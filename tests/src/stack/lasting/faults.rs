@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::stack::clients::count;
-use crate::stack::net::Way;
+use crate::stack::net::{NameServer, Way};
 use crate::stack::world::World;
 
 const NEVER: u64 = u64::MAX;
@@ -77,10 +77,11 @@ pub(super) fn strike(world: &mut World, among: &[Fault], leader: Option<usize>) 
 
 pub(in crate::stack) fn mend(world: &mut World) {
     all_links(world, Way::SOUND);
+    world.net.set_name_server(NameServer::Answers);
     for member in &mut world.members {
         (member.stopped_until, member.back_at) = (0, 0);
         let mut disk = member.disk.condition();
-        (disk.sync_delay, disk.is_full) = (Duration::ZERO, false);
+        (disk.sync_delay, disk.is_full, disk.free_bytes) = (Duration::ZERO, false, None);
     }
     world.tell("everything is mended");
 }

@@ -63,7 +63,7 @@ errors! {
          no disk is stalled. Then try again.";
 
     "NOT_TRANSFERRED" FailedPrecondition:
-        "The leadership did not pass to the other member in time.",
+        "The leadership did not pass to the other member in time, or a third one has won it.",
         "See who leads now with `quorate status`. Repeat the command if need be, or choose \
          another member with `--to`.";
 

@@ -22,8 +22,8 @@ pub(crate) const INVARIANT_BROKEN: Explanation = Explanation {
 
 pub(crate) const MEMBER_SHUT_OUT: Explanation = Explanation {
     meaning: "A member runs but cannot take part in its group. It has lost its data, was removed, \
-        or now has other addresses than the group knows. Or it is fenced, because a restore or \
-        recovery has replaced its group.",
+        runs on a volume that was replaced, or now has other addresses than the group knows. Or \
+        it is fenced, because a restore or recovery has replaced its group.",
     advice: "The finding says which case it is. For lost data, run `quorate member replace N`. \
         For new addresses, run `quorate member update N=PEER,CLIENT`. Stop a member that was \
         removed. If it is [fenced](fence.md), stop all members of the old group.",
@@ -108,13 +108,28 @@ pub(crate) const MEMBER_DISK_STALLED: Explanation = Explanation {
 };
 
 pub(crate) const MEMBER_AWAY: Explanation = Explanation {
-    meaning: "A member does not answer, or something else answers at its address. The group works \
-        while a majority is left, but has less in reserve. `quorate status` exits with 6 for this \
-        warning.",
+    meaning: "A member does not answer, has lost its data, or something else answers at its \
+        address. The group works while a majority is left, but has less in reserve. `quorate \
+        status` exits with 6 for this warning.",
     advice: "Start the member, or repair its network or its certificate. If its data is lost, \
-        start it on an empty directory and run `quorate member replace N`. If it runs at new \
-        addresses, run `quorate member update N=PEER,CLIENT`. See [change the \
-        members](members.md).",
+        start it on an empty directory and run `quorate member replace N`, unless the finding \
+        says that the leader does that. If it runs at new addresses, run `quorate member update \
+        N=PEER,CLIENT`. See [change the members](members.md).",
+};
+
+pub(crate) const NAME_UNRESOLVED: Explanation = Explanation {
+    meaning: "The member that you asked cannot resolve the host name of another member, and \
+        reaches it at the last address that it knows. After a restart it would not find it.",
+    advice: "Repair the name server, or the record that the finding names. Restart no member \
+        before that.",
+};
+
+pub(crate) const LEVEL_CAN_RISE: Explanation = Explanation {
+    meaning: "All members run a version that knows a higher level than the group has. The \
+        features of that level are off until a person raises it, because that ends the way back to \
+        the previous version.",
+    advice: "Once you are sure that you will not roll back, take a backup and run the command \
+        that the finding names. See [upgrade](upgrade.md).",
 };
 
 pub(crate) const LINK_DOWN: Explanation = Explanation {
@@ -147,7 +162,7 @@ pub(crate) const CLOCK_SKEW: Explanation = Explanation {
 
 pub(crate) const LEARNER: Explanation = Explanation {
     meaning: "A member receives the log but has no vote yet, so it does not count towards the \
-        majority. That is normal while it is being added.",
+        majority. That is normal while it is being added or replaced.",
     advice: "If nobody is adding it right now, finish the job with `quorate member add \
         N=PEER,CLIENT`, or take it out with `quorate member remove N`.",
 };

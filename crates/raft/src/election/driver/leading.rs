@@ -140,12 +140,38 @@ pub(crate) async fn resign(replica: &Replica, term: u64) {
         begin_hand_over(replica, term, to.unwrap_or(facts.me.member), to.is_some()).await;
 }
 
+/// Waits for a follower that has just started to answer and catch up. Whatever else is wrong with
+/// it, or with this member, is left to the caller.
+async fn until_ready(replica: &Replica, to: u64, patience: Duration) -> Result<(), TransferError> {
+    let end = Instant::now() + patience;
+    while let Some((facts, member)) = gather::facts(replica).zip(replica.status.member(to)) {
+        // For a moment after its death, a follower's last answers look like those of any other.
+        let told = replica.peers.probe(&member, None, facts.timers.lease()).await;
+        let followers = gather::followers(replica, &facts);
+        let why = match followers.iter().find(|it| it.peer.member == to && replica.leads()) {
+            Some(_) if !told.is_ok_and(|it| replica.peers.is_ours(&member, &it)) => {
+                "does not answer"
+            }
+            Some(follower) if !follower.has_log => "has not caught up",
+            Some(_) | None => break,
+        };
+        if Instant::now() >= end {
+            return Err(TransferError::NoTarget(format!("member {to} {why}")));
+        }
+        sleep(TICK).await;
+    }
+    Ok(())
+}
+
 /// See `Handle::transfer_leader`.
 pub(crate) async fn hand_over(
     replica: &Replica,
     to: Option<u64>,
     deadline: Duration,
 ) -> Result<(u64, u64), TransferError> {
+    if let Some(to) = to.filter(|to| replica.leads() && *to != replica.me.member) {
+        until_ready(replica, to, deadline / 2).await?;
+    }
     let facts = gather::facts(replica).ok_or(TransferError::Stopped)?;
     let mut leadership = replica.leadership.subscribe();
     let now = leadership.borrow().clone();

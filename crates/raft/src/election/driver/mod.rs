@@ -37,6 +37,7 @@ async fn keep_time(replica: &Replica) -> Option<()> {
         election.heard.tick();
         let facts = gather::facts(replica)?;
         let (term, shown) = (facts.vote.term, leadership::term(&replica.leadership.borrow()));
+        election.recent_commit.lock().note(replica.log.committed(), facts.timers.election_min());
         match facts.role {
             Role::Leading { .. } => {
                 let (last, committed) = (replica.log.end().index, replica.log.committed());

@@ -67,11 +67,13 @@ pub(crate) fn concern(facts: &Facts) -> Option<Concern> {
     }
 }
 
-/// Whether it is worth a test if this follower could commit as the leader.
+/// Whether it is worth a test if this follower could commit as the leader. A leader that can still
+/// commit waits for one that has the log. One that cannot must make way in any case.
 pub(crate) fn may_relieve(facts: &Facts, concern: Concern, follower: &Follower) -> bool {
     follower.peer.takes_part()
         && follower.silence < facts.timers.lease() * 2
-        && (concern != Concern::DiskNearlyFull || follower.peer.disk == Disk::Sound)
+        && (concern != Concern::DiskNearlyFull
+            || (follower.peer.disk == Disk::Sound && follower.has_log))
 }
 
 /// Who should lead instead. `own` and `tested`: how long this leader and those followers took to
@@ -90,7 +92,7 @@ pub(crate) fn relief(
         Concern::DiskNearlyFull => took <= own.max(quick),
     };
     let better = tested.iter().filter(|(_, took)| is_better(*took));
-    let best = better.max_by_key(|(it, took)| (*took <= quick, fitness(facts, it)));
+    let best = better.max_by_key(|(it, took)| (it.has_log, *took <= quick, fitness(facts, it)));
     best.map(|(it, _)| it.peer.member)
 }
 
@@ -116,6 +118,12 @@ pub(crate) fn could_be_elected(facts: &Facts, followers: &[Follower], member: u6
 }
 
 /// In an idle group a member that is away holds as much as any other.
-fn fitness(facts: &Facts, it: &Follower) -> (bool, Disk, Option<u64>, Reverse<u64>) {
-    (it.silence < facts.timers.lease(), it.peer.disk, it.matched, Reverse(it.peer.member))
+fn fitness(facts: &Facts, it: &Follower) -> (bool, bool, Disk, Option<u64>, Reverse<u64>) {
+    (
+        it.silence < facts.timers.lease(),
+        it.has_log,
+        it.peer.disk,
+        it.matched,
+        Reverse(it.peer.member),
+    )
 }

@@ -35,7 +35,7 @@ fn leading(quorum_age_ms: u64, commit_wait_ms: u64) -> Role {
 }
 
 fn follower(peer: Peer) -> Follower {
-    Follower { peer, matched: Some(10), silence: Duration::ZERO }
+    Follower { peer, matched: Some(10), has_log: true, silence: Duration::ZERO }
 }
 
 /// Every way to give one of the choices to each of the members 2 to `voters`.
@@ -188,6 +188,17 @@ fn a_successor_has_the_best_disk_and_never_a_stalled_one() {
             );
         }
     }
+}
+
+#[test]
+fn a_leader_with_little_room_waits_for_a_successor_that_has_the_log() {
+    let facts = facts(Peer { disk: Disk::NearlyFull, ..peer(1) }, 3, leading(0, 0));
+    let behind = Follower { matched: Some(2), has_log: false, ..follower(peer(2)) };
+    let low = follower(Peer { disk: Disk::NearlyFull, ..peer(3) });
+    assert!(!stay::may_relieve(&facts, Concern::DiskNearlyFull, &behind));
+    assert_eq!(stay::successor(&facts, &[behind, low]), Some(3));
+    let tested = [(behind, ms(1)), (low, ms(900))];
+    assert_eq!(stay::relief(&facts, Concern::DiskStalled, None, &tested), Some(3));
 }
 
 #[test]
