@@ -75,6 +75,7 @@ const EXAMPLES: &[(&str, &str)] = &[
         "undo --to 10m --prefix app/config/",
     ),
     ("List the members", "member list"),
+    ("See whether member 2 can be restarted without an outage", "member may-stop 2"),
     ("Add a member that runs on an empty directory", "member add 4=host-4:7421,host-4:7420"),
     ("Take member 2 back after starting it on a new, empty disk", "member replace 2"),
     ("List the settings with their values", "settings list"),

@@ -1,8 +1,10 @@
 //! `member ...`: the coordinator group itself.
 
+pub(crate) mod awaited;
 mod change;
 mod found;
-mod recover;
+mod may_stop;
+pub(crate) mod recover;
 mod unfence;
 
 use clap::Subcommand;
@@ -27,6 +29,8 @@ pub(crate) enum Member {
         /// Form the empty group although the members' backup.to holds a backup, or cannot be read.
         #[arg(long)]
         ignore_backup: bool,
+        #[command(flatten)]
+        awaited: awaited::Awaited,
     },
     #[command(flatten)]
     Change(change::Change),
@@ -36,6 +40,15 @@ pub(crate) enum Member {
     Unfence,
     /// List the members.
     List,
+    /// Tell by the exit code whether the group keeps its quorum if this member stops now.
+    ///
+    /// It ends with 0 if enough other voters are ready and up to date, with 4 if not, and with 5 if
+    /// the group has no quorum. The answer reserves nothing: stop one member at a time.
+    MayStop {
+        /// Its number.
+        #[arg(value_name = "N")]
+        member: u64,
+    },
     /// Hand leadership over to another member.
     TransferLeader {
         /// Member that is to lead; default: the most up-to-date one.
@@ -123,12 +136,14 @@ struct Transferred {
 pub(crate) async fn run(command: Member, global: &Global, output: &Output) -> Result<(), Failure> {
     let operator = connect(global)?;
     match command {
-        Member::Bootstrap { members, ignore_backup } => {
+        Member::Bootstrap { members, ignore_backup, awaited } => {
+            awaited.wait(&members, global).await?;
             found::bootstrap(members, ignore_backup, global, output).await
         }
         Member::Change(change) => change::run(change, global, output).await,
         Member::Recover(recover) => recover::run(recover, global, output).await,
         Member::Unfence => unfence::run(&operator, global, output).await,
+        Member::MayStop { member } => may_stop::run(member, &operator, output).await,
         Member::List => {
             let operator = console::waiting::not_for("NOT_BOOTSTRAPPED", operator);
             let answer = operator.list_members(ListMembersRequest { read: global.read() }).await?;

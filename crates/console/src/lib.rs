@@ -14,6 +14,7 @@ pub mod parse;
 mod progress;
 mod record;
 pub mod render;
+pub mod roll;
 pub mod stop;
 mod text_ids;
 mod time;

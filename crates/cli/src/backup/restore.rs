@@ -12,6 +12,7 @@ use restore::target::volume;
 use restore::{GENERATION_MAX, Request};
 
 use crate::key_flags::{self, KeyFlags};
+use crate::member::awaited::Awaited;
 use crate::member::member_address;
 
 /// Arguments of `backup restore`.
@@ -20,6 +21,9 @@ pub(crate) struct Restore {
     /// A continuous backup or any part of one, a backup file, `-` for standard input, a stopped
     /// member's data directory, or etcd's snapshot or data directory.
     source: PathBuf,
+    /// Take the newest backup file in the directory SOURCE.
+    #[arg(long)]
+    newest_file: bool,
     /// Restore into these running members without data, each as NUMBER=PEER_ADDRESS,CLIENT_ADDRESS.
     #[arg(value_parser = member_address, value_name = "N=PEER,CLIENT")]
     members: Vec<MemberAddress>,
@@ -45,6 +49,8 @@ pub(crate) struct Restore {
     /// If the volume has data, move that aside.
     #[arg(long, requires = "backup_dir")]
     replace_volume: bool,
+    #[command(flatten)]
+    awaited: Awaited,
     #[command(flatten)]
     flags: SourceFlags,
 }
@@ -105,8 +111,13 @@ impl Restore {
     }
 
     pub(crate) async fn run(self, global: &Global, output: &Output) -> Result<(), Failure> {
-        let request = self.flags.request(self.source);
+        let source = match self.newest_file {
+            true => restore::source::newest_file(&self.source).await?,
+            false => self.source,
+        };
+        let request = self.flags.request(source);
         let Some(backup_dir) = self.backup_dir else {
+            self.awaited.wait(&self.members, global).await?;
             let members =
                 if self.same_members { Members::OfSource } else { Members::Listed(self.members) };
             return members::restore(&request, members, global, output).await;

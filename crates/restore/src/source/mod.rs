@@ -54,6 +54,18 @@ pub fn folder_of(path: &Path) -> PathBuf {
     parent.unwrap_or(Path::new(".")).to_owned()
 }
 
+/// The backup file in this directory that is furthest on.
+///
+/// # Errors
+/// When it has none.
+pub async fn newest_file(dir: &Path) -> Result<PathBuf, Failure> {
+    let known = Listing::of(&Location::Directory(dir.to_owned())).await.known();
+    let file = newest(known.iter().filter(|it| it.timeline.is_none()));
+    file.map(|file| PathBuf::from(&file.source)).ok_or_else(|| {
+        Failure::new(Code::NotFound, format!("{} has no backup file", dir.display()))
+    })
+}
+
 pub(crate) async fn read(request: &Request) -> Result<Read, Failure> {
     let given = &*request.source;
     if let Some(part) = Part::of(given)?.filter(|_| !Part::is_snapshot_file(given)) {
