@@ -75,6 +75,8 @@ pub(crate) enum Command {
     User(crate::user::User),
     /// Make a small certificate authority, and certificates for members and users.
     Cert(crate::cert::Cert),
+    /// Do the work of the Helm chart's jobs, in their pods.
+    Kubernetes(Box<crate::kubernetes::Kubernetes>),
     /// Run a demo worker.
     Worker(worker::Worker),
     /// List, describe, drain and freeze worker nodes.

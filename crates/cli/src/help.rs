@@ -27,7 +27,10 @@ pub(crate) const GROUPS: [(&str, &[&str]); 7] = [
             "explain",
         ],
     ),
-    ("Tools", &["dev", "worker", "bench", "snapshot", "log", "completions", "version"]),
+    (
+        "Tools",
+        &["dev", "worker", "bench", "snapshot", "log", "kubernetes", "completions", "version"],
+    ),
 ];
 
 /// What each example does, and its words after `quorate`. It is shown in the help of its command,

@@ -21,6 +21,7 @@ mod health;
 mod help;
 mod key_flags;
 mod keys;
+mod kubernetes;
 mod labels;
 mod last_line;
 mod level;
@@ -106,6 +107,7 @@ async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         Command::Etcd(etcd) => etcd.run(&global, &output).await,
         Command::Milvus(milvus) => milvus::run(milvus, &global, &output).await,
         Command::Cert(cert) => cert::run(cert, &output),
+        Command::Kubernetes(job) => kubernetes::run(*job, &global, &output).await,
         Command::Log(log) => log::run(&log, &output),
         Command::Settings(settings) => settings::run(settings, &global, &output).await,
         Command::Bench(benches) => bench::run(benches.plain, &global, &output).await,

@@ -23,6 +23,7 @@ pub(crate) async fn check(
             | Command::Dev(_)
             | Command::Worker(_)
             | Command::Cert(_)
+            | Command::Kubernetes(_)
             | Command::Log(_)
             | Command::Backup(
                 Backup::List { .. }

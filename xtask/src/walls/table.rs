@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::tidy::tree;
 
 /// Our crates, each with those of ours that it may name; both without `quorate-` before the name.
-const OURS: [(&str, &str); 21] = [
+const OURS: [(&str, &str); 22] = [
     ("state", ""),
     ("planner", "state"),
     ("proto", ""),
@@ -28,13 +28,14 @@ const OURS: [(&str, &str); 21] = [
     ),
     ("client", "proto net"),
     ("console", "client input net"),
+    ("kubernetes", "client console net"),
     ("lab", "client console proto net"),
     (
         "restore",
         "backup coordinator client console etcd-file milvus-keys state proto input net raft",
     ),
     ("migrate", "restore client console etcd-file milvus-keys state proto input net"),
-    ("quorate", "client server backup restore console migrate lab input net"),
+    ("quorate", "client server backup restore console migrate kubernetes lab input net"),
 ];
 
 /// Our packages that no crate of the program names, with the same.

@@ -31,7 +31,13 @@ pub(crate) struct Recover {
     plan: PlanFlags,
 }
 
-pub(super) async fn run(
+impl Recover {
+    pub(crate) const fn is_confirmed(&self) -> bool {
+        self.yes && !self.plan.dry_run
+    }
+}
+
+pub(crate) async fn run(
     arguments: Recover,
     global: &Global,
     output: &Output,
