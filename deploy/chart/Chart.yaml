@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quorate
-description: Three Quorate members that take the place of etcd for Milvus
+description: A group of Quorate members that takes the place of etcd for Milvus
 type: application
 keywords: [etcd, milvus, raft]
 version: 0.2.0

@@ -4,6 +4,18 @@ imagePullPolicy: ""
 # Those in global.imagePullSecrets are added.
 imagePullSecrets: []
 
+# 3 or 5. An upgrade adds members, or removes them and deletes their claims.
+members: 3
+
+# The jobs that restart pods in turn, change the members, and make certificates and tokens. Their
+# roles name only this release's objects. Without them, that work is yours: docs/kubernetes.md.
+automation:
+  enabled: true
+  # Default: `image`. Those of 0.2.0 and older cannot run these jobs.
+  image: ""
+  # How long a job waits for any one step, such as the start of a pod.
+  patience: 4m
+
 # Resources are called NAME, NAME-backup and so on. By default NAME is that of the release, and pods
 # are selected by it alone. With any of these three, NAME is RELEASE-CHART (or RELEASE-ALIAS), and the
 # selector also has the release and the component. Set one in a dependency, or if the release is
@@ -18,13 +30,34 @@ tls:
   # Without TLS, whoever passes the network policy may do everything, unless a login is demanded.
   # To change this later, follow docs/security.md.
   enabled: true
-  # Holds ca.pem, member.pem and member.key. Default: NAME-tls.
+  # A Secret of your own, with ca.pem, member.pem and member.key. Default: NAME-tls, which the chart
+  # makes and renews unless you have created it first.
   secret: ""
+  # Of the members' certificate, in hours or minutes. The chart renews it after half of that.
+  validFor: 8760h
+  renewSchedule: "17 3 * * *"
+  # More names and addresses by which the members are called.
+  extraHosts: []
+  # With the chart's own CA, each of these users gets this role, and a certificate in the Secret
+  # USER-NAME. An empty role leaves a user out.
+  clients: {milvus: worker}
+  certManager:
+    # The Secret has cert-manager's names: ca.crt, tls.crt and tls.key.
+    enabled: false
+    # If set, the chart asks this issuer for the members' certificate.
+    issuerRef: {}
 
-# Secrets with tokens. Without TLS, set both before `etcdctl auth enable` or importing a login;
+# A PodMonitor and the alert rules, for the Prometheus Operator.
+monitoring:
+  enabled: false
+  # Those by which your Prometheus selects the two.
+  labels: {}
+
+# Secrets with tokens. Without TLS, set adminSecret before `etcdctl auth enable` or importing a login;
 # the tokens then travel unencrypted.
 login:
-  # Holds backup.token, of the role `operate`. Default with TLS: NAME-backup.
+  # Holds backup.token, of the role `operate`. Default: NAME-backup if that exists, and otherwise
+  # NAME-backup-token, which the chart makes.
   backupSecret: ""
   # Holds admin.token, of the role `administer`, for the other jobs and `kubectl exec`.
   # Unused with TLS.
@@ -42,6 +75,7 @@ revokeDeadNodes: true
 revokeDeadProcesses: true
 
 storage:
+  # An upgrade enlarges the claims, if their class allows that.
   size: 25Gi
   # Empty: the default class. "-": none.
   className: ""
@@ -64,7 +98,7 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 
-# Its token is never mounted: Quorate does not call Kubernetes.
+# Its token is never mounted. Only the jobs of `automation` call Kubernetes, with their own accounts.
 serviceAccount:
   create: false
   # Default: NAME if it is created, otherwise that of the namespace.
@@ -93,7 +127,7 @@ priorityClassName: ""
 
 # More flags for `quorate serve`; $(HOST) is the pod's DNS name.
 extraArgs: []
-# For all pods.
+# For all pods but those that make certificates.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
@@ -122,7 +156,25 @@ backup:
     size: 20Gi
     className: ""
 
-# Only for `helm template --show-only templates/repair.yaml`: see docs/deploy.md.
+# After the loss of all volumes. Read docs/kubernetes.md first.
+restore:
+  # `continuous` for the bucket, `newest` for the newest backup file, or the name of a file.
+  from: ""
+  # More flags for `quorate backup restore`, such as --at or --timeline.
+  args: []
+  # False: only show the plan.
+  confirmed: false
+
+# After the loss of the quorum. Read docs/kubernetes.md first.
+recover:
+  # The member to recover from. While this is set, all members are stopped.
+  survivor: 0
+  # More flags for `quorate member recover`.
+  args: []
+  # False: only show what may be lost.
+  confirmed: false
+
+# The same two without Helm's hooks, only for `helm template --show-only templates/repair.yaml`.
 repair:
   # The name of a backup file to restore, or `continuous` for the bucket.
   restore: ""

@@ -1,4 +1,4 @@
-# Milvus 2.6 on one machine, with Quorate as the service `etcd`. docs/deploy.md has the steps.
+# Milvus 2.6 on one machine, with Quorate as the service `etcd`. docs/compose.md has the steps.
 # If you have a compose file already, follow them first: etcd's only copy may be in its container.
 services:
   etcd:

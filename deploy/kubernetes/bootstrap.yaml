@@ -5,7 +5,7 @@ kind: Job
 metadata:
   name: quorate-bootstrap
 spec:
-  # It fails until all three members run.
+  # It fails if the members take longer to start than it waits for them.
   backoffLimit: 20
   template:
     spec:
@@ -30,6 +30,7 @@ spec:
                 fieldRef: {fieldPath: metadata.namespace}
             - name: DOMAIN
               value: quorate.$(NAMESPACE).svc
+            - {name: QUORATE_WAIT_FOR_MEMBERS, value: 4m}
             # There are no users before there is a group.
             - {name: QUORATE_CA_FILE, value: /tls/ca.pem}
             - {name: QUORATE_CERT_FILE, value: /tls/member.pem}

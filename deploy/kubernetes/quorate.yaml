@@ -1,5 +1,5 @@
 # Three coordinators, for Kubernetes 1.31 or later. They wait for bootstrap.yaml or restore.yaml.
-# docs/deploy.md says how to make the Secret quorate-tls.
+# docs/kubernetes.md says how to make the Secret quorate-tls.
 apiVersion: v1
 kind: Service
 metadata:
@@ -29,7 +29,7 @@ spec:
   # By default the second pod waits until the first is ready, which it never is alone.
   podManagementPolicy: Parallel
   # A rolling update would delete a pod even while another is down, and the disruption budget does
-  # not apply to it. docs/deploy.md has the steps.
+  # not apply to it. docs/kubernetes.md has the steps.
   updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: quorate}

@@ -1,5 +1,5 @@
 # Makes the stopped member SURVIVOR a group of one, after the quorum is lost for good. Without --yes
-# it only shows what may be lost, and fails. docs/deploy.md has the steps.
+# it only shows what may be lost, and fails. docs/kubernetes.md has the steps.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -7,7 +7,17 @@ from signal import SIGTERM
 
 import pytest
 
-from chart import CHART, CONVENTIONS, HELM, NEEDS_HELM, PLAIN, installed, milvus_settings, rendered
+from chart import (
+    BY_HAND,
+    CHART,
+    CONVENTIONS,
+    HELM,
+    NEEDS_HELM,
+    PLAIN,
+    installed,
+    milvus_settings,
+    rendered,
+)
 from cluster import NAMESPACE
 from etcd_client import ROOT_LOGIN, EtcdClient
 from harness.backups import until_backed_up
@@ -88,7 +98,7 @@ def test_members_and_restore_get_the_bucket_and_its_secret() -> None:
 
 
 def test_the_released_path_gives_the_same_chart() -> None:
-    flags = ["template", "quorate", "--namespace", NAMESPACE]
+    flags = ["template", "quorate", "--namespace", NAMESPACE, BY_HAND]
     # Only standard output: Helm notes on the other that it follows a link.
     manifest = subprocess.check_output([HELM, *flags, FORMER_SAMPLES / "chart"], timeout=60)
     assert by_kind(manifest.decode()) == rendered()
@@ -105,7 +115,7 @@ def test_no_name_is_shared_by_two_releases() -> None:
 
 
 def test_lint_passes_and_a_misspelt_value_does_not() -> None:
-    for flags in ([], [PLAIN], [EVERY_OPTION, CONVENTIONS]):
+    for flags in ([], [PLAIN], [EVERY_OPTION, CONVENTIONS, "--set=monitoring.enabled=true"]):
         run(HELM, "lint", "--strict", CHART, *flags)
     with pytest.raises(Failed, match="'enable' not allowed"):
         rendered("--set=tls.enable=false")
@@ -124,7 +134,7 @@ def test_a_real_api_server_takes_install_upgrade_and_uninstall(site: Site) -> No
         metadata = {"name": name, "labels": labels}
         server.ask("POST", "/api/v1/namespaces", {"metadata": metadata}, 201)
         helm = ["env", f"HOME={site.folder}", str(HELM), *access, f"--namespace={name}"]
-        said = run(*helm, "install", "meta", CHART, *flags)
+        said = run(*helm, "install", "meta", CHART, BY_HAND, *flags)
         assert "quorate milvus new" in said and "warning" not in said.lower()
         jobs = f"/apis/batch/v1/namespaces/{name}/jobs"
         server.ask("GET", f"{jobs}/meta-bootstrap")
@@ -161,7 +171,7 @@ def test_the_documented_commands_start_a_new_restore_job_each_time(site: Site) -
     access.write_text(json.dumps(config))
     path = f"PATH={TOOLS}/kubectl/usr/bin:{HELM.parent}:/usr/bin:/bin"
     shell = ["env", path, f"HOME={site.folder}", f"KUBECONFIG={access}", "bash", "-eo", "pipefail"]
-    run(*shell, "-c", f"helm install quorate {CHART}")
+    run(*shell, "-c", f"helm install quorate {CHART} {BY_HAND}")
     jobs = set()
     for folder, begin in 2 * [(SAMPLES / "kubernetes", "kubectl replace"), (ROOT, "helm get")]:
         run(*shell, "-c", f"cd {folder}; {begin} {' '.join(documented(begin))}")

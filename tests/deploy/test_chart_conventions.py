@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from chart import CHART, CONVENTIONS, HELM, NEEDS_HELM, PLAIN, rendered
+from chart import BY_HAND, CHART, CONVENTIONS, HELM, LIVE, NEEDS_HELM, PLAIN, automated, rendered
 from programs import run
 from samples import Tree
 
@@ -26,7 +26,7 @@ pytestmark = NEEDS_HELM
 
 def everything(*flags: str, release: str = "quorate", chart: Path = CHART) -> dict[str, Tree]:
     """All resources by kind and name, with the jobs that repair."""
-    texts = (run(HELM, "template", release, chart, *flags, job) for job in REPAIRS)
+    texts = (run(HELM, "template", release, chart, BY_HAND, *flags, job) for job in REPAIRS)
     return {title(it): it for text in texts for it in yaml.safe_load_all(text)}
 
 
@@ -64,7 +64,8 @@ def test_reused_values_of_the_first_chart_need_none_of_the_new_defaults(tmp_path
     chart = Path(shutil.copytree(CHART, tmp_path / "chart"))
     (chart / "values.yaml").write_text(json.dumps(yaml.safe_load(RELEASED.read_text())["values"]))
     for flags in ([], [CONVENTIONS], ["--set=podSecurityContext.fsGroup=null"]):
-        assert rendered(*flags, chart=chart) == rendered(*flags, "--set=revokeDeadProcesses=false")
+        former = automated(*flags, LIVE, chart=chart)
+        assert former == automated(*flags, LIVE, "--set=revokeDeadProcesses=false")
 
 
 def test_openshift_may_choose_user_and_group() -> None:
@@ -141,7 +142,9 @@ def test_two_groups_under_one_parent_collide_with_nobody(tmp_path: Path, release
     namespace = [*ours, milvus, *rendered().values()]
     assert len(set(map(title, namespace))) == len(namespace)
     pods = [
-        (it["metadata"]["name"], pod) for it in namespace for pod in fields(it["spec"], "labels")
+        (it["metadata"]["name"], pod)
+        for it in namespace
+        for pod in fields(it.get("spec"), "labels")
     ]
     for resource in namespace:
         for found in filter(None, fields(resource, "selector", "podSelector", "labelSelector")):

@@ -1,5 +1,5 @@
 {{/*
-With the default values the templates give the manifests in ../../kubernetes, whose comments explain
+With automation.enabled=false the templates give the manifests in ../../kubernetes, whose comments explain
 them. tests/deploy/test_chart.py fails when the two differ.
 */}}
 
@@ -11,6 +11,10 @@ them. tests/deploy/test_chart.py fails when the two differ.
 
 {{- define "quorate.secret" -}}
 {{ .Values.tls.secret | default (print (include "quorate.fullname" .) "-tls") | quote }}
+{{- end }}
+
+{{- define "quorate.caKey" -}}
+{{ if (.Values.tls.certManager).enabled }}ca.crt{{ else }}ca.pem{{ end }}
 {{- end }}
 
 {{/*
@@ -40,19 +44,25 @@ securityContext:
 
 {{- define "quorate.pod" -}}
 automountServiceAccountToken: false
-{{- include "quorate.context" (list . "podSecurityContext") }}
-{{- include "quorate.given" (pick .Values "nodeSelector" "tolerations" "priorityClassName") }}
 {{- $account := (.Values.serviceAccount).name }}
 {{- if (.Values.serviceAccount).create }}
 {{- $account = $account | default (include "quorate.fullname" .) }}
 {{- end }}
+{{- include "quorate.given" (dict "serviceAccountName" $account) }}
+{{- include "quorate.anyPod" . }}
+{{- end }}
+
+{{/* Also for the pods that have an account of their own. */}}
+{{- define "quorate.anyPod" -}}
+{{- include "quorate.context" (list . "podSecurityContext") }}
+{{- include "quorate.given" (pick .Values "nodeSelector" "tolerations" "priorityClassName") }}
 {{- $secrets := list }}
 {{- range list (.Values.global).imagePullSecrets .Values.imagePullSecrets | compact }}
 {{- range . }}
 {{- $secrets = append $secrets (ternary (dict "name" .) . (kindIs "string" .)) | uniq }}
 {{- end }}
 {{- end }}
-{{- include "quorate.given" (dict "serviceAccountName" $account "imagePullSecrets" $secrets) }}
+{{- include "quorate.given" (dict "imagePullSecrets" $secrets) }}
 {{- end }}
 
 {{/* `affinity` adds to `spreadBy`: two members on one node would take the quorum with it. */}}
@@ -100,8 +110,33 @@ storageClassName: {{ ternary "" . (eq . "-") | quote }}
   value: {{ include "quorate.fullname" . }}.$(NAMESPACE).svc
 {{- end }}
 
-{{- define "quorate.members" -}}
+{{- define "quorate.count" -}}
+{{ .Values.members | default 3 }}
+{{- end }}
+
+{{- define "quorate.isBootstrapping" -}}
+{{- $isNew := or .Release.IsInstall .Values.bootstrapOnUpgrade }}
+{{- if and .Values.bootstrap $isNew (not .Values.repair.restore) }}true{{ end }}
+{{- end }}
+
+{{/* A variable, because an older image would refuse the flag. */}}
+{{- define "quorate.founding" -}}
+{{ include "quorate.domain" . }}
+- {name: QUORATE_WAIT_FOR_MEMBERS, value: 4m}
+{{ include "quorate.env" . }}
+{{- end }}
+
+{{- define "quorate.coordinators" -}}
+{{- $members := list }}
 {{- range list 1 2 3 }}
+{{- $members = append $members (printf "%s-%d.$(DOMAIN):7420" (include "quorate.fullname" $) .) }}
+{{- end }}
+{{- include "quorate.domain" . }}
+- {name: QUORATE_COORDINATORS, value: {{ join "," $members | quote }}}
+{{- end }}
+
+{{- define "quorate.members" -}}
+{{- range untilStep 1 (include "quorate.count" . | add1 | int) 1 }}
 {{- $host := printf "%s-%d.$(DOMAIN)" (include "quorate.fullname" $) . }}
 - {{ . }}={{ $host }}:7421,{{ $host }}:7420
 {{- end }}
@@ -121,6 +156,21 @@ envFrom:
 
 {{/* This and the next two are for all pods but those of the backup job. */}}
 {{- define "quorate.env" -}}
+{{ include "quorate.ownEnv" . }}
+{{- include "quorate.items" .Values.extraEnv }}
+{{- end }}
+
+{{- define "quorate.mounts" -}}
+{{ include "quorate.ownMounts" . }}
+{{- include "quorate.items" .Values.extraVolumeMounts }}
+{{- end }}
+
+{{- define "quorate.volumes" -}}
+{{ include "quorate.ownVolumes" . }}
+{{- include "quorate.items" .Values.extraVolumes }}
+{{- end }}
+
+{{- define "quorate.ownEnv" -}}
 {{- if .Values.tls.enabled -}}
 - {name: QUORATE_CA_FILE, value: /tls/ca.pem}
 - {name: QUORATE_CERT_FILE, value: /tls/member.pem}
@@ -129,25 +179,30 @@ envFrom:
 - {name: QUORATE_TOKEN_FILE, value: /user/admin.token}
 - {name: QUORATE_TOKEN_WITHOUT_TLS, value: "true"}
 {{- end }}
-{{- include "quorate.items" .Values.extraEnv }}
 {{- end }}
 
-{{- define "quorate.mounts" -}}
+{{- define "quorate.ownMounts" -}}
 {{- if .Values.tls.enabled -}}
 - {name: tls, mountPath: /tls, readOnly: true}
 {{- else if (.Values.login).adminSecret -}}
 - {name: user, mountPath: /user, readOnly: true}
 {{- end }}
-{{- include "quorate.items" .Values.extraVolumeMounts }}
 {{- end }}
 
-{{- define "quorate.volumes" -}}
+{{- define "quorate.ownVolumes" -}}
 {{- if .Values.tls.enabled -}}
 - name: tls
-  secret: {secretName: {{ include "quorate.secret" . }}, defaultMode: 0440}
+  secret:
+    secretName: {{ include "quorate.secret" . }}
+    defaultMode: 0440
+    {{- if (.Values.tls.certManager).enabled }}
+    items:
+      - {key: ca.crt, path: ca.pem}
+      - {key: tls.crt, path: member.pem}
+      - {key: tls.key, path: member.key}
+    {{- end }}
 {{- else if (.Values.login).adminSecret -}}
 - name: user
   secret: {secretName: {{ quote .Values.login.adminSecret }}, defaultMode: 0440}
 {{- end }}
-{{- include "quorate.items" .Values.extraVolumes }}
 {{- end }}

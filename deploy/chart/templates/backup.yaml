@@ -1,11 +1,8 @@
 {{- $name := include "quorate.fullname" . -}}
 {{- if .Values.backup.enabled -}}
 {{- $user := (.Values.login).backupSecret -}}
-{{- if .Values.tls.enabled }}{{ $user = $user | default (print $name "-backup") }}{{ end -}}
-{{- $members := list -}}
-{{- range list 1 2 3 -}}
-{{- $members = append $members (printf "%s-%d.$(DOMAIN):7420" $name .) -}}
-{{- end -}}
+{{- $hasToken := include "quorate.hasBackupToken" . -}}
+{{- if or .Values.tls.enabled $hasToken }}{{ $user = $user | default (print $name "-backup") }}{{ end -}}
 apiVersion: v1
 kind: PersistentVolumeClaim
 {{- $kept := dict "helm.sh/resource-policy" "keep" }}
@@ -33,8 +30,7 @@ spec:
               {{- include "quorate.jobContainer" . | nindent 14 }}
               args: [snapshot, save, --dir=/backups, --keep={{ int .Values.backup.keep }}]
               env:
-                {{- include "quorate.domain" . | nindent 16 }}
-                - {name: QUORATE_COORDINATORS, value: {{ join "," $members | quote }}}
+                {{- include "quorate.coordinators" . | nindent 16 }}
                 {{- if .Values.tls.enabled }}
                 - {name: QUORATE_CA_FILE, value: /tls/ca.pem}
                 {{- else if $user }}
@@ -60,9 +56,17 @@ spec:
             - name: tls
               secret:
                 secretName: {{ include "quorate.secret" . }}
-                items: [{key: ca.pem, path: ca.pem}]
+                items: [{key: {{ include "quorate.caKey" . }}, path: ca.pem}]
             {{- end }}
-            {{- if $user }}
+            {{- if $hasToken }}
+            # The later source wins, so a token that a person has made stays in use.
+            - name: user
+              projected:
+                defaultMode: 0440
+                sources:
+                  - secret: {name: {{ $name }}-backup-token, optional: true}
+                  - secret: {name: {{ quote $user }}, optional: true}
+            {{- else if $user }}
             - name: user
               secret: {secretName: {{ quote $user }}, defaultMode: 0440}
             {{- end }}

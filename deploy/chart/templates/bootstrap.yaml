@@ -2,8 +2,7 @@
 No hook: one that runs after the pods are ready would wait forever. And no consent for a new Milvus:
 after the loss of all volumes it would let Milvus start empty, and delete its files.
 */ -}}
-{{- $isNew := or .Release.IsInstall .Values.bootstrapOnUpgrade -}}
-{{- if and .Values.bootstrap $isNew (not .Values.repair.restore) -}}
+{{- if include "quorate.isBootstrapping" . -}}
 apiVersion: batch/v1
 kind: Job
 {{ include "quorate.metadata" (dict "root" . "suffix" "-bootstrap") }}
@@ -22,8 +21,7 @@ spec:
             - bootstrap
             {{- include "quorate.members" . | trim | nindent 12 }}
           env:
-            {{- include "quorate.domain" . | nindent 12 }}
-            {{- include "quorate.env" . | nindent 12 }}
+            {{- include "quorate.founding" . | nindent 12 }}
           volumeMounts:
             {{- include "quorate.mounts" . | default "[]" | nindent 12 }}
       volumes:

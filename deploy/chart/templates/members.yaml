@@ -1,12 +1,25 @@
 {{- $name := include "quorate.fullname" . -}}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.tls.enabled -}}
 {{- if .Release.IsUpgrade }}{{ include "quorate.refuseRenaming" . }}{{ end -}}
+{{- $count := include "quorate.count" . -}}
+{{- $notes := dict -}}
+{{- if include "quorate.isAutomated" . -}}
+{{- $installed := include "quorate.installed" . | fromJson -}}
+{{- $replicas := dig "spec" "replicas" 0 $installed | int -}}
+{{- $noted := dig "metadata" "annotations" "quorate/members" "3" $installed | int -}}
+{{- /* Otherwise the default would remove the members that a person has added. */ -}}
+{{- if and (gt $replicas (int $count)) (ne $replicas $noted) -}}
+{{- fail (printf "StatefulSet %s was scaled to %d by hand: set members=%d, or automation.enabled=false" $name $replicas $replicas) -}}
+{{- end -}}
+{{- $notes = dict "quorate/members" $count -}}
+{{- end -}}
+{{- with include "quorate.restored" . }}{{ $notes = set $notes "quorate/restored" . }}{{ end -}}
 apiVersion: apps/v1
 kind: StatefulSet
-{{ include "quorate.metadata" (dict "root" .) }}
+{{ include "quorate.metadata" (dict "root" . "annotations" $notes) }}
 spec:
   serviceName: {{ quote $name }}
-  replicas: 3
+  replicas: {{ if include "quorate.survivor" . }}0{{ else }}{{ $count }}{{ end }}
   ordinals: {start: 1}
   podManagementPolicy: Parallel
   updateStrategy: {type: OnDelete}

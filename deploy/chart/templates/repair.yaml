@@ -1,6 +1,6 @@
-{{- $name := include "quorate.fullname" . -}}
-{{- if .Values.repair.restore }}
-{{- $continuous := eq .Values.repair.restore "continuous" }}
+{{- /* For those who apply the output of `helm template`. Helm itself runs restore.yaml and recover.yaml. */ -}}
+{{- $repair := .Values.repair -}}
+{{- if $repair.restore }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -9,48 +9,8 @@ spec:
   backoffLimit: 20
   # A finished job would keep `kubectl apply` from starting the next restore.
   ttlSecondsAfterFinished: 3600
-  template:
-    {{- include "quorate.podMetadata" (dict "root" . "job" "restore") | nindent 4 }}
-    spec:
-      restartPolicy: OnFailure
-      {{- include "quorate.pod" . | nindent 6 }}
-      containers:
-        - name: restore
-          {{- include "quorate.jobContainer" . | nindent 10 }}
-          args:
-            - snapshot
-            - restore
-            {{- if $continuous }}
-            - {{ include "quorate.bucket" . | required "set continuousBackup.to" | quote }}
-            {{- else }}
-            - {{ print "/backups/" .Values.repair.restore | quote }}
-            {{- end }}
-            {{- include "quorate.members" . | trim | nindent 12 }}
-            {{- range .Values.repair.restoreArgs }}
-            - {{ quote . }}
-            {{- end }}
-          {{- if $continuous }}
-          {{- include "quorate.bucketEnv" . | nindent 10 }}
-          {{- end }}
-          env:
-            {{- include "quorate.domain" . | nindent 12 }}
-            {{- include "quorate.env" . | nindent 12 }}
-          volumeMounts:
-            {{- if $continuous }}
-            - {name: scratch, mountPath: /tmp}
-            {{- else }}
-            - {name: backups, mountPath: /backups}
-            {{- end }}
-            {{- include "quorate.mounts" . | nindent 12 }}
-      volumes:
-        {{- if $continuous }}
-        - {name: scratch, emptyDir: {}}
-        {{- else }}
-        - name: backups
-          persistentVolumeClaim: {claimName: {{ $name }}-backups}
-        {{- end }}
-        {{- include "quorate.volumes" . | nindent 8 }}
-{{- else if .Values.repair.survivor }}
+  {{- include "quorate.restorePod" (dict "root" . "from" $repair.restore "args" $repair.restoreArgs "restartPolicy" "OnFailure") | nindent 2 }}
+{{- else if $repair.survivor }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -69,19 +29,10 @@ spec:
             - member
             - recover
             - --data-dir=/var/lib/quorate/data
-            {{- if .Values.repair.confirmed }}
+            {{- if $repair.confirmed }}
             - --yes
             {{- end }}
-          {{- if include "quorate.bucket" . }}
-          {{- include "quorate.bucketEnv" . | nindent 10 }}
-          {{- end }}
-          env:
-            {{- include "quorate.env" . | default "[]" | nindent 12 }}
-          volumeMounts:
-            - {name: data, mountPath: /var/lib/quorate}
-            {{- include "quorate.mounts" . | nindent 12 }}
+          {{- include "quorate.survivorAccess" . | nindent 10 }}
       volumes:
-        - name: data
-          persistentVolumeClaim: {claimName: data-{{ $name }}-{{ .Values.repair.survivor }}}
-        {{- include "quorate.volumes" . | nindent 8 }}
+        {{- include "quorate.survivorVolumes" (list . $repair.survivor) | nindent 8 }}
 {{- end }}

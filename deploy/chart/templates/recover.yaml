@@ -1,0 +1,21 @@
+{{- $survivor := include "quorate.survivor" . }}
+{{- if and (.Values.recover).confirmed (not .Values.recover.survivor) }}
+{{- fail "without recover.survivor, set recover.confirmed=false: the next recovery would have no preview" }}
+{{- end }}
+{{- if $survivor }}
+{{- if not (include "quorate.isAutomated" .) }}{{ fail "recover.survivor needs automation.enabled" }}{{ end }}
+{{- $args := list (print "--survivor=" $survivor) "--data-dir=/var/lib/quorate/data" }}
+{{- $args = append $args (ternary "--yes" "--dry-run" (default false .Values.recover.confirmed)) }}
+{{- $args = concat $args (default list .Values.recover.args) }}
+{{- $rules := list (list "pods" "get") (list "persistentvolumeclaims" "get delete") }}
+{{- $job := dict "root" . "job" "recover" "events" "post-upgrade" "weight" 1 "rules" $rules "args" $args }}
+{{- include "quorate.rights" $job }}
+{{- include "quorate.hook" $job }}
+  {{- include "quorate.callingPod" $job | nindent 2 }}
+      containers:
+        {{- /* The members must be able to read what it writes. */}}
+        - {{ include "quorate.callingContainer" (set $job "image" .Values.image) | indent 10 | trim }}
+          {{- include "quorate.survivorAccess" . | nindent 10 }}
+      volumes:
+        {{- include "quorate.survivorVolumes" (list . $survivor) | nindent 8 }}
+{{- end }}

@@ -1,0 +1,10 @@
+{{- if and .Release.IsInstall (include "quorate.isLive" .) (.Values.restore).from }}
+{{- fail "install with bootstrap=false first, and then set restore.from in an upgrade" }}
+{{- end }}
+{{- if include "quorate.isRestoring" . }}
+{{- $restore := .Values.restore }}
+{{- $args := concat (ternary list (list "--dry-run") (default false $restore.confirmed)) (default list $restore.args) }}
+{{- /* Before Helm's changes, so that a restore that fails is not noted as done. */}}
+{{- include "quorate.hook" (dict "root" . "job" "restore" "events" "pre-upgrade" "weight" 2) }}
+  {{- include "quorate.restorePod" (dict "root" . "from" $restore.from "args" $args "restartPolicy" "Never") | nindent 2 }}
+{{- end }}
