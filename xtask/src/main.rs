@@ -119,6 +119,12 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Runs the Helm chart and the manifests on real kubelets; needs root
+    Containers {
+        /// For pytest, such as `test_upgrades.py`
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Runs the examples of the manual, and compares what they print with the pages
     Manual {
         /// For pytest, such as `-k repair`
@@ -232,6 +238,7 @@ fn run(command: &Command) -> anyhow::Result<()> {
         Command::Etcd { arguments } => etcd::run(&workspace, arguments),
         Command::Database { arguments } => database::run(&workspace, arguments),
         Command::Deploy { arguments } => deploy::run(&workspace, arguments),
+        Command::Containers { arguments } => python::run_suite(&workspace, "containers", arguments),
         Command::Manual { arguments } => manual::run(&workspace, arguments),
         Command::Stores { arguments } => python::run_suite(&workspace, "stores", arguments),
         Command::Page { part: None } => page::check(&workspace),

@@ -14,8 +14,9 @@ use crate::workspace::{Workspace, emptied, run};
 
 const REQUIREMENTS: &str = "examples/python/requirements.txt";
 const LINTS: &str = "xtask/python-lints.txt";
-const LINTED: [&str; 7] = [
+const LINTED: [&str; 8] = [
     "examples/python",
+    "tests/containers",
     "tests/milvus",
     "tests/deploy",
     "tests/etcd",

@@ -11,7 +11,7 @@ from harness.checks import Failed
 T = TypeVar("T")
 
 
-def wait_for(what: str, seconds: float, look: Callable[[], T | None]) -> T:
+def wait_for(what: str, seconds: float, look: Callable[[], T | None], every: float = 0.05) -> T:
     """The first answer that is true; fails when there was none in time."""
     until = time.monotonic() + seconds
     while True:
@@ -20,7 +20,7 @@ def wait_for(what: str, seconds: float, look: Callable[[], T | None]) -> T:
             return found
         if time.monotonic() > until:
             raise Failed(f"waited {seconds:.0f} s for {what}")
-        time.sleep(0.05)
+        time.sleep(every)
 
 
 async def until(what: str, holds: Callable[[], object], seconds: float = 45.0) -> None:

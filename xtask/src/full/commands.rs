@@ -13,8 +13,8 @@ use crate::workspace::{Workspace, run};
 use crate::{build, fuzz, released, tests};
 
 /// The folders of tests/ that have an `install.py`, and a command of xtask with their name.
-const PYTHON: [&str; 7] =
-    ["milvus", "etcd", "deploy", "database", "installation", "manual", "stores"];
+const PYTHON: [&str; 8] =
+    ["milvus", "etcd", "deploy", "containers", "database", "installation", "manual", "stores"];
 
 pub(super) struct Commands<'a> {
     workspace: &'a Workspace,

@@ -58,6 +58,15 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("backup/bucket", Light, "milvus bucket"),
     ("backup/woodpecker", Light, "milvus woodpecker --old @a194edb"),
 
+    // Each starts a Kubernetes cluster.
+    ("containers/install", Heavy, "containers test_install.py"),
+    ("containers/certificates", Heavy, "containers test_certificates.py"),
+    ("containers/upgrades", Heavy, "containers test_upgrades.py"),
+    ("containers/released", Heavy, "containers test_released.py --old @fe9651f"),
+    ("containers/members", Heavy, "containers test_members.py"),
+    ("containers/repairs", Heavy, "containers test_repairs.py"),
+    ("containers/manifests", Heavy, "containers test_manifests.py"),
+
     ("deploy/slow", Light, "deploy --all -m slow"),
 
     ("installation/archive", Heavy, "installation archive"),
@@ -193,6 +202,8 @@ pub(super) fn all(workspace: &Workspace) -> anyhow::Result<Vec<Suite>> {
         all.push(Suite::new(format!("upgrade/backups-{commit}"), Light, line));
         let line = format!("database test_upgrade.py --old @{commit}");
         all.push(Suite::new(format!("upgrade/database-{commit}"), Light, line));
+        let line = format!("deploy test_may_stop.py --old @{commit}");
+        all.push(Suite::new(format!("upgrade/may-stop-{commit}"), Light, line));
         let line = format!("database test_releases.py --old @{commit}");
         all.push(Suite::new(format!("upgrade/clients-{commit}"), Light, line));
     }
@@ -251,9 +262,11 @@ mod tests {
         for file in workspace.root.join("tests/examples").read_dir().unwrap() {
             exist.push(format!("example {}", file.unwrap().path().file_stem().unwrap().display()));
         }
-        for file in workspace.root.join("tests/database").read_dir().unwrap() {
-            let suite = format!("database {}", file.unwrap().file_name().display());
-            exist.extend(suite.contains(" test_").then_some(suite));
+        for tests in ["containers", "database"] {
+            for file in workspace.root.join("tests").join(tests).read_dir().unwrap() {
+                let suite = format!("{tests} {}", file.unwrap().file_name().display());
+                exist.extend(suite.contains(" test_").then_some(suite));
+            }
         }
         assert!(exist.len() > 60, "{exist:?}");
         let mut lines: Vec<_> = all(&workspace).unwrap().into_iter().map(|it| it.line).collect();

@@ -1,0 +1,133 @@
+"""The release `quorate` in a namespace of its own, and the shell of the person who runs it."""
+
+import json
+import subprocess
+import time
+from pathlib import Path
+
+from cluster import Cluster, Tree
+from harness.paths import ROOT
+from harness.waiting import wait_for
+from images import NEW, REGISTRY
+from manual import commands
+from programs import ENVIRONMENT
+
+UPGRADE = "helm upgrade quorate deploy/chart --reuse-values"
+
+
+class Release:
+    def __init__(self, cluster: Cluster, namespace: str, folder: Path, binary: Path) -> None:
+        self.cluster, self.namespace, self.folder = cluster, namespace, folder
+        (folder / "deploy").symlink_to(ROOT / "deploy")
+        (folder / "bin").mkdir()
+        (folder / "bin/quorate").symlink_to(binary)
+        access = cluster.kubeconfig(folder / "kubeconfig", namespace)
+        self.env = ENVIRONMENT | {"HOME": str(folder), "KUBECONFIG": str(access)}
+        self.env["PATH"] = f"{folder}/bin:{ENVIRONMENT['PATH']}"
+        # What a reader puts in place of the manual's capitals.
+        self.words = {"REGISTRY/quorate:TAG": NEW, "REGISTRY": REGISTRY, "NAMESPACE": namespace}
+        labels = {"pod-security.kubernetes.io/enforce": "restricted"}
+        metadata = {"name": namespace, "labels": labels}
+        cluster.create({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+        cluster.add_volumes(12)
+
+    def written(self, line: str) -> str:
+        for capitals, word in self.words.items():
+            line = line.replace(capitals, word)
+        return line
+
+    def attempt(self, line: str, given: str = "") -> subprocess.CompletedProcess[str]:
+        line, began = self.written(line), time.monotonic()
+        done = subprocess.run(
+            ["bash", "-o", "pipefail", "-ec", line],
+            cwd=self.folder,
+            env=self.env,
+            input=given,
+            text=True,
+            capture_output=True,
+            timeout=900,
+        )
+        if not line.startswith("kubectl get"):
+            print(f"$ {line}\n{done.stderr}{done.stdout}", end="")
+            print(f"[exit {done.returncode} after {time.monotonic() - began:.0f} s]", flush=True)
+        return done
+
+    def run(self, line: str, given: str = "") -> str:
+        """All that it prints; it must succeed."""
+        done = self.attempt(line, given)
+        assert done.returncode == 0, done.stderr
+        return done.stderr + done.stdout
+
+    def refused(self, line: str) -> str:
+        done = self.attempt(line)
+        assert done.returncode != 0, done.stdout
+        return done.stderr + done.stdout
+
+    def follow(self, heading: str) -> str:
+        """Runs all commands of that section of the manual."""
+        return "".join(map(self.run, commands(heading)))
+
+    def install(self, flags: str = "") -> None:
+        install, consent = commands("Install")
+        self.run(f"{install} {flags}")
+        self.run(consent)
+
+    def uninstall(self) -> None:
+        self.run("helm uninstall quorate")
+        wait_for("the members to end", 120, lambda: not self.pods(), every=1)
+
+    def members(self) -> list[Tree]:
+        done = self.attempt("kubectl exec quorate-1 -- quorate member list -o json")
+        assert done.returncode == 0, done.stderr
+        return list(json.loads(done.stdout))
+
+    def voters(self) -> list[int]:
+        return [it["member"] for it in self.members() if it["voter"]]
+
+    def get(self, what: str) -> Tree:
+        """Empty if there is no such object."""
+        done = self.attempt(f"kubectl get {what} --ignore-not-found -o json")
+        assert done.returncode == 0, done.stderr
+        return dict(json.loads(done.stdout or "{}"))
+
+    def named(self, what: str) -> dict[str, Tree]:
+        return {it["metadata"]["name"]: it for it in self.get(what).get("items", [])}
+
+    def pods(self) -> dict[str, Tree]:
+        return self.named("pods -l app.kubernetes.io/name=quorate")
+
+    def uids(self) -> set[str]:
+        return {pod["metadata"]["uid"] for pod in self.pods().values()}
+
+    def until_started(self, *members: int) -> None:
+        def have_started() -> bool:
+            pods = self.pods()
+            states = (pods.get(f"quorate-{it}", {}).get("status", {}) for it in members)
+            return all(it.get("containerStatuses", [{}])[0].get("started") for it in states)
+
+        wait_for(f"pods {members} to start", 180, have_started, every=1)
+
+    def lose_volumes(self, *members: int) -> None:
+        claims = " ".join(f"data-quorate-{it}" for it in members)
+        self.run(f"kubectl delete pvc {claims} --wait=false")
+        self.run(f"kubectl delete pod {' '.join(f'quorate-{it}' for it in members)}")
+        self.until_started(*members)
+
+    def run_now(self, cronjob: str) -> str:
+        """What its job prints. The job is deleted, because its pod would hold on to a claim."""
+        self.run(f"kubectl create job now --from=cronjob/{cronjob}")
+        self.run("kubectl wait --for=condition=complete --timeout=2m job/now")
+        said = self.run("kubectl logs job/now")
+        self.run("kubectl delete job now --cascade=foreground")
+        return said
+
+    def describe(self) -> None:
+        """For a test that has failed."""
+        self.attempt("kubectl events | tail -n 30; kubectl get pods,jobs,pvc -o wide")
+        for pod in self.named("pods"):
+            self.attempt(f"kubectl logs {pod} --tail=25")
+
+    def remove(self) -> None:
+        """The next test needs the memory that these pods have requested."""
+        self.run("kubectl delete statefulsets,cronjobs,jobs --all")
+        self.run("kubectl delete pods --all --grace-period=1")
