@@ -71,7 +71,7 @@ fn parse(written: &str) -> Option<(Vec<String>, Vec<String>)> {
     }
     let mut words = Vec::new();
     let mut flags = Vec::new();
-    for word in rest.split_whitespace().take_while(|word| *word != "#") {
+    for word in rest.split_whitespace().take_while(|word| !["#", "&&"].contains(word)) {
         let is_name = word.chars().all(|letter| letter.is_ascii_lowercase() || letter == '-');
         if word.starts_with('-') {
             flags.push(word.split('=').next().unwrap_or(word).to_owned());
