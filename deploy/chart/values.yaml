@@ -68,6 +68,9 @@ bootstrap: true
 # Only for the one upgrade that adds this chart to an installed parent.
 bootstrapOnUpgrade: false
 
+# A member that has lost its volume rejoins without a command: docs/rejoin.md.
+autoRejoin: true
+
 # Revoke the leases of a dead Milvus process at once: docs/milvus-dead-nodes.md. The members must
 # be able to connect to Milvus' pods. False: none is revoked.
 revokeDeadNodes: true

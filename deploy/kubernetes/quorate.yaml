@@ -79,6 +79,8 @@ spec:
                 fieldRef: {fieldPath: metadata.namespace}
             - name: HOST
               value: quorate-$(QUORATE_MEMBER).quorate.$(NAMESPACE).svc
+            # A member that has lost its volume rejoins without a command.
+            - {name: QUORATE_AUTO_REJOIN, value: "true"}
             # For `kubectl exec`: whoever may do that can read the key anyway.
             - {name: QUORATE_COORDINATORS, value: "$(HOST):7420"}
             - {name: QUORATE_CA_FILE, value: /tls/ca.pem}

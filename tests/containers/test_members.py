@@ -1,6 +1,10 @@
-"""The number of members is a value."""
+"""The number of members is a value, and one that has lost its volume needs no command."""
+
+import time
+from datetime import datetime
 
 from client import Client
+from harness.waiting import wait_for
 from manual import commands
 from release import UPGRADE, Release
 
@@ -25,4 +29,23 @@ def test_three_members_become_five_restart_and_become_three(release: Release) ->
 
     release.run("kubectl scale statefulset quorate --replicas=5")
     assert "scaled to 5 by hand" in release.refused(UPGRADE)
+    client.assert_undisturbed()
+
+
+def test_a_member_on_a_new_volume_votes_again_within_a_minute(release: Release) -> None:
+    release.install()
+    client, claim = Client(release), release.get("pvc/data-quorate-3")
+    release.run("kubectl exec quorate-1 -- quorate member transfer-leader --to 3")
+    release.follow("A lost volume")
+    release.until_started(3)
+    assert release.get("pvc/data-quorate-3")["metadata"]["uid"] != claim["metadata"]["uid"]
+    (status,) = release.pods()["quorate-3"]["status"]["containerStatuses"]
+    started = datetime.fromisoformat(status["state"]["running"]["startedAt"]).timestamp()
+
+    # Member 2 may stop only once member 3 is a voter that has every write.
+    spared = "kubectl exec quorate-1 -- quorate member may-stop 2"
+    wait_for("its vote", 120, lambda: release.attempt(spared).returncode == 0, every=1)
+    seconds = time.time() - started
+    print(f"VOTER after {seconds:.0f} s")
+    assert seconds < 60 and release.voters() == [1, 2, 3]
     client.assert_undisturbed()

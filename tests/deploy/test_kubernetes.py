@@ -95,17 +95,15 @@ def test_a_rolling_update_to_new_addresses_keeps_a_quorum(site: Site) -> None:
     cluster.ask("member", "witness")
 
 
-def test_a_pod_that_lost_its_volume_is_replaced_while_the_secret_is_renewed(site: Site) -> None:
+def test_a_pod_that_lost_its_volume_rejoins_while_the_secret_is_renewed(site: Site) -> None:
     cluster = Cluster(site)
     cluster.found()
     site.certify(HOSTS)
     for pod in cluster.pods.values():
         pod.project_secrets()
     cluster.wipe(3)
-    cluster.until_started()
-    assert not cluster.pods[3].ready
-    cluster.ask("member", "replace", "3")
     cluster.until_ready()
+    cluster.until("three voters", lambda: cluster.ask("member", "list").count(" true ") == 3)
     first, new = f"{cluster.pods[1].host.address}:7420", site.certs / "member.pem"
     cluster.until("the new certificate", lambda: shows(first, new))
     cluster.delete(2, SIGKILL)

@@ -76,6 +76,10 @@ spec:
                 fieldRef: {fieldPath: metadata.namespace}
             - name: HOST
               value: {{ $name }}-$(QUORATE_MEMBER).{{ $name }}.$(NAMESPACE).svc
+            {{- if dig "autoRejoin" true .Values.AsMap }}
+            # A variable, because an older image would refuse the flag.
+            - {name: QUORATE_AUTO_REJOIN, value: "true"}
+            {{- end }}
             - {name: QUORATE_COORDINATORS, value: "$(HOST):7420"}
             {{- include "quorate.env" . | nindent 12 }}
           ports:
