@@ -78,6 +78,8 @@ pub(super) fn live(world: &mut World, client: &Client, level: u32) -> Result<(),
     run.set_traffic(false);
     run.expect_write()?;
     world.rest(client)?;
+    // Each election gives a lease its whole time again, so only a calm shows lost renewals.
+    world.pass(u64::from(RENEWED_TTL_S) * 1_200)?;
     let client = client.clone();
     world.wait_for("a renewal", async move { while !client.renew().await {} })
 }
