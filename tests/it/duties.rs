@@ -46,6 +46,7 @@ async fn after_a_duty_has_panicked_the_next_term_is_open_for_writes() {
     let (raft, log) = raft::start(options, Box::new(machine)).await.unwrap();
     let door = Arc::new(PanicsOnce::default());
     let setup = Setup {
+        pod: None,
         member: MemberId(1),
         gate: Arc::new(Gate::new(&config.access, false, None, raft.clone(), views.clone())),
         raft: raft.clone(),

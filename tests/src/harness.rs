@@ -50,6 +50,8 @@ pub fn config(member: u64, dir: &Path) -> Config {
         advertise_peer: None,
         advertise_etcd: None,
         auto_rejoin: false,
+        memory_bytes: None,
+        helm_release: None,
         insecure: false,
         tls: None,
         access: server::config::Layers::default().access().expect("the defaults"),

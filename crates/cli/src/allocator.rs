@@ -17,6 +17,8 @@ static ALLOCATOR: Tight = Tight;
 const PURGE_DELAY: mi_option_t = 15;
 /// A busy member soon needs again what it has freed, and each purge splits huge pages.
 const PURGE_DELAY_MS: c_long = 30_000;
+/// The kernel counts freed memory against the limit until it is purged.
+const SCARCE_PURGE_DELAY_MS: c_long = 10;
 
 /// The crate's own wrapper names an alignment in every call. For that mimalloc takes a slow path
 /// and the next size of block: 64 bytes for a key of 48.
@@ -123,8 +125,10 @@ pub(crate) fn tune_for_a_member() {
     // SAFETY: any thread may call it at any time.
     heap::set(|scope| unsafe { mi_collect(scope == Scope::Process) });
     if std::env::var_os("MIMALLOC_PURGE_DELAY").is_none() {
+        let is_scarce = server::memory::is_scarce();
+        let delay_ms = if is_scarce { SCARCE_PURGE_DELAY_MS } else { PURGE_DELAY_MS };
         // SAFETY: no other thread reads the option yet.
-        unsafe { mi_option_set(PURGE_DELAY, PURGE_DELAY_MS) };
+        unsafe { mi_option_set(PURGE_DELAY, delay_ms) };
     }
 }
 

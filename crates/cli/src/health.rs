@@ -15,10 +15,11 @@ pub(crate) const MEMBER_AWAY: &str = "member_away";
 const ROLE_MISSING: &str = "milvus_role_missing";
 const SEGMENTS_LOST: &str = "milvus_segments_lost";
 /// The notes that count with `--milvus`.
-const OF_MILVUS: [&str; 14] = [
+const OF_MILVUS: [&str; 15] = [
     SEGMENTS_LOST,
     "milvus_process_unregistered",
     "milvus_channel_segment_stale",
+    "milvus_connection_stuck",
     "milvus_process_down",
     "milvus_session_stale",
     "milvus_session_unheard",

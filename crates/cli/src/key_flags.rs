@@ -25,6 +25,12 @@ pub(crate) struct KeyFlags {
     /// Rejoin the group without a command after a loss of data.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     auto_rejoin: Option<String>,
+    /// Memory that this member may use; default: its cgroup's limit, or the machine's.
+    #[arg(long, value_name = "BYTES")]
+    memory_bytes: Option<String>,
+    /// The Helm release that remedies name; the chart sets it.
+    #[arg(long, value_name = "NAME")]
+    helm_release: Option<String>,
     /// Where clients and workers connect.
     #[arg(long, value_name = "IP:PORT")]
     client_listen: Option<String>,
@@ -204,6 +210,8 @@ impl KeyFlags {
             ("member", &self.member),
             ("data_dir", &self.data_dir),
             ("auto_rejoin", &self.auto_rejoin),
+            ("memory_bytes", &self.memory_bytes),
+            ("helm_release", &self.helm_release),
             ("client_listen", &self.client_listen),
             ("peer_listen", &self.peer_listen),
             ("http_listen", &self.http_listen),

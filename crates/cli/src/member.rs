@@ -29,6 +29,10 @@ pub(crate) enum Member {
         /// Form the empty group although the members' backup.to holds a backup, or cannot be read.
         #[arg(long)]
         ignore_backup: bool,
+        /// Lower the default quota to what fits into members with this much memory.
+        #[arg(long, env = "QUORATE_QUOTA_FOR_MEMORY", value_name = "SIZE")]
+        #[arg(value_parser = console::parse::bytes)]
+        quota_for_memory: Option<u64>,
         #[command(flatten)]
         awaited: awaited::Awaited,
     },
@@ -136,9 +140,9 @@ struct Transferred {
 pub(crate) async fn run(command: Member, global: &Global, output: &Output) -> Result<(), Failure> {
     let operator = connect(global)?;
     match command {
-        Member::Bootstrap { members, ignore_backup, awaited } => {
+        Member::Bootstrap { members, ignore_backup, quota_for_memory, awaited } => {
             awaited.wait(&members, global).await?;
-            found::bootstrap(members, ignore_backup, global, output).await
+            found::bootstrap(members, ignore_backup, quota_for_memory, global, output).await
         }
         Member::Change(change) => change::run(change, global, output).await,
         Member::Recover(recover) => recover::run(recover, global, output).await,

@@ -25,6 +25,7 @@ use crate::leases::memory::Memory;
 use crate::port::CallTimes;
 use crate::proposer::Proposer;
 use crate::verdict::invariants::Invariants;
+use crate::verdict::pods::Pod;
 use crate::view::{View, Views};
 use crate::{forward, leases, limits};
 
@@ -45,6 +46,8 @@ pub struct Setup {
     pub files: Arc<HistoryFiles>,
     /// Who is let in.
     pub gate: Arc<Gate>,
+    /// Where it runs on Kubernetes.
+    pub pod: Option<Pod>,
     /// A leader counts as one only while a quorum answered within this time.
     pub quorum_fresh: Duration,
     /// All of them, whichever ports are open here: a leader answers for the other members.
@@ -84,6 +87,7 @@ pub struct Core {
     pub doors: Vec<Arc<dyn Door>>,
     /// The connections that renew leases here.
     pub attendance: Arc<Attendance>,
+    pub(crate) pod: Option<Pod>,
     pub(crate) memory: Arc<Mutex<Memory>>,
     phase: watch::Receiver<Phase>,
 }
@@ -104,6 +108,7 @@ net::shared_by_threads!(Core {
     stop,
     doors,
     attendance,
+    pod,
     memory,
     phase
 });
@@ -149,7 +154,8 @@ pub fn readiness(raft: &raft::Handle, fresh: Duration) -> Readiness {
 impl Core {
     /// Starts the tasks of the core, which run until `stop`.
     pub fn start(setup: Setup, stop: &CancellationToken, tasks: &mut JoinSet<()>) -> Arc<Self> {
-        let Setup { member, raft, log, views, history, files, gate, quorum_fresh, doors } = setup;
+        let Setup { member, raft, log, views, history, files, gate, pod, quorum_fresh, doors } =
+            setup;
         let clock = Arc::new(Clock::new());
         let (phases, phase) = watch::channel(Phase::Following);
         let core = Arc::new(Self {
@@ -168,6 +174,7 @@ impl Core {
             stop: stop.clone(),
             doors,
             attendance: Arc::default(),
+            pod,
             memory: Arc::default(),
             phase,
         });

@@ -40,6 +40,19 @@ pub fn limit_bytes() -> Option<u64> {
     limits.chain([total_kib.saturating_mul(1_024)]).min()
 }
 
+/// What each buffer and cache of a member with so much memory may hold.
+#[must_use]
+pub fn buffer_bytes(memory_bytes: Option<u64>) -> usize {
+    let share = memory_bytes.and_then(|bytes| usize::try_from(bytes / 32).ok());
+    share.unwrap_or(usize::MAX).clamp(4 << 20, 128 << 20)
+}
+
+/// Whether the system allows so little that speed must not be bought with idle memory.
+#[must_use]
+pub fn is_scarce() -> bool {
+    limit_bytes().is_some_and(|bytes| bytes < 4 << 30)
+}
+
 /// What it uses now.
 pub fn resident_bytes() -> Option<u64> {
     status_bytes("VmRSS:")

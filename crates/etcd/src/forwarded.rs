@@ -145,7 +145,7 @@ pub(crate) fn actor(name: &str) -> Text {
 }
 
 /// What the etcd service adds to the core.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct EtcdDoor {
     port: Option<PortConfig>,
     turns: Turns,
@@ -180,7 +180,10 @@ impl Door for EtcdDoor {
     }
 
     fn duty(&self, core: &Arc<Core>, _: &Arc<LeaderTerm>) -> Option<BoxFuture<'static, ()>> {
-        Some(Box::pin(space::spare_low_disks(Arc::clone(core))))
+        let core = Arc::clone(core);
+        Some(Box::pin(async move {
+            tokio::join!(space::spare_low_disks(&core), crate::memory::log_least(&core));
+        }))
     }
 
     fn serves_keys(&self) -> bool {
@@ -188,7 +191,8 @@ impl Door for EtcdDoor {
     }
 
     async fn judge(&self, core: &Core, state: &State, verdict: &mut Verdict) -> Loads {
-        space::judge(state, coordinator::memory::limit_bytes(), verdict);
+        let least = crate::memory::least(&core.raft.probed());
+        space::judge(state, least, verdict);
         if state.keys().is_importing() {
             importing::judge(state.keys(), verdict);
         } else {
@@ -211,8 +215,9 @@ impl Door for EtcdDoor {
 impl EtcdDoor {
     /// `port` is none on a member without an etcd port.
     #[must_use]
-    pub fn new(port: Option<PortConfig>) -> Self {
-        Self { port, ..Self::default() }
+    pub fn new(port: Option<PortConfig>, memory_bytes: Option<u64>) -> Self {
+        let (turns, grants, readers) = Default::default();
+        Self { port, turns, budgets: Budgets::new(memory_bytes), grants, readers }
     }
 
     /// `is_followed`: the member that asks can take a large answer from its own apply.

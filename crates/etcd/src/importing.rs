@@ -41,11 +41,13 @@ pub(crate) fn check(view: View) -> Result<View, Status> {
 
 pub(crate) fn judge(keys: &Keys, verdict: &mut Verdict) {
     let text = format!("an import has copied {} keys, and no etcd client is served", keys.len());
-    let remedy = "finish it with `quorate etcd switch` or by repeating the import, or run \
-        `quorate etcd import --abort`";
     if keys.import().is_some_and(|import| import.phase == Phase::Sealed) {
         let text = "a switch has frozen etcd and is not finished, so its clients cannot write";
+        let remedy = "finish it with `quorate etcd switch --from ADDRESSES`, or stay with etcd and \
+            run `quorate etcd import --abort --from ADDRESSES`";
         return verdict.add(Reason::Switching, || (text, remedy));
     }
+    let remedy = "finish it with `quorate etcd switch --from ADDRESSES` or by repeating the \
+        import, or run `quorate etcd import --abort`";
     verdict.add(Reason::Importing, || (text, remedy));
 }

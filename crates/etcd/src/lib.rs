@@ -13,6 +13,7 @@ mod importing;
 mod kv;
 mod lease;
 mod members;
+mod memory;
 mod milvus;
 mod port;
 mod queue;
@@ -43,6 +44,7 @@ use tonic::service::Routes;
 use tracing::{info, warn};
 
 pub use self::forwarded::EtcdDoor;
+pub use self::memory::warn_unless_quota_fits;
 pub use self::port::Metrics;
 pub use self::port::traffic::{Calls, Traffic};
 
@@ -83,8 +85,10 @@ struct Parts {
 
 impl Etcd {
     fn new(core: Arc<Core>, config: PortConfig, stop: CancellationToken) -> Self {
-        let hub = watch::Hub::start(&core.views, stop.clone());
-        let (budgets, turns, connections) = Default::default();
+        let memory_bytes = core.raft.memory_bytes();
+        let hub = watch::Hub::start(&core.views, memory_bytes, stop.clone());
+        let budgets = wire::Budgets::new(memory_bytes);
+        let (turns, connections) = Default::default();
         let snapshots = Arc::new(Semaphore::new(snapshot::AT_ONCE));
         let PortConfig { requires_consent } = config;
         Self(Arc::new(Parts {

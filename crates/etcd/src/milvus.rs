@@ -25,8 +25,8 @@ use crate::Etcd;
 const DELETES: &str = "if it has data, it deletes those files: Milvus 2.3 within an hour of its \
     start, later versions within a week, and 3.0 those of TEXT fields after 30 minutes";
 const CHOICES: &str = "if its keys were deleted, bring them back as docs/undo.md says; for a \
-    Milvus that has data elsewhere run `quorate etcd import`, or restore a backup; \
-    for a new one run `quorate milvus new`";
+    Milvus that has data elsewhere, stop it and run `quorate etcd import --from ADDRESSES \
+    --milvus-stopped`, or restore a backup; for a new one run `quorate milvus new`";
 const LOST_FIRST: &str = "bring back the deleted keys, as the finding milvus_segments_lost says. \
     Do not allow a new Milvus: that gives them up, and Milvus would delete their files";
 /// By then the files are gone, or there were none.

@@ -47,6 +47,8 @@ pub struct Problem {
     pub text: String,
     /// The next step.
     pub remedy: String,
+    /// The last sign of life of a process that is down, if it is safe to restart it.
+    pub silent_from_ms: Option<u64>,
 }
 
 /// See the head of the file.
@@ -179,7 +181,7 @@ impl Checkup {
     fn add_with(&mut self, concern: Concern, text: &str, remedy: Option<String>) {
         let text = format!("Milvus {}: {text}", self.overview.root);
         let remedy = remedy.unwrap_or_else(|| concern.remedy().into());
-        self.problems.push(Problem { concern, text, remedy });
+        self.problems.push(Problem { concern, text, remedy, silent_from_ms: None });
     }
 
     /// Most remedies start a process, which does harm while keys are lost or others run unseen.
@@ -193,7 +195,7 @@ impl Checkup {
             return;
         };
         for problem in self.problems.iter_mut().filter(|it| !is_unregistered(it)) {
-            problem.remedy = first.into();
+            (problem.remedy, problem.silent_from_ms) = (first.into(), None);
         }
     }
 
@@ -249,6 +251,9 @@ impl Checkup {
             let clauses = [why, effect, next].map(String::as_str).into_iter();
             let clauses = Vec::from_iter(clauses.filter(|it| !it.is_empty())).join("; ");
             self.add(concern, &format!("{name} {how}: {clauses}"));
+            if let Some(problem) = self.problems.last_mut().filter(|_| !incident.is_replaced) {
+                problem.silent_from_ms = Some(incident.row.from_ms);
+            }
         }
     }
 

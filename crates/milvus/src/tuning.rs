@@ -61,7 +61,7 @@ pub(crate) fn ignored(state: &State, root: &str) -> Vec<(String, String)> {
             Some(it) if is_same(&it.theirs, &value) => None,
             Some(InForce { setting, ours, .. }) => Some((
                 format!("{text}: its own setting {setting} is {ours}"),
-                format!("change {setting} with `quorate settings set`, or delete the key"),
+                format!("run `quorate settings set {setting}=VALUE`, or delete the key"),
             )),
             None => Some((text, String::from("delete the key; no setting here takes its place"))),
         }

@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 use crate::status::Counters;
@@ -65,6 +67,9 @@ impl RecentSyncs {
     }
 }
 
+/// Clients get over a shorter one by themselves.
+const LONG_SILENCE: Duration = Duration::from_secs(10);
+
 /// The traffic with one other member.
 #[derive(Debug, Clone, Default)]
 pub struct Link {
@@ -78,6 +83,11 @@ pub struct Link {
     pub received_bytes: usize,
     /// Of the last probes, newest first.
     pub(crate) recent: [Option<Duration>; 4],
+    /// When it last stopped answering for long without closing its connections, as it does when
+    /// its machine loses power.
+    pub fell_silent_at: Option<Instant>,
+    /// The beginning of such a silence that may still turn out to be short.
+    pub(crate) silent_since: Option<Instant>,
 }
 
 impl Link {
@@ -86,6 +96,15 @@ impl Link {
     #[must_use]
     pub fn round_trip(&self) -> Option<Duration> {
         self.recent[0].and(self.recent.into_iter().flatten().min())
+    }
+
+    /// Before [`Self::note`]. `missed`: when the probe began, unless it was answered.
+    pub(crate) fn note_silence(&mut self, missed: Option<Instant>, timed_out: bool) {
+        // The port of a process that has exited refuses the first probe at once.
+        let begins = timed_out && self.recent[0].is_some();
+        self.silent_since = missed.and_then(|at| self.silent_since.or(begins.then_some(at)));
+        let long = self.silent_since.filter(|since| since.elapsed() >= LONG_SILENCE);
+        self.fell_silent_at = long.or(self.fell_silent_at);
     }
 
     pub(crate) fn note(&mut self, round_trip: Option<Duration>) {

@@ -435,6 +435,18 @@ impl Handle {
         operate::low_disks(&self.replica).await
     }
 
+    /// This member, with the addresses that it tells others.
+    #[must_use]
+    pub fn advertised(&self) -> &Member {
+        &self.replica.me
+    }
+
+    /// How much memory this member may use; none: not known.
+    #[must_use]
+    pub fn memory_bytes(&self) -> Option<u64> {
+        self.replica.options.memory_bytes
+    }
+
     /// What the members that have TLS say of it, by their numbers.
     pub async fn tls_reports(&self) -> BTreeMap<u64, proto::raft::v1::TlsReport> {
         crate::transport::tls_report::all(&self.replica).await

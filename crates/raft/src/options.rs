@@ -111,6 +111,8 @@ pub struct Options {
     pub log_bound_bytes: u64,
     /// Free space in bytes below which the member keeps as little as it can, and avoids leading.
     pub disk_low_bytes: u64,
+    /// How much memory this member may use, for the other members to ask; none: not known.
+    pub memory_bytes: Option<u64>,
     /// Bytes of entries kept in memory.
     pub cache_bytes: usize,
     /// Proposals that may be under way at once on this member.
@@ -153,6 +155,7 @@ impl Options {
             catch_up_log_bytes: 1 << 30,
             log_bound_bytes: 256 << 20,
             disk_low_bytes: 256 << 20,
+            memory_bytes: None,
             cache_bytes: 16 << 20,
             proposals_max: 8192,
             body_max_bytes: 16 << 20,

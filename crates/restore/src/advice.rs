@@ -13,7 +13,7 @@ use crate::listing::Listing;
 use crate::target::founders::Answers;
 
 const CHOICES_MAX: usize = 3;
-const OVERRIDE: &str = "`quorate member bootstrap` with --ignore-backup begins an empty group";
+const OVERRIDE: &str = "`quorate member bootstrap MEMBERS --ignore-backup` begins an empty group";
 
 /// The newest backup of each group that may be the one, and the command that restores it.
 #[derive(Debug, Default)]
@@ -68,8 +68,8 @@ pub fn for_empty_member(listing: &Listing) -> FindBackupsResponse {
             let found = found.unwrap_or_else(|| format!("a damaged backup in {location}"));
             let remedy = format!(
                 "if no member of that group has its data any more, stop Milvus, start all members, \
-                 and run {}. If the group still runs, `quorate member add` takes this member into \
-                 it. {OVERRIDE}, on which a Milvus would delete its files",
+                 and run {}. If the group still runs, `quorate member add N=PEER,CLIENT` takes \
+                 this member into it. {OVERRIDE}, on which a Milvus would delete its files",
                 choices.commands(TARGET)
             );
             (format!("there is {found}"), remedy)

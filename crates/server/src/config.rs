@@ -119,6 +119,10 @@ pub struct Config {
     pub advertise_etcd: Option<String>,
     /// Whether this member, if it has lost its data, asks its group to replace it.
     pub auto_rejoin: bool,
+    /// How much memory this member may use; none: neither a key nor the system tells.
+    pub memory_bytes: Option<u64>,
+    /// The release of the Helm chart that runs this member, with its jobs.
+    pub helm_release: Option<String>,
     /// Whether callers without TLS or a name are served, outside loopback too.
     pub insecure: bool,
     /// Unset: no port has TLS.
@@ -165,6 +169,10 @@ impl Config {
             advertise_peer: layers.optional("advertise_peer")?,
             advertise_etcd: layers.optional("advertise_etcd")?,
             auto_rejoin: layers.switch("auto_rejoin")?,
+            memory_bytes: layers
+                .optional_number("memory_bytes")?
+                .or_else(coordinator::memory::limit_bytes),
+            helm_release: layers.optional("helm_release")?,
             insecure: layers.switch("insecure")?,
             tls: TlsConfig::from_layers(layers)?,
             access: layers.access()?,

@@ -9,12 +9,12 @@ const WORTH_FROM_BYTES: u64 = 32 << 20;
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// Turns them off at once, and returns what turns them on when the process has grown. If whoever
-/// started it has turned them off, they stay so.
+/// started it has turned them off, they stay so, as they do where memory is scarce.
 pub fn defer() -> impl Future<Output = ()> {
     let is_deferred = transparent_huge_pages_are_disabled() == Ok(false)
         && disable_transparent_huge_pages(true).is_ok();
     async move {
-        if !is_deferred {
+        if !is_deferred || coordinator::memory::is_scarce() {
             return;
         }
         while coordinator::memory::anonymous_bytes().is_some_and(|it| it < WORTH_FROM_BYTES) {

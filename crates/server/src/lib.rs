@@ -18,6 +18,7 @@ mod http;
 #[cfg(target_os = "linux")]
 pub mod huge_pages;
 pub mod manual;
+pub mod memory;
 mod node;
 pub mod offline;
 pub mod shutdown;

@@ -14,6 +14,8 @@ use coordinator::history::History;
 use coordinator::history::files::HistoryFiles;
 use coordinator::history::records::file_the_rest;
 use coordinator::machine::StateMachine;
+use coordinator::memory::buffer_bytes;
+use coordinator::verdict::pods::Pod;
 use coordinator::view::Publisher;
 use coordinator::{Core, Setup};
 use etcd::EtcdDoor;
@@ -84,6 +86,8 @@ fn options(config: &Config, client: SocketAddr, backend: BackendKind) -> Options
     options.client_address = config.advertise_client.clone().unwrap_or_else(|| client.to_string());
     options.peer_address = config.advertise_peer.clone().unwrap_or_default();
     options.auto_rejoin = config.auto_rejoin;
+    options.memory_bytes = config.memory_bytes;
+    options.cache_bytes = options.cache_bytes.min(buffer_bytes(config.memory_bytes));
     options.known_level = state::level::KNOWN;
     options.wall_ms = coordinator::clock::wall_ms;
     options.backend = backend;
@@ -215,6 +219,7 @@ impl Coordinator {
             history,
             files: Arc::new(files),
             gate: Arc::clone(&gate),
+            pod: pod(config),
             quorum_fresh: Duration::from_millis(config.raft.election_max_ms),
             doors: doors(config, bound, &backup.0, empty.clone(), standalone.as_ref()),
         };
@@ -224,6 +229,7 @@ impl Coordinator {
         listeners.serve(config, &core, standalone.is_some(), empty, &mut tasks);
         let rolled_back = standalone.as_ref().map(|duties| duties.rolled_back.clone());
         backup.1.spawn(aside::run(Arc::clone(&backup.0).run(Arc::clone(&core), rolled_back)));
+        warn_of_memory(config, &core);
         if let Some(duties) = standalone {
             duties.start(config, bound, core, &mut tasks);
         }
@@ -283,6 +289,16 @@ impl Coordinator {
         self.raft.shutdown().await;
         file_the_rest(&self.events.0, &self.events.1).await;
         self.raft.fault().borrow().clone().filter(|fault| matches!(fault, Fault::Log(_)))
+    }
+}
+
+fn pod(config: &Config) -> Option<Pod> {
+    Pod::at(config.advertise_peer.as_ref()?, config.member, config.helm_release.as_deref())
+}
+
+fn warn_of_memory(config: &Config, core: &Core) {
+    if config.etcd_listen.is_some() {
+        etcd::warn_unless_quota_fits(&core.views.now().state, config.memory_bytes);
     }
 }
 
@@ -360,7 +376,7 @@ fn doors(
     };
     let etcd = bound.etcd.map(|_| etcd_port(config));
     let always: [Arc<dyn Door>; 4] = [
-        Arc::new(EtcdDoor::new(etcd)),
+        Arc::new(EtcdDoor::new(etcd, config.memory_bytes)),
         Arc::new(MilvusDoor::new(milvus)),
         Arc::new(api::ApiDoor),
         backup.clone(),

@@ -353,6 +353,14 @@ impl AdminService for Admin {
         for (name, value) in &request.values {
             values.insert(text("values", name)?, text(name, value)?);
         }
+        // Passed over, not refused: scripts copy all settings from one group to another.
+        let measured = state::settings::Setting::MemberMemoryBytes.name();
+        values.retain(|name, _| name.as_str() != measured);
+        if values.is_empty() {
+            let allowed =
+                "another setting: the leader sets this one from each member's memory_bytes";
+            return Err(status::bad_field("values", measured, allowed));
+        }
         let receipt = self.0.writes.write(request.write, Command::SetPolicy { values }).await?;
         Ok(Response::new(v1::SetSettingsResponse { receipt: Some(receipt) }))
     }

@@ -1,6 +1,9 @@
 //! `member bootstrap`: forms an empty group.
 
-use client::proto::{BootstrapRequest, ListMembersRequest, MemberAddress};
+use client::Operator;
+use client::proto::{
+    BootstrapRequest, GetSettingsRequest, ListMembersRequest, MemberAddress, SetSettingsRequest,
+};
 use console::{Code, Failure, Global, Output, Progress, connect_to};
 use restore::target::founders::{Answers, addresses, existing, warn_if_fragile};
 use serde::Serialize;
@@ -15,6 +18,7 @@ struct Bootstrapped {
 pub(super) async fn bootstrap(
     members: Vec<MemberAddress>,
     ignores_backup: bool,
+    memory_bytes: Option<u64>,
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
@@ -43,10 +47,27 @@ pub(super) async fn bootstrap(
         // Until a majority holds the first entry, the group lives on one disk.
         operator.list_members(ListMembersRequest::default()).await?;
     }
+    if let Some(bytes) = memory_bytes {
+        fit_quota(&operator, server::memory::quota_for(bytes), global).await?;
+    }
     drop(progress);
     warn_if_fragile(members.len(), output);
     let state = if shown.created { "exists now" } else { "exists already" };
     output.show(&shown, |shown| format!("group {} {state}", shown.cluster_id))
+}
+
+/// Also when the group exists already, in case the first run broke off. A quota that somebody has
+/// chosen stays.
+async fn fit_quota(operator: &Operator, fitting: u64, global: &Global) -> Result<(), Failure> {
+    let settings =
+        operator.get_settings(GetSettingsRequest { read: global.read() }).await?.settings;
+    let quota = settings.into_iter().find(|it| it.name == "etcd_quota_bytes");
+    let default = quota.filter(|it| it.value == it.default_value);
+    if let Some(quota) = default.filter(|it| it.value.parse().is_ok_and(|it: u64| it > fitting)) {
+        let values = [(quota.name, fitting.max(1 << 20).to_string())].into();
+        operator.set_settings(SetSettingsRequest { write: None, values }).await?;
+    }
+    Ok(())
 }
 
 /// A bootstrap that broke off can leave members that have the group's id but no leader.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use state::ids::CollectionId;
 
 use super::explanations::{keys, members, milvus, query_coordinator, workers};
+use super::pods::Pod;
 use crate::manual::Explanation;
 
 /// Findings of one reason that are put into words; further ones are only counted.
@@ -131,6 +132,7 @@ reasons! {
     Insecure "insecure" Warning members::INSECURE,
     MilvusProcessUnregistered "milvus_process_unregistered" Note milvus::MILVUS_UNREGISTERED,
     MilvusChannelSegmentStale "milvus_channel_segment_stale" Note milvus::MILVUS_SEGMENT_STALE,
+    MilvusConnectionStuck "milvus_connection_stuck" Note milvus::MILVUS_CONNECTION_STUCK,
     MilvusProcessDown "milvus_process_down" Note milvus::MILVUS_PROCESS_DOWN,
     MilvusSessionStale "milvus_session_stale" Note milvus::MILVUS_SESSION_STALE,
     MilvusSessionUnheard "milvus_session_unheard" Note milvus::MILVUS_SESSION_UNHEARD,
@@ -165,6 +167,7 @@ pub struct Finding {
 #[derive(Debug, Default)]
 pub struct Verdict {
     found: BTreeMap<Reason, Found>,
+    pod: Option<Pod>,
     /// How far the continuous backup is, if there is one.
     pub backup: Option<proto::members::Backup>,
 }
@@ -219,6 +222,17 @@ impl Cause {
 }
 
 impl Verdict {
+    /// Without findings so far. In a pod, remedies are commands of `kubectl` and `helm`.
+    #[must_use]
+    pub fn in_pod(pod: Option<Pod>) -> Self {
+        Self { pod, ..Self::default() }
+    }
+
+    #[must_use]
+    pub const fn pod(&self) -> Option<&Pod> {
+        self.pod.as_ref()
+    }
+
     /// Counts a finding; `words` gives its text and remedy, if it is listed.
     pub fn add<T, R>(&mut self, reason: Reason, words: impl FnOnce() -> (T, R))
     where
@@ -269,7 +283,9 @@ impl Verdict {
             return;
         }
         let (text, remedy) = words();
-        let first = Finding { reason, text: text.into(), remedy: remedy.into() };
+        let remedy: String = remedy.into();
+        let remedy = self.pod.as_ref().map(|pod| pod.run_here(&remedy)).unwrap_or(remedy);
+        let first = Finding { reason, text: text.into(), remedy };
         found.listed.extend((found.count <= LISTED_MAX).then(|| first.clone()));
         found.causes.extend(is_first.then(|| Cause {
             first,

@@ -8,13 +8,14 @@ use raft::{Member, MemberWitness, PeerStatus, Rejoin};
 use state::State;
 
 use super::findings::{Reason, Verdict};
+use super::pods::Pod;
 
 /// Entries that a member may be behind. The answers are not of one moment, so under load there is
 /// always some distance.
 const LAG_ENTRIES_MAX: u64 = 1_000;
 
-pub(super) const DIFFER_REMEDY: &str = "`quorate member witness` shows which member is alone: \
-    stop it, set its data directory aside, start it empty and run `quorate member replace ID`";
+const DIFFER_REMEDY: &str = "`quorate member witness` shows which member is alone: \
+    stop it, set its data directory aside, start it empty and run `quorate member replace N`";
 
 /// What the members say of themselves.
 #[derive(Debug, Default)]
@@ -43,6 +44,7 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
     lagging(&answers.witnesses, verdict);
     for member in &answers.low_disks {
         let remedy = "free space on it, or enlarge it; the member goes on by itself";
+        let remedy = verdict.pod().map_or_else(|| remedy.into(), |pod| pod.disk_low(*member));
         let is_full = answers.probed.disk_full.contains(member);
         let so = if is_full { ": there is no room for new data" } else { "" };
         let text = format!("the disk of member {member} is nearly full{so}");
@@ -67,7 +69,7 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
     }
     if seats.iter().filter(|seat| seat.voter).count() == 2 && rejoins.is_empty() {
         let text = "two members vote: the loss of either stops all writes";
-        let remedy = "start a third and run `quorate member add ID=PEER,CLIENT`";
+        let remedy = "start a third and run `quorate member add N=PEER,CLIENT`";
         verdict.add(Reason::TwoVoters, || (text, remedy));
     }
 }
@@ -86,8 +88,11 @@ fn replaced(probed: &raft::Probed, verdict: &mut Verdict) {
             address => format!("at {address}"),
         };
         let text = format!("member {member} of the replaced group {cluster_id} still runs {how}");
-        let remedy = "stop it; to use it here, start it on an empty directory and run `quorate \
-            member add`";
+        let peer = if peer_address.is_empty() { "PEER" } else { peer_address };
+        let remedy = format!(
+            "stop it; to use it here, start it on an empty directory and run `quorate member add \
+             {member}={peer},CLIENT`"
+        );
         verdict.add(Reason::OldMemberRunning, || (text, remedy));
     }
 }
@@ -102,8 +107,17 @@ fn differing(found: &[MemberWitness], verdict: &mut Verdict) {
     {
         let (first, index, other) = (first.member, other.index, other.member);
         let text = format!("members {first} and {other} have different data at index {index}");
-        verdict.add(Reason::MembersDiffer, || (text, DIFFER_REMEDY));
+        differ(text, verdict);
     }
+}
+
+pub(super) fn differ(text: String, verdict: &mut Verdict) {
+    let remedy = verdict.pod().map_or_else(|| DIFFER_REMEDY.into(), Pod::members_differ);
+    verdict.add(Reason::MembersDiffer, || (text, remedy));
+}
+
+pub(super) fn remedy_of(trouble: &raft::Trouble, verdict: &Verdict) -> String {
+    verdict.pod().and_then(|pod| pod.trouble(trouble)).unwrap_or_else(|| trouble.remedy())
 }
 
 fn absent(answers: &Answers, verdict: &mut Verdict) {
@@ -136,6 +150,7 @@ fn absent(answers: &Answers, verdict: &mut Verdict) {
             "start it{or_tls}; if it lost its data, run `quorate member replace {member}`; if it \
              moved, `quorate member update {member}=PEER,CLIENT`"
         );
+        let remedy = verdict.pod().map_or(remedy, |pod| pod.member_away(member));
         verdict.add(Reason::MemberAway, || (text, remedy));
     }
 }
@@ -166,7 +181,7 @@ fn rejoin(member: u64, rejoin: Rejoin, verdict: &mut Verdict) {
         ),
         Rejoin::OldVolume => {
             let trouble = raft::Trouble::Superseded { member };
-            (trouble.cause(), trouble.remedy())
+            (trouble.cause(), remedy_of(&trouble, verdict))
         }
     };
     // Scripts and alerts know by `member_away` that a member does not follow the log.

@@ -6,6 +6,7 @@ mod explanations;
 pub mod findings;
 pub mod invariants;
 pub mod members;
+pub mod pods;
 mod security;
 pub(crate) mod serving;
 mod stalls;
@@ -16,6 +17,7 @@ use std::time::Duration;
 use raft::MemberState;
 
 use self::findings::{Reason, Verdict};
+use self::pods::Pod;
 use crate::Core;
 use crate::door::Loads;
 use crate::history::ended::EndedSessions;
@@ -38,9 +40,10 @@ pub async fn judge(
     unconfirmed: Option<&str>,
     check_age: Duration,
 ) -> Verdict {
-    let mut verdict = Verdict::default();
+    let mut verdict = Verdict::in_pod(core.pod.clone());
     if let Some(trouble) = core.raft.trouble() {
-        verdict.add(Reason::MemberShutOut, || (trouble.cause(), trouble.remedy()));
+        let remedy = members::remedy_of(&trouble, &verdict);
+        verdict.add(Reason::MemberShutOut, || (trouble.cause(), remedy));
         if core.raft.place().leader.is_none() {
             // It hears nothing of its group, which may be well.
             return verdict;
@@ -61,7 +64,7 @@ pub async fn judge(
     serving::judge(&view.state, &core.history.ended, core.time(view), &mut verdict);
     for violation in core.invariants.violations(&view.state, check_age).await {
         let remedy = "keep copies of the data directories and report this; \
-            `quorate backup restore` forms a group from a backup";
+            docs/restore.md says how to form a group from a backup";
         verdict.add(Reason::InvariantBroken, || {
             (format!("an invariant does not hold: {violation}"), remedy)
         });
@@ -109,8 +112,12 @@ fn this_member(
 ) {
     let member = status.member;
     if status.cluster_id.is_none() {
-        let remedy = "`quorate member add` takes it into a group that exists; \
-            `quorate member bootstrap` makes a new one";
+        let raft::Member { peer_address, client_address, .. } = core.raft.advertised();
+        let remedy = format!(
+            "to take it into a group that exists, run `quorate member add \
+             {member}={peer_address},{client_address}` against that group; to make a new one, run \
+             `quorate member bootstrap MEMBERS`, with each member as N=PEER,CLIENT"
+        );
         verdict.add(Reason::NoGroup, || ("this coordinator belongs to no group yet", remedy));
         return;
     }
@@ -121,7 +128,10 @@ fn this_member(
         verdict.add(Reason::NoQuorum, || (text, "ask another member"));
     } else if !health.writable {
         verdict.add(Reason::NoQuorum, || {
-            ("there is no leader with a quorum", no_quorum_remedy(core, member))
+            (
+                "there is no leader with a quorum",
+                core.pod.as_ref().map_or_else(|| no_quorum_remedy(core, member), Pod::no_quorum),
+            )
         });
     } else if let Some(why) = unconfirmed {
         let remedy = "ask again; if it lasts, look at the disks and the network of the members";
@@ -129,7 +139,7 @@ fn this_member(
     }
     if status.state == MemberState::Suspect {
         let text = format!("another member says that the data of member {member} is wrong");
-        verdict.add(Reason::MembersDiffer, || (text, members::DIFFER_REMEDY));
+        members::differ(text, verdict);
     } else if !health.ready {
         let remedy = "wait until it has heard a leader and applied the log, or ask another member";
         verdict.add(Reason::NotCaughtUp, || (format!("member {member} has not caught up"), remedy));

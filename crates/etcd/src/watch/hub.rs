@@ -23,7 +23,8 @@ use crate::wire::SLICE;
 /// Recent changes are kept for the longer time, or for the shorter while they are too large. Nearly
 /// always the history has them too, and they share its memory.
 const KEPT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(30));
-const KEPT_BYTES: usize = 128 << 20;
+/// Beyond this share of the member's memory they are not kept at all.
+const MEMORY_SHARE: u64 = 8;
 /// So many watches send an event within a few milliseconds. More have to take turns.
 const FEW_WATCHES: usize = 256;
 
@@ -71,13 +72,19 @@ pub(crate) struct Subscription {
 }
 
 impl Hub {
-    pub(crate) fn start(views: &Views, stop: CancellationToken) -> Arc<Self> {
+    pub(crate) fn start(
+        views: &Views,
+        memory_bytes: Option<u64>,
+        stop: CancellationToken,
+    ) -> Arc<Self> {
         let applied = views.follow();
         let revision = views.now().state.keys().revision();
         let (index, inboxes, recent) = Default::default();
         let shared = Shared { index, inboxes, streams: 0, recent_from: revision.next(), recent };
         let hub = Arc::new(Self { shared: shared.into(), announced: watch::Sender::new(revision) });
-        net::host::spawn(stop.run_until_cancelled_owned(Arc::clone(&hub).run(applied)));
+        net::host::spawn(
+            stop.run_until_cancelled_owned(Arc::clone(&hub).run(applied, memory_bytes)),
+        );
         hub
     }
 
@@ -100,7 +107,14 @@ impl Hub {
         (from >= shared.recent_from).then(|| shared.recent.clone())
     }
 
-    async fn run(self: Arc<Self>, mut all: broadcast::Receiver<Arc<Applied>>) {
+    async fn run(
+        self: Arc<Self>,
+        mut all: broadcast::Receiver<Arc<Applied>>,
+        memory_bytes: Option<u64>,
+    ) {
+        let large = coordinator::memory::buffer_bytes(memory_bytes);
+        let most = memory_bytes.and_then(|bytes| usize::try_from(bytes / MEMORY_SHARE).ok());
+        let most = most.unwrap_or(usize::MAX);
         let (mut ages, mut bytes, mut has_gap) = (VecDeque::new(), 0, false);
         let mut look = interval(KEPT.0 / 2);
         loop {
@@ -115,7 +129,9 @@ impl Hub {
                             ages.push_back((Instant::now(), applied.key_revision, kept));
                         }
                         bytes += kept;
-                        continue;
+                        if bytes <= most {
+                            continue;
+                        }
                     }
                     Err(broadcast::error::RecvError::Lagged(_)) => has_gap = true,
                     Err(broadcast::error::RecvError::Closed) => return,
@@ -124,7 +140,7 @@ impl Hub {
             look.reset();
             let mut last = None;
             while let Some(&(at, revision, kept)) = ages.front()
-                && at.elapsed() > if bytes > KEPT_BYTES { KEPT.0 } else { KEPT.1 }
+                && (bytes > most || at.elapsed() > if bytes > large { KEPT.0 } else { KEPT.1 })
             {
                 ages.pop_front();
                 (last, bytes) = (Some(revision), bytes - kept);
@@ -250,9 +266,9 @@ mod tests {
     #[tokio::test]
     async fn after_a_snapshot_or_a_lag_every_watch_has_to_ask_the_history() {
         let (_publisher, views) = Publisher::new(state::State::new(0));
-        let hub = Hub::start(&views, CancellationToken::new());
+        let hub = Hub::start(&views, None, CancellationToken::new());
         let (applied, followed) = broadcast::channel(1);
-        tokio::spawn(Arc::clone(&hub).run(followed));
+        tokio::spawn(Arc::clone(&hub).run(followed, None));
         let mut subscription = hub.subscribe();
         subscription.add(7, &KeyRange::one(b"k"));
         for (revisions, entries, is_gap) in [(2..=2, 1, false), (3..=3, 0, true), (4..=5, 1, true)]
@@ -272,7 +288,7 @@ mod tests {
     #[tokio::test]
     async fn news_is_for_few_only_if_all_of_it_is() {
         let (_publisher, views) = Publisher::new(state::State::new(0));
-        let hub = Hub::start(&views, CancellationToken::new());
+        let hub = Hub::start(&views, None, CancellationToken::new());
         let for_all = Applied { entries: Vec::new(), key_revision: KeyRevision(2) };
         let mut subscription = hub.subscribe();
         subscription.add(0, &KeyRange::one(b"k"));

@@ -10,16 +10,16 @@ use net::Remote;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// For each purpose.
-const MEMBER_BYTES: usize = 128 << 20;
-const CALLER_BYTES: usize = 32 << 20;
+/// So many callers can use up the member's budget.
+const CALLERS: usize = 4;
 /// What is sent at a time, and what a connection can always have under way.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
 
 /// So much a call may keep beside its chunks without asking.
 const FREE_BYTES: usize = 16 << 10;
-/// What the watches of one caller may take, and what each takes beside its keys.
-const WATCHES_BYTES: usize = 384 << 20;
+/// The watches of one caller may take so many of the member's budgets.
+const WATCHES_BUDGETS: usize = 3;
+/// What each watch takes beside its keys.
 const WATCH_BYTES: usize = 1_024;
 
 /// Each has a budget of its own, and a call takes from them in this order, so that none waits for
@@ -39,8 +39,10 @@ enum Owner {
     Watcher(IpAddr, Option<String>),
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Budgets {
+    /// For each purpose.
+    member_bytes: usize,
     /// With how many were left by the last sweep.
     owners: Mutex<(BTreeMap<Owner, Weak<Semaphore>>, usize)>,
 }
@@ -60,6 +62,15 @@ pub(crate) struct Budget {
 pub(crate) type Held = [Option<OwnedSemaphorePermit>; 2];
 
 impl Budgets {
+    pub(crate) fn new(memory_bytes: Option<u64>) -> Arc<Self> {
+        let member_bytes = coordinator::memory::buffer_bytes(memory_bytes);
+        Arc::new(Self { member_bytes, owners: Mutex::default() })
+    }
+
+    const fn caller_bytes(&self) -> usize {
+        self.member_bytes / CALLERS
+    }
+
     /// For the current caller.
     pub(crate) fn of(self: &Arc<Self>, remote: &Remote) -> Budget {
         let Remote { address, port, .. } = *remote;
@@ -109,12 +120,13 @@ impl Budget {
 
     /// Room for a watch whose keys have so many bytes. Watches stay, so a wait would not help.
     pub(crate) fn for_watch(&self, bytes: usize) -> Option<Held> {
-        let all = self.budgets.open(Owner::Watcher(self.address, self.user.clone()), WATCHES_BYTES);
+        let size = self.budgets.member_bytes * WATCHES_BUDGETS;
+        let all = self.budgets.open(Owner::Watcher(self.address, self.user.clone()), size);
         Some([Some(all.try_acquire_many_owned((bytes + WATCH_BYTES).try_into().ok()?).ok()?), None])
     }
 
     async fn shared(&self, purpose: Purpose, bytes: usize) -> Held {
-        let bytes = bytes.min(CALLER_BYTES / 2);
+        let bytes = bytes.min(self.budgets.caller_bytes() / 2);
         let [caller, member] = self.owners(purpose);
         [self.take(caller.0, caller.1, bytes).await, self.take(member.0, member.1, bytes).await]
     }
@@ -122,7 +134,7 @@ impl Budget {
     /// Whose budgets a call takes from, with their sizes.
     fn owners(&self, purpose: Purpose) -> [(Owner, usize); 2] {
         let caller = Owner::Caller(purpose, self.address, self.user.clone());
-        [(caller, CALLER_BYTES), (Owner::Member(purpose), MEMBER_BYTES)]
+        [(caller, self.budgets.caller_bytes()), (Owner::Member(purpose), self.budgets.member_bytes)]
     }
 
     async fn take(&self, owner: Owner, size: usize, bytes: usize) -> Option<OwnedSemaphorePermit> {
@@ -136,9 +148,12 @@ mod tests {
 
     use super::*;
 
+    const MEMBER_BYTES: usize = 128 << 20;
+    const CALLER_BYTES: usize = 32 << 20;
+
     #[test]
     fn those_who_do_not_read_are_bounded_and_leave_every_connection_a_chunk() {
-        let (budgets, mut held) = (Arc::new(Budgets::default()), Vec::new());
+        let (budgets, mut held) = (Budgets::new(None), Vec::new());
         let mut hoard = |host: u32, port| {
             let remote = Remote { address: IpAddr::V4(host.into()), port, ..Remote::UNKNOWN };
             let (budget, before) = (budgets.of(&remote), held.len());

@@ -15,6 +15,8 @@ use crate::{Unsupported, handover, inspection, place, tuning};
 
 /// A leader that does not answer is a finding of its own.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// Milvus renews a session every 20 s, so its last sign of life can be that much earlier.
+const SAME_CAUSE: Duration = Duration::from_secs(30);
 
 pub(super) async fn judge(
     door: &MilvusDoor,
@@ -86,7 +88,13 @@ pub(super) async fn judge_every_milvus(
         let all = Milvus::find_with_deleted(&state, now, "").into_iter();
         Vec::from_iter(all.flat_map(|it| it.heard(hearing.as_ref()).checkup().problems))
     });
-    for Problem { concern, text, remedy } in problems.await.unwrap_or_default() {
+    let problems = problems.await.unwrap_or_default();
+    for (member, link) in present.map(|core| core.raft.links()).unwrap_or_default() {
+        if let Some(at) = link.fell_silent_at {
+            judge_silence(member, at.elapsed(), now, &problems, verdict);
+        }
+    }
+    for Problem { concern, text, remedy, .. } in problems {
         let reason = match concern {
             Concern::ProcessUnregistered => Reason::MilvusProcessUnregistered,
             Concern::SegmentStale => Reason::MilvusChannelSegmentStale,
@@ -103,6 +111,27 @@ pub(super) async fn judge_every_milvus(
             Concern::CheckpointStalled => Reason::MilvusCheckpointStalled,
         };
         verdict.add(reason, || (text, remedy));
+    }
+}
+
+/// A client without keepalive uses its connection to a machine without power until TCP gives up.
+fn judge_silence(
+    member: u64,
+    ago: Duration,
+    now: Timestamp,
+    problems: &[Problem],
+    verdict: &mut Verdict,
+) {
+    let ago_of = |at_ms: u64| Duration::from_millis(now.0.saturating_sub(at_ms));
+    let silences = problems.iter().filter_map(|it| it.silent_from_ms).map(ago_of);
+    if silences.into_iter().any(|silence| silence.abs_diff(ago) <= SAME_CAUSE) {
+        let text = format!(
+            "sessions of Milvus fell silent when member {member} did, {} s ago; if those processes \
+             still run, they are waiting on dead connections, for up to 15 minutes",
+            ago.as_secs()
+        );
+        let remedy = "restart Milvus; docs/kubernetes.md has the setting that prevents this";
+        verdict.add(Reason::MilvusConnectionStuck, || (text, remedy));
     }
 }
 
@@ -147,4 +176,21 @@ async fn staleness(door: &MilvusDoor, core: &Core, state: &State) -> Option<Stri
     }
     let answer = tokio::time::timeout(PATIENCE, member::ask(core, inspection::staleness_request()));
     inspection::staleness(answer.await.ok()?.ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_sessions_that_fell_silent_with_a_member_are_taken_for_stuck() {
+        let count = |silent_from_ms| {
+            let (text, remedy, mut verdict) = Default::default();
+            let down = Problem { concern: Concern::ProcessDown, text, remedy, silent_from_ms };
+            judge_silence(2, Duration::from_secs(100), Timestamp(500_000), &[down], &mut verdict);
+            verdict.count(Reason::MilvusConnectionStuck)
+        };
+        let times = [Some(380_000), Some(410_000), Some(360_000), Some(440_000), None];
+        assert_eq!(times.map(count), [1, 1, 0, 0, 0]);
+    }
 }

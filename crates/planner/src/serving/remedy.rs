@@ -65,7 +65,7 @@ pub(super) fn after_failure(
         Item::Channel(_) => "",
         Item::Segment(_) => {
             "; a segment that is not in the storage is put back there, or taken out of the \
-             catalogue (`quorate collection put --prune`)"
+             catalogue (`quorate collection put --file FILE --prune`)"
         }
     };
     let (node, reason) = (trouble.node, &trouble.reason);

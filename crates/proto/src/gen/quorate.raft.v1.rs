@@ -277,6 +277,9 @@ pub struct ProbeResponse {
     /// Of a member without data that asks to be taken back into its group: for how long it has run.
     #[prost(uint64, optional, tag = "26")]
     pub rejoins_for_ms: ::core::option::Option<u64>,
+    /// How much memory it may use; 0: it does not tell. From level 9.
+    #[prost(uint64, tag = "27")]
+    pub memory_bytes: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PeerLink {

@@ -28,6 +28,8 @@ pub(crate) const EXTENDED_LEVEL: u32 = 7;
 /// From this level on members tell each other how they reach the others, test that for a leader,
 /// and describe their log when it conflicts with the leader's.
 pub(crate) const LINKS_LEVEL: u32 = 8;
+/// From this level on members tell each other how much memory they may use.
+const MEMORY_LEVEL: u32 = 9;
 /// Nothing depends on clocks but the times that people read, so this is generous.
 const CLOCK_SKEW_MAX_MS: u64 = 10_000;
 
@@ -60,6 +62,16 @@ pub struct Probed {
     pub unresolved: BTreeMap<u64, String>,
     /// The newest level that all members know; none unless all have answered.
     pub known_level: Option<u32>,
+    /// How much memory each member may use, as far as it tells.
+    pub memory_bytes: BTreeMap<u64, u64>,
+}
+
+impl Probed {
+    /// Whether no other member has missed the last round.
+    #[must_use]
+    pub const fn all_have_answered(&self) -> bool {
+        self.known_level.is_some()
+    }
 }
 
 pub(crate) struct Probes {
@@ -110,6 +122,7 @@ pub(crate) fn probed(replica: &Replica) -> Probed {
     let mut probed = replica.probes.others.lock().clone();
     probed.disk_full.extend(replica.disk.is_full().then_some(replica.me.member));
     probed.has_low_disk |= replica.disk.is_low();
+    probed.memory_bytes.extend(replica.options.memory_bytes.map(|it| (replica.me.member, it)));
     probed.disk_stalls.extend(disk_stall(replica).map(|stall| (replica.me.member, stall)));
     probed.old_members.extend(replica.old_members());
     probed.old_members.sort_by_key(|old| (old.cluster_id.clone(), old.member));
@@ -148,6 +161,11 @@ pub(crate) fn links(replica: &Replica) -> Vec<PeerLink> {
 /// See [`LINKS_LEVEL`].
 pub(crate) fn shares_links(replica: &Replica) -> bool {
     replica.options.level.load(Ordering::Relaxed) >= LINKS_LEVEL
+}
+
+/// See [`MEMORY_LEVEL`].
+pub(crate) fn shares_memory(replica: &Replica) -> bool {
+    replica.options.level.load(Ordering::Relaxed) >= MEMORY_LEVEL
 }
 
 /// See `Handle::relay`.
@@ -195,7 +213,10 @@ async fn ask(
             None => replica.peers.probe(other, None, deadline).await.ok(),
         };
         let took = told.as_ref().map(|_| began.elapsed());
-        replica.peers.link(other.member).note(took);
+        let timed_out = took.is_none() && began.elapsed() >= deadline;
+        let mut link = replica.peers.link(other.member);
+        link.note_silence(took.is_none().then_some(began), timed_out);
+        link.note(took);
         Some((other.clone(), told?))
     });
     join_all(asked).await.into_iter().flatten().collect()
@@ -221,6 +242,7 @@ async fn round(replica: &Replica) {
         let member = asked.member;
         probed.fenced.extend(told.fenced.then_some(member));
         probed.has_low_disk |= told.disk_low;
+        probed.memory_bytes.extend((told.memory_bytes > 0).then_some((member, told.memory_bytes)));
         // Released versions take no writes on a low disk; later ones say so, or it is not known.
         let is_known = told.known_level < EXTENDED_LEVEL || told.committed.is_some();
         probed.disk_full.extend((told.disk_low && is_known && !told.has_room).then_some(member));

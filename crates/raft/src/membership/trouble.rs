@@ -17,6 +17,8 @@ use crate::succession::fence::Successor;
 const LOOK: Duration = Duration::from_secs(1);
 const JOIN_LOOK: Duration = Duration::from_millis(50);
 const ASK_DEADLINE: Duration = Duration::from_millis(500);
+const RECOVER: &str = "if most members have lost theirs, stop one that has its data, and run \
+    `quorate member recover --data-dir DIR` on its machine";
 
 /// What keeps a member out of its group.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -97,27 +99,26 @@ impl Trouble {
         match self {
             Self::Wiped { member, rejoins: true, .. } => format!(
                 "it rejoins by itself, unless `quorate health` on another member says why not; \
-                 then run `quorate member replace {member}`, or `quorate member recover` if most \
-                 members have lost theirs"
+                 then run `quorate member replace {member}`; {RECOVER}"
             ),
             Self::Superseded { member } => format!(
                 "start it on its newest volume; if that is lost, start it on an empty directory \
                  and run `quorate member replace {member}`"
             ),
-            Self::Wiped { member, rejoins: false, .. } => format!(
-                "run `quorate member replace {member}`, or `quorate member recover` if most \
-                 members have lost theirs"
-            ),
-            Self::Removed { .. } => {
-                "stop it; to add it again, empty its directory and run `quorate member add`".into()
+            Self::Wiped { member, rejoins: false, .. } => {
+                format!("run `quorate member replace {member}`; {RECOVER}")
             }
+            Self::Removed { member } => format!(
+                "stop it; to add it again, empty its directory and run `quorate member add \
+                 {member}=PEER,CLIENT`"
+            ),
             Self::Moved { here: Member { member, peer_address, client_address }, .. } => {
                 format!("run `quorate member update {member}={peer_address},{client_address}`")
             }
             Self::Fenced { old, .. } => format!(
                 "stop the old members {old:?}, then start them on empty directories and run \
-                 `quorate member add`; if the new group is a mistake, stop that one instead and \
-                 run `quorate member unfence`"
+                 `quorate member add N=PEER,CLIENT` for each; if the new group is a mistake, stop \
+                 that one instead and run `quorate member unfence`"
             ),
         }
     }

@@ -381,6 +381,9 @@ impl Service {
         if probing::shares_links(&self.replica) {
             told.links = probing::links(&self.replica);
         }
+        if probing::shares_memory(&self.replica) {
+            told.memory_bytes = self.replica.options.memory_bytes.unwrap_or_default();
+        }
         told
     }
 

@@ -39,6 +39,20 @@ const MEMBER: Section<Entry> = Section {
              Leave it off if a person should first find out why the data is gone.",
         ),
         key(
+            "memory_bytes",
+            "How much memory this member may use. If it is not set, that is the limit of its \
+             cgroup, or else the memory of the machine. The group [keeps its keys \
+             within](etcd-space.md#memory) the least memory of any member.",
+            "Lower it if the member shares its machine or container with other programs. Raise \
+             it only to get past NOSPACE for a while, at the risk that the kernel kills members.",
+        ),
+        key(
+            "helm_release",
+            "The Helm release that this member belongs to. With it, the remedies of `quorate \
+             health` are `helm upgrade` commands where the chart can do the work.",
+            "Leave it to the chart.",
+        ),
+        key(
             "client_listen",
             "The address at which the command line, workers and other clients of Quorate's own \
              API connect.",

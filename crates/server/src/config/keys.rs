@@ -55,6 +55,12 @@ pub const KEYS: &[Key] = &[
     key("member", Kind::Number { min: 1, max: MEMBER_MAX }, "", "number of this member"),
     key("data_dir", Kind::Path, "", "directory of log, snapshots and history"),
     key("auto_rejoin", Kind::Switch, "false", "rejoin the group by itself after a loss of data"),
+    optional(
+        "memory_bytes",
+        Kind::Number { min: 1 << 26, max: 1 << 50 },
+        "memory that it may use; unset: its cgroup's or the machine's",
+    ),
+    optional("helm_release", Kind::Names, "the Helm release that remedies name; set by the chart"),
     key("client_listen", Kind::Socket, "127.0.0.1:7420", "where clients and workers connect"),
     key("peer_listen", Kind::Socket, "127.0.0.1:7421", "where the other members connect"),
     key("http_listen", Kind::Socket, "127.0.0.1:7422", "metrics, health and the web page"),

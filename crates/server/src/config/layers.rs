@@ -152,6 +152,10 @@ impl Layers {
         self.parsed(key)
     }
 
+    pub(super) fn optional_number(&self, key: &str) -> Result<Option<u64>, ConfigError> {
+        self.values.contains_key(key).then(|| self.parsed(key)).transpose()
+    }
+
     pub(super) fn socket(&self, key: &str) -> Result<SocketAddr, ConfigError> {
         self.parsed(key)
     }

@@ -21,6 +21,7 @@ mod invariants;
 mod lease;
 pub mod loss;
 pub mod lost_logs;
+pub mod memory;
 pub mod milvus;
 mod noting;
 mod past;

@@ -1,5 +1,6 @@
 //! Whether a write fits into the quota of the key space.
 
+use super::memory::Memory;
 use super::reject::KeysRejection;
 use crate::settings::Setting;
 use crate::state::State;
@@ -11,10 +12,11 @@ use crate::{level, limits};
 const RESERVE_SHARE: u64 = 32;
 
 impl State {
-    /// The most bytes that keys and values may take.
+    /// The most bytes that keys and values may take: the setting, or what fits into memory.
     #[must_use]
     pub fn key_quota(&self) -> u64 {
-        self.number(Setting::EtcdQuotaBytes)
+        let room = self.member_memory().map_or(u64::MAX, Memory::key_bytes);
+        self.number(Setting::EtcdQuotaBytes).min(room)
     }
 
     /// Whether new keys are refused, or at least the large ones.

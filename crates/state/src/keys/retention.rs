@@ -2,6 +2,7 @@
 
 use super::answer::KeysAnswer;
 use super::events::KeysEvent;
+use super::memory::Memory;
 use super::record::KeyRevision;
 use super::reject::KeysRejection;
 use super::tables::{Counter, Keys};
@@ -35,10 +36,11 @@ pub(crate) struct Retention {
 
 impl Retention {
     pub(crate) fn of(state: &State) -> Self {
+        let room = state.member_memory().map_or(u64::MAX, Memory::history_bytes);
         Self {
             now_ms: state.now().0,
             min_age_ms: state.number(Setting::EtcdHistoryMinAgeMs),
-            max_bytes: state.number(Setting::EtcdHistoryMaxBytes),
+            max_bytes: state.number(Setting::EtcdHistoryMaxBytes).min(room),
         }
     }
 

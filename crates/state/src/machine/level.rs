@@ -73,6 +73,8 @@ pub const QUARANTINE: u32 = 9;
 pub const GARBAGE: u32 = 9;
 /// From here on a collection can be created, renamed, given an alias or dropped in one command.
 pub const COLLECTION_EDITS: u32 = 9;
+/// From here on the members' memory limits the keys and their history.
+pub const MEMORY: u32 = 9;
 /// From here on the history has dropped partitions and truncated collections.
 pub(crate) const DROPPED_ROWS: u32 = 9;
 /// From here on an import replaces the setting that a Milvus wrote before it was refused.

@@ -319,5 +319,7 @@ settings! {
         EtcdHistoryMaxBytes "etcd_history_max_bytes" = "268435456", number(MIB, TIB),
             WHOLE_ETCD, ETCD,
             "Replaced and deleted values with their keys, plus 384 bytes a change.";
+        MemberMemoryBytes "member_memory_bytes" = "0", number(0, 1_024 * TIB), MEMORY, ETCD,
+            "Set by the leader: the least memory of a member, if it limits keys or history.";
     }
 }

@@ -4,7 +4,8 @@
 use crate::manual::Explanation;
 
 pub(crate) const QUOTA_FULL: Explanation = Explanation {
-    meaning: "The keys have used up their quota. Writes that add data fail with `mvcc: database \
+    meaning: "The keys have used up their quota, or what fits into the \
+        [memory](etcd-space.md#memory) of the smallest member. Writes that add data fail with `mvcc: database \
         space exceeded`, while reads, deletes and lease renewals go on.",
     advice: "See what takes the room with `quorate milvus space` or `quorate keys list \
         --by-size`. If all members have enough memory, raise the quota, as in `quorate settings \
@@ -85,16 +86,17 @@ pub(crate) const BACKUP_SHARED: Explanation = Explanation {
 };
 
 pub(crate) const QUOTA_LOW: Explanation = Explanation {
-    meaning: "The keys take 80 % of their quota or more. When it is used up, writes that add data \
-        fail.",
+    meaning: "The keys take 80 % of their quota or more, or of what fits into the \
+        [memory](etcd-space.md#memory) of the smallest member. When it is used up, writes that add \
+        data fail.",
     advice: "See what takes the room with `quorate milvus space` or `quorate keys list \
         --by-size`. If the growth is expected and all members have enough memory, raise the \
         quota, as in `quorate settings set etcd_quota_bytes=8GiB`.",
 };
 
 pub(crate) const MEMORY_LOW: Explanation = Explanation {
-    meaning: "The keys and their history could need 80 % or more of the memory of the member that \
-        you asked. They count twice, because a member that receives a snapshot holds two copies \
+    meaning: "The keys and their history could need 80 % or more of the memory of the smallest \
+        member. They count twice, because a member that receives a snapshot holds two copies \
         for a moment.",
     advice: "Give the members more memory, delete keys that you do not need, or lower the setting \
         `etcd_history_max_bytes`.",

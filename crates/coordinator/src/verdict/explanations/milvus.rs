@@ -39,6 +39,14 @@ pub(crate) const MILVUS_CLEANUP_OFF: Explanation = Explanation {
         a restore](milvus-files.md#after-a-restore).",
 };
 
+pub(crate) const MILVUS_CONNECTION_STUCK: Explanation = Explanation {
+    meaning: "Sessions of Milvus fell silent at the same time as a member, whose machine has \
+        probably lost power. Before 2.6.6, Milvus' etcd client has no keepalive, and waits on such \
+        a connection for up to 15 minutes. Only the members that saw the silence report this.",
+    advice: "Restart Milvus. On Kubernetes, [our values for Milvus](kubernetes.md#connect-milvus) \
+        make it give up on a dead connection sooner.",
+};
+
 pub(crate) const MILVUS_PROCESS_DOWN: Explanation = Explanation {
     meaning: "A Milvus process has disconnected or stopped renewing its session, and no new \
         process has replaced it. The note ends with a replacement, or at most 15 minutes after \

@@ -24,6 +24,7 @@ export const OF_MILVUS = new Map([
   ["milvus_channel_orphaned", true],
   ["milvus_channel_stuck", true],
   ["milvus_broadcast_stuck", true],
+  ["milvus_connection_stuck", false],
   ["milvus_process_down", false],
   ["milvus_recovering", false],
   ["milvus_session_unheard", false],

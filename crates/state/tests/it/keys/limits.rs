@@ -148,6 +148,26 @@ fn a_new_group_has_4_gib_and_an_upgraded_one_keeps_2() {
 }
 
 #[test]
+fn the_least_memory_of_a_member_limits_keys_and_history_until_it_is_raised() {
+    let mut state = state();
+    accept(&mut state, 0, Command::SetLevel { level: 8 });
+    assert_eq!(refusal(&mut state, set("member_memory_bytes", 64 << 20)), "LEVEL_TOO_LOW");
+    accept(&mut state, 0, Command::SetLevel { level: 9 });
+    for (memory_mib, room_mib) in [(11 << 10, 4_096), (1_024, 268), (256, 38), (64, 6)] {
+        accept(&mut state, 0, set("member_memory_bytes", memory_mib << 20));
+        assert_eq!(state.key_quota() >> 20, room_mib);
+    }
+    for key in ["a", "b", "c", "d", "e", "f"].repeat(3) {
+        accept(&mut state, 0, put(key, vec![0; 1 << 20]));
+    }
+    assert_eq!(refusal(&mut state, put("g", vec![0; 1 << 20])), "KEYS_FULL");
+    assert_eq!(state.keys().history_size().1 >> 20, 3, "of the 12 MiB that were replaced");
+    accept(&mut state, 0, set("member_memory_bytes", 0));
+    accept(&mut state, 0, put("g", vec![0; 1 << 20]));
+    assert_eq!(check(&state), []);
+}
+
+#[test]
 fn the_quota_counts_net_growth_and_has_a_reserve_for_overwrites() {
     let mut state = raised(state());
     accept(&mut state, 0, set("etcd_quota_bytes", 1 << 20));
