@@ -50,6 +50,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("database/lock", Light, "database test_lock.py"),
     ("database/names", Light, "database test_names.py"),
     ("database/operator", Light, "database test_operator.py"),
+    ("database/remedies", Light, "database test_remedies.py"),
 
     ("backup/wipes-of-one", Light, "milvus wipes"),
     ("backup/wipes-of-three", Light, "milvus wipes --members 3 --bucket --seed 2"),
@@ -136,6 +137,7 @@ const TABLE: &[(&str, Load, &str)] = &[
         "etcd robustness --rounds 17 --seed 1 --jobs 3 --plant --old @a194edb @fc1860a"),
 
     ("group/fences", Light, "milvus fences"),
+    ("group/remedies", Light, "stores test_member_remedies.py test_key_remedies.py"),
     ("group/leases", Light, "milvus leases --number 2000"),
     ("group/simulated", Heavy, "STACK_SEEDS=300 test stack::every_connected"),
     ("group/simulated-deadlines", Heavy, "STACK_SEEDS=100 test stack::a_group_gets_over"),
