@@ -81,8 +81,9 @@ spec:
               value: quorate-$(QUORATE_MEMBER).quorate.$(NAMESPACE).svc
             # A member that has lost its volume rejoins without a command.
             - {name: QUORATE_AUTO_REJOIN, value: "true"}
-            # For `kubectl exec`: whoever may do that can read the key anyway.
-            - {name: QUORATE_COORDINATORS, value: "$(HOST):7420"}
+            # For `kubectl exec`: whoever may do that can read the key anyway. The first address
+            # needs no name server, and the second serves if the certificate lacks `localhost`.
+            - {name: QUORATE_COORDINATORS, value: "localhost:7420,$(HOST):7420"}
             - {name: QUORATE_CA_FILE, value: /tls/ca.pem}
             - {name: QUORATE_CERT_FILE, value: /tls/member.pem}
             - {name: QUORATE_KEY_FILE, value: /tls/member.key}

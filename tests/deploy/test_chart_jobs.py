@@ -35,9 +35,13 @@ def test_jobs_fit_the_schema_and_their_roles_name_each_object(flags: tuple[str, 
     assert not of_kind("Secret", chart), "`helm template` would replace it each time"
 
 
-def test_neither_the_jobs_nor_the_number_of_members_change_a_pod() -> None:
-    (members,) = of_kind("StatefulSet", automated("--set=members=5,monitoring.enabled=true"))
-    assert members["spec"] == rendered()["StatefulSet"]["spec"] | {"replicas": 5}
+def test_the_jobs_change_a_pod_only_by_the_name_of_the_release() -> None:
+    flags = "--set=members=5,monitoring.enabled=true,fullnameOverride=meta"
+    (members,) = of_kind("StatefulSet", automated(flags))
+    (container,) = members["spec"]["template"]["spec"]["containers"]
+    container["env"].remove({"name": "QUORATE_HELM_RELEASE", "value": "quorate"})
+    by_hand = rendered("--set=fullnameOverride=meta")["StatefulSet"]
+    assert members["spec"] == by_hand["spec"] | {"replicas": 5}
 
 
 def test_no_job_may_touch_a_secret_that_the_values_name() -> None:

@@ -80,7 +80,11 @@ spec:
             # A variable, because an older image would refuse the flag.
             - {name: QUORATE_AUTO_REJOIN, value: "true"}
             {{- end }}
-            - {name: QUORATE_COORDINATORS, value: "$(HOST):7420"}
+            {{- if include "quorate.isAutomated" . }}
+            # So that remedies name Helm's commands, which need the jobs.
+            - {name: QUORATE_HELM_RELEASE, value: {{ quote .Release.Name }}}
+            {{- end }}
+            - {name: QUORATE_COORDINATORS, value: "localhost:7420,$(HOST):7420"}
             {{- include "quorate.env" . | nindent 12 }}
           ports:
             - {name: client, containerPort: 7420}
