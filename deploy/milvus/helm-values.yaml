@@ -10,6 +10,14 @@ externalEtcd:
     - quorate-2.quorate:2379
     - quorate-3.quorate:2379
 
+# Before 2.6.6, Milvus can go down when a member's node loses power, unless its pods give up on a
+# dead connection sooner. Uncomment this only once the kubelets allow tcp_retries2, or they refuse
+# Milvus' pods: docs/kubernetes.md#a-node-loses-power.
+# securityContext:
+#   sysctls:
+#     - {name: net.ipv4.tcp_retries2, value: "5"}
+#     - {name: net.ipv4.tcp_keepalive_probes, value: "2"}
+
 # Helm does not merge lists: if your values have `volumes` or `volumeMounts`, add these entries to
 # yours, and pass your file last. Without TLS, leave out those named `quorate`, and `etcd.ssl`.
 volumes:

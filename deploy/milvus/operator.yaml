@@ -15,8 +15,17 @@ spec:
         - quorate-2.quorate.NAMESPACE.svc:2379
         - quorate-3.quorate.NAMESPACE.svc:2379
 
-  # Leave out `components` and `etcd.ssl` if the group has no TLS.
   components:
+    # Before 2.6.6, Milvus can go down when a member's node loses power, unless its pods give up on
+    # a dead connection sooner: docs/kubernetes.md#a-node-loses-power. In cluster mode, give this to
+    # every component. Leave it out if the namespace forbids privileged containers.
+    standalone:
+      initContainers:
+        - name: tcp
+          image: busybox:1.37
+          command: [sysctl, -w, net.ipv4.tcp_retries2=5, net.ipv4.tcp_keepalive_probes=2]
+          securityContext: {privileged: true, runAsUser: 0, runAsNonRoot: false}
+    # Leave out these two and `etcd.ssl` if the group has no TLS.
     volumes:
       - name: quorate
         secret: {secretName: milvus-quorate}

@@ -6,6 +6,7 @@ address itself. Nothing enforces network policies, and volumes are folders witho
 
 import json
 import tempfile
+from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -13,7 +14,7 @@ from typing import Any
 from harness.checks import Failed
 from harness.processes import Processes
 from harness.waiting import wait_for
-from nodes import BRIDGE, GATEWAY, node
+from nodes import BRIDGE, GATEWAY, Node
 from programs import ENVIRONMENT, run
 
 Tree = dict[str, Any]
@@ -32,7 +33,8 @@ COREFILE = """
 
 class Cluster:
     def __init__(self, stack: ExitStack, folder: Path, images: list[Path]) -> None:
-        self.stack, self.folder, self.images, self.nodes = stack, folder, images, 0
+        self.stack, self.folder, self.images = stack, folder, images
+        self.nodes = dict[str, Node]()
         self.processes = stack.enter_context(Processes(folder / "logs"))
         self.access = self.kubeconfig(folder / "kubeconfig", "default")
         self.connect()
@@ -94,6 +96,7 @@ class Cluster:
             "--secure-port=443",
             f"--service-cluster-ip-range={SERVICES}",
             "--authorization-mode=RBAC",
+            "--allow-privileged",
             "--client-ca-file=ca.pem",
             "--tls-cert-file=admin.pem",
             "--tls-private-key-file=admin.key",
@@ -118,14 +121,20 @@ class Cluster:
         self.start("coredns")
 
     def grow_to(self, nodes: int) -> None:
-        new = range(self.nodes + 1, nodes + 1)
-        for number in new:
-            self.stack.enter_context(
-                node(self.processes, self.folder, number, self.access, self.images)
-            )
-        for number in new:
-            self.until(f"node{number}", "wait", "--for=condition=Ready", f"node/node{number}")
-            self.nodes = number
+        for node in [self.add_node() for _ in range(len(self.nodes), nodes)]:
+            self.until_ready(node)
+
+    def add_node(self, *images: Path, unsafe_sysctls: Sequence[str] = ()) -> Node:
+        """It has these images besides those of every node."""
+        number = len(self.nodes) + 1
+        node = Node(self.processes, self.folder, number, [*self.images, *images], unsafe_sysctls)
+        self.nodes[node.name] = node
+        self.stack.callback(node.power_off)
+        node.power_on()
+        return node
+
+    def until_ready(self, node: Node) -> None:
+        self.until(node.name, "wait", "--for=condition=Ready", f"node/{node.name}")
 
     def add_volumes(self, count: int) -> None:
         """Any node can mount them, so they follow a pod. None is used twice."""

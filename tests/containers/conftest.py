@@ -12,7 +12,7 @@ import images
 from cluster import Cluster, Tree
 from harness.omission import LeftOut
 from harness.paths import ROOT
-from nodes import require_rights
+from machines import require_rights
 from release import Release
 
 NUMBERS = itertools.count(1)
@@ -20,6 +20,12 @@ NUMBERS = itertools.count(1)
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--old", type=ROOT.joinpath, help="the program of release 0.2.0")
+    parser.addoption("--cuts", type=int, default=1, help="how often a node loses power")
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    if "cut" in metafunc.fixturenames:
+        metafunc.parametrize("cut", range(1, metafunc.config.getoption("cuts") + 1))
 
 
 @pytest.fixture

@@ -1,10 +1,11 @@
-"""Installs a Kubernetes cluster's programs into one folder: `install.py FOLDER`."""
+"""Installs Kubernetes, Docker and Milvus into one folder: `install.py FOLDER`."""
 
+import lzma
 import sys
 from pathlib import Path
 
 from harness.go import go_build, sources
-from harness.installers import conda_forge, debian, debian_source, install, make_alone
+from harness.installers import conda_forge, debian, debian_source, install, make_alone, pip
 from harness.paths import ROOT
 from harness.programs import etcd, kubernetes, minio
 
@@ -39,11 +40,35 @@ def system(folder: Path) -> None:
     debian(folder, *programs, source=debian_source("bookworm"))
 
 
+def docker(folder: Path) -> None:
+    """Debian 12's is too old for Compose."""
+    debian(folder, "docker.io=26.1.5+*", "docker-cli=26.1.5+*", source=debian_source("trixie"))
+
+
+def compose(folder: Path) -> None:
+    conda_forge(folder, "docker-compose==5.5.1")
+
+
+def iptables(folder: Path) -> None:
+    """Docker's name server and published ports need it."""
+    packages = ["iptables", "libip4tc2", "libip6tc2", "libxtables12"]
+    debian(folder, *(f"{it}=1.8.9-*" for it in packages), source=debian_source("bookworm"))
+
+
+def milvus(folder: Path) -> None:
+    """The wheel of tests/milvus. Its programs are compressed."""
+    pip(folder.parent / "python/bin/python", "install", "--target", folder, "milvus==2.3.5")
+    for packed in list(folder.rglob("*.lzma")):
+        packed.with_suffix("").write_bytes(lzma.decompress(packed.read_bytes()))
+        packed.unlink()
+
+
 def writer(folder: Path) -> None:
     go_build(folder, WRITER_MODULE, "writer", str(WRITER))
 
 
 if __name__ == "__main__":
-    install(Path(__file__), etcd, kubernetes, kubectl, helm, helm3, dns, containerd, system, minio)
+    cluster = (etcd, kubernetes, kubectl, helm, helm3, dns, containerd, system)
+    install(Path(__file__), *cluster, docker, compose, iptables, minio, milvus)
     made_from = sources(WRITER_MODULE) + WRITER.read_text()
     make_alone(Path(sys.argv[1]).absolute() / "writer", writer, made_from)

@@ -1,14 +1,13 @@
-"""Reads the commands of docs/kubernetes.md."""
+"""Reads the commands of a page in docs/."""
 
 import re
 
 from harness.paths import ROOT
 
-PAGE = ROOT / "docs/kubernetes.md"
 
-
-def commands(heading: str) -> list[str]:
+def commands(heading: str, page: str = "kubernetes") -> list[str]:
     """Those up to the next heading, as they are written."""
-    sections = re.split(r"^#+ (.*)\n", PAGE.read_text(), flags=re.MULTILINE)
+    whole = (ROOT / f"docs/{page}.md").read_text()
+    sections = re.split(r"^#+ (.*)\n", whole, flags=re.MULTILINE)
     text = sections[sections.index(heading) + 1].replace("\\\n", "")
     return re.findall(r"^ *\$ (.*)", text, flags=re.MULTILINE)

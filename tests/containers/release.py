@@ -1,8 +1,6 @@
 """The release `quorate` in a namespace of its own, and the shell of the person who runs it."""
 
 import json
-import subprocess
-import time
 from pathlib import Path
 
 from cluster import Cluster, Tree
@@ -11,61 +9,26 @@ from harness.waiting import wait_for
 from images import NEW, REGISTRY
 from manual import commands
 from programs import ENVIRONMENT
+from shell import Shell
 
 UPGRADE = "helm upgrade quorate deploy/chart --reuse-values"
 
 
-class Release:
+class Release(Shell):
     def __init__(self, cluster: Cluster, namespace: str, folder: Path, binary: Path) -> None:
-        self.cluster, self.namespace, self.folder = cluster, namespace, folder
+        self.cluster, self.namespace = cluster, namespace
         (folder / "deploy").symlink_to(ROOT / "deploy")
         (folder / "bin").mkdir()
         (folder / "bin/quorate").symlink_to(binary)
         access = cluster.kubeconfig(folder / "kubeconfig", namespace)
-        self.env = ENVIRONMENT | {"HOME": str(folder), "KUBECONFIG": str(access)}
-        self.env["PATH"] = f"{folder}/bin:{ENVIRONMENT['PATH']}"
-        # What a reader puts in place of the manual's capitals.
-        self.words = {"REGISTRY/quorate:TAG": NEW, "REGISTRY": REGISTRY, "NAMESPACE": namespace}
+        env = ENVIRONMENT | {"HOME": str(folder), "KUBECONFIG": str(access)}
+        env["PATH"] = f"{folder}/bin:{ENVIRONMENT['PATH']}"
+        words = {"REGISTRY/quorate:TAG": NEW, "REGISTRY": REGISTRY, "NAMESPACE": namespace}
+        super().__init__("kubernetes", folder, env, words)
         labels = {"pod-security.kubernetes.io/enforce": "restricted"}
         metadata = {"name": namespace, "labels": labels}
         cluster.create({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
         cluster.add_volumes(12)
-
-    def written(self, line: str) -> str:
-        for capitals, word in self.words.items():
-            line = line.replace(capitals, word)
-        return line
-
-    def attempt(self, line: str, given: str = "") -> subprocess.CompletedProcess[str]:
-        line, began = self.written(line), time.monotonic()
-        done = subprocess.run(
-            ["bash", "-o", "pipefail", "-ec", line],
-            cwd=self.folder,
-            env=self.env,
-            input=given,
-            text=True,
-            capture_output=True,
-            timeout=900,
-        )
-        if not line.startswith("kubectl get"):
-            print(f"$ {line}\n{done.stderr}{done.stdout}", end="")
-            print(f"[exit {done.returncode} after {time.monotonic() - began:.0f} s]", flush=True)
-        return done
-
-    def run(self, line: str, given: str = "") -> str:
-        """All that it prints; it must succeed."""
-        done = self.attempt(line, given)
-        assert done.returncode == 0, done.stderr
-        return done.stderr + done.stdout
-
-    def refused(self, line: str) -> str:
-        done = self.attempt(line)
-        assert done.returncode != 0, done.stdout
-        return done.stderr + done.stdout
-
-    def follow(self, heading: str) -> str:
-        """Runs all commands of that section of the manual."""
-        return "".join(map(self.run, commands(heading)))
 
     def install(self, flags: str = "") -> None:
         install, consent = commands("Install")
@@ -76,10 +39,17 @@ class Release:
         self.run("helm uninstall quorate")
         wait_for("the members to end", 120, lambda: not self.pods(), every=1)
 
+    def ask(self, member: int, command: str) -> str:
+        """The JSON that the command prints in that member's pod, whatever its verdict."""
+        done = self.attempt(f"kubectl exec quorate-{member} -- quorate {command} -o json")
+        assert done.stdout, done.stderr
+        return done.stdout
+
+    def findings(self, member: int) -> dict[str, Tree]:
+        return {it["reason"]: it for it in json.loads(self.ask(member, "health"))["findings"]}
+
     def members(self) -> list[Tree]:
-        done = self.attempt("kubectl exec quorate-1 -- quorate member list -o json")
-        assert done.returncode == 0, done.stderr
-        return list(json.loads(done.stdout))
+        return list(json.loads(self.ask(1, "member list")))
 
     def voters(self) -> list[int]:
         return [it["member"] for it in self.members() if it["voter"]]

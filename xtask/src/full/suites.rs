@@ -67,6 +67,10 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("containers/members", Heavy, "containers test_members.py"),
     ("containers/repairs", Heavy, "containers test_repairs.py"),
     ("containers/manifests", Heavy, "containers test_manifests.py"),
+    ("containers/remedies", Heavy, "containers test_remedies.py"),
+    ("containers/power", Heavy, "containers test_power.py"),
+    // This one starts a Docker engine instead.
+    ("containers/compose", Heavy, "containers test_compose.py"),
 
     ("deploy/slow", Light, "deploy --all -m slow"),
 
