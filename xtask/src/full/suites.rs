@@ -140,6 +140,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("etcd/robustness", Heavy,
         "etcd robustness --rounds 17 --seed 1 --jobs 3 --plant --old @a194edb @fc1860a"),
 
+    ("group/memory", Heavy, "stores test_memory.py"),
     ("group/fences", Light, "milvus fences"),
     ("group/remedies", Light, "stores test_member_remedies.py test_key_remedies.py"),
     ("group/leases", Light, "milvus leases --number 2000"),
