@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 import quorate
-from quorate._runtime import now
 from quorate._search_pb2 import SearchResponse, SearchShardRequest
+from quorate.v1.collection_pb2 import GetShardLeadersRequest, GetShardLeadersResponse
 
 from cluster import SHORT_SESSIONS, Cluster
 from harness.paths import ROOT
@@ -171,7 +171,8 @@ async def test_a_node_fences_itself_if_its_renewer_has_lost_the_group(work: Path
     async with Cluster(work).group(stale_read_ms=60_000, **BRIEF_SESSIONS) as cluster:
         node_id = await start(cluster, "a1", keep_segments=True)
         await add_tenant(cluster, 1, "one")
-        (leader,) = (await cluster.router._directory.leaders(1, False, now() + 9))[0].shards
+        asked = GetShardLeadersRequest(collection={"collection_id": 1})
+        (leader,) = (await cluster.client.call(asked, GetShardLeadersResponse)).shards
         await begin_load(cluster, "lock 8")
         await outlasts_the_ttl(cluster, node_id)
         cluster.kill(*MEMBERS)

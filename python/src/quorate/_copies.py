@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Generic
 
 from ._client import Client
@@ -34,6 +34,17 @@ class Copy:
     def pin(self, until: asyncio.Future[Any]) -> None:
         self.searches.add(until)
         until.add_done_callback(self.searches.discard)
+
+
+@contextlib.contextmanager
+def pinned(copies: Iterable[Copy]) -> Iterator[None]:
+    ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+    for copy in copies:
+        copy.pin(ended)
+    try:
+        yield
+    finally:
+        ended.set_result(None)
 
 
 class Sealed(Copy, Generic[S]):

@@ -1,18 +1,21 @@
 """What a router knows: which collection a name stands for, and who leads its shards.
 
 A watch keeps that current. The watch of members up to 0.2.0 does not tell of names, so with those
-a name is only as good as its last check.
+a name is only as good as its last check. Only searches, and what the watch names, cause work.
 """
 
 import asyncio
 import contextlib
+import itertools
 import math
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 import grpc
 
 from ._catalog import reference
 from ._client import ATTEMPT_SECONDS, Client, Tour
+from ._demand import Load, is_on_demand
 from ._errors import QuorateError, Unavailable, from_wire
 from ._runtime import Tasks, now
 from ._transport import method_of
@@ -28,23 +31,30 @@ REFRESH_SECONDS = 2.0
 # With such a watch, idle names are checked after the first of these times, one in each pause. After
 # the second they count as if the group had been lost.
 SWEEP_SECONDS, UNCHECKED_SECONDS, SWEEP_PAUSE_SECONDS = 4.0, 8.0, 0.02
+# Reads under way at a time, and so retried without a quorum; of these, ones that no search needs.
+READS_MAX, CATCH_UP_MAX, CATCH_UP_PAUSE_SECONDS = 32, 8, 0.1
 LOADING = ("COLLECTION_NOT_FULLY_LOADED", "COLLECTION_ON_RECOVERING")
 
 
-@dataclass
-class _Entry:
-    """What is known under one name or id."""
+@dataclass(eq=False)
+class Entry:
+    """What is known under one name or id. It is kept while it has leaders or searches."""
 
     collection: str | int
     known: pb.GetShardLeadersResponse | None = None
     read_at: float = -math.inf
-    is_watched: bool = False
+    # What was known until it was released on demand. Searches that began before may end by it.
+    released: pb.GetShardLeadersResponse | None = None
+    searches: int = 0
+    # Of the searches that wait for leaders. Without any, nothing is loaded.
+    deadlines: list[float] = field(default_factory=list)
     # The read under way, and since when reads have got no answer.
     reading: asyncio.Task[QuorateError | None] | None = None
     asking_since: float = math.inf
-    # Revisions at which collections changed during that read, and at which they lost a name.
-    changes: dict[int, int] = field(default_factory=dict)
-    renames: dict[int, int] = field(default_factory=dict)
+    is_queued: bool = False  # that read waits for its turn
+    load: Load | None = None  # it waits for this
+    # What the watch has said during that read.
+    news: list[pb.WatchShardLeadersResponse] = field(default_factory=list)
     is_overtaken: bool = False  # this client has changed the name during that read
 
 
@@ -52,7 +62,15 @@ class Directory:
     def __init__(self, client: Client, name: str) -> None:
         self._client, self._name = client, name
         self._tasks = Tasks()
-        self._entries: dict[str | int, _Entry] = {}
+        self._entries: dict[str | int, Entry] = {}
+        self._by_id: dict[int, set[Entry]] = {}
+        # An entry with leaders is either kept current by the watch, or due to be read again.
+        self._watched: set[Entry] = set()
+        self._due: dict[Entry, None] = {}
+        self._is_behind = asyncio.Event()
+        self._reading: set[Entry] = set()
+        self._turns = asyncio.Semaphore(READS_MAX)
+        self._asking_since = math.inf  # since when no read at all has got an answer
         self._watched_from: float = math.inf  # a revision
         self._heard_at, self._heard_revision = -math.inf, 0
         self._hears_names = False
@@ -60,6 +78,7 @@ class Directory:
     def open(self) -> None:
         self._client._name_listeners.append(self._forget)
         self._tasks.start(self._watch())
+        self._tasks.start(self._catch_up())
         self._tasks.start(self._sweep())
 
     async def close(self) -> None:
@@ -67,27 +86,39 @@ class Directory:
             self._client._name_listeners.remove(self._forget)
         await self._tasks.cancel()
 
-    def latest(self, collection: str | int) -> pb.GetShardLeadersResponse | None:
-        entry = self._entries.get(collection)
-        return entry.known if entry else None
+    @contextlib.contextmanager
+    def searching(self, collection: str | int) -> Iterator[Entry]:
+        if not (entry := self._entries.get(collection)):
+            entry = self._entries[collection] = Entry(collection)
+        entry.searches += 1
+        try:
+            yield entry
+        finally:
+            entry.searches -= 1
+            self._tidy(entry)
 
     async def leaders(
-        self, collection: str | int, accept_stale: bool, deadline: float
+        self, entry: Entry, accept_stale: bool, deadline: float
     ) -> tuple[pb.GetShardLeadersResponse, bool]:
-        """The leaders, and whether they are stale."""
-        entry = self._entries.setdefault(collection, _Entry(collection))
+        """The leaders, and whether they are stale. Has a marked collection loaded."""
         if (known := self._current(entry)) and now() - entry.read_at <= REFRESH_SECONDS:
             return known, False
         reading = self._refresh(entry)
         if known and self._is_covered(entry):
             return known, False
-        if known or (accept_stale and self._last_known(entry)):
-            patience = min(deadline, entry.asking_since + STALE_AFTER_SECONDS) - now()
-            await asyncio.wait([reading], timeout=patience)
-            if known := self._current(entry):
-                return known, False
-        if not (accept_stale and self._last_known(entry)):
-            await asyncio.wait([reading], timeout=deadline - now())
+        entry.deadlines.append(deadline)
+        try:
+            if known or (accept_stale and self._last_known(entry)):
+                patience = min(entry.asking_since, self._asking_since) + STALE_AFTER_SECONDS
+                await asyncio.wait([reading], timeout=min(deadline, patience) - now())
+                if known := self._current(entry):
+                    return known, False
+            if not (accept_stale and self._last_known(entry)):
+                await asyncio.wait([reading], timeout=deadline - now())
+        finally:
+            entry.deadlines.remove(deadline)
+        if entry.load and (obstacle := entry.load.obstacle()):
+            raise obstacle
         silent = Unavailable("no coordinator with a quorum answers", "NO_QUORUM")
         error = reading.result() if reading.done() else silent
         if entry.known and not error:
@@ -96,70 +127,148 @@ class Directory:
             return known, True
         raise error or silent
 
-    def _is_covered(self, entry: _Entry) -> bool:
+    def _is_covered(self, entry: Entry) -> bool:
         """Whether the watch tells all that can change of it."""
         return self._hears_names or not isinstance(entry.collection, str)
 
-    def _true_at(self, entry: _Entry) -> float:
+    def _true_at(self, entry: Entry) -> float:
         """The last moment for which it is taken to be right."""
-        if not entry.is_watched:
+        if entry not in self._watched:
             return entry.read_at
         heard_at = max(entry.read_at, self._heard_at)
         if self._is_covered(entry):
             return heard_at
         return min(heard_at, entry.read_at + UNCHECKED_SECONDS)
 
-    def _current(self, entry: _Entry) -> pb.GetShardLeadersResponse | None:
-        is_heard = entry.is_watched and now() - self._heard_at < SILENCE_SECONDS
+    def _current(self, entry: Entry) -> pb.GetShardLeadersResponse | None:
+        is_heard = entry in self._watched and now() - self._heard_at < SILENCE_SECONDS
         is_checked = self._is_covered(entry) or now() - entry.read_at < UNCHECKED_SECONDS
         return entry.known if is_heard and is_checked else None
 
-    def _last_known(self, entry: _Entry) -> pb.GetShardLeadersResponse | None:
+    def _last_known(self, entry: Entry) -> pb.GetShardLeadersResponse | None:
         lost_ms = (now() - self._true_at(entry)) * 1000
         return entry.known if entry.known and lost_ms < entry.known.stale_read_ms else None
 
     def _forget(self, collection: str | int) -> None:
         if entry := self._entries.get(collection):
-            entry.known, entry.is_overtaken = None, True
+            self._note(entry, None)
+            entry.released, entry.is_overtaken = None, True
             self._refresh(entry)
 
-    def _refresh(self, entry: _Entry) -> asyncio.Task[QuorateError | None]:
+    def _note(self, entry: Entry, known: pb.GetShardLeadersResponse | None) -> None:
+        if entry.known:
+            alike = self._by_id[entry.known.collection_id]
+            alike.remove(entry)
+            if not alike:
+                del self._by_id[entry.known.collection_id]
+        self._watched.discard(entry)
+        entry.known = known
+        if known:
+            self._by_id.setdefault(known.collection_id, set()).add(entry)
+
+    def _tidy(self, entry: Entry) -> None:
+        if entry.searches or entry.known or entry in self._due:
+            return
+        if entry.reading:
+            if not entry.is_queued:
+                return  # its answer may serve the next search
+            entry.reading.cancel()
+        if self._entries.get(entry.collection) is entry:
+            del self._entries[entry.collection]
+
+    def _refresh(self, entry: Entry) -> asyncio.Task[QuorateError | None]:
         if not entry.reading:
             entry.asking_since = min(entry.asking_since, now())
             entry.reading = self._tasks.start(self._read(entry))
         return entry.reading
 
-    async def _read(self, entry: _Entry) -> QuorateError | None:
-        request = pb.GetShardLeadersRequest(collection=reference(entry.collection))
-        request.with_unserviceable = True
+    async def _read(self, entry: Entry) -> QuorateError | None:
+        self._reading.add(entry)
         try:
             while True:
-                entry.changes, entry.renames, entry.is_overtaken = {}, {}, False
-                known = await self._client.call(request, pb.GetShardLeadersResponse)
-                renamed = entry.renames.get(known.collection_id, 0)
-                if known.header.revision >= renamed and not entry.is_overtaken:
+                entry.news, entry.is_overtaken = [], False
+                known = await self._find(entry)
+                news = [it for it in entry.news if known.collection_id in it.collection_ids]
+                is_renamed = any(known.collection_id in it.renamed_ids for it in news)
+                if not (is_renamed or entry.is_overtaken):
                     break
+            self._note(entry, known)
+            entry.read_at = now()
+            if known.header.revision >= max([self._watched_from, *(it.revision for it in news)]):
+                self._watched.add(entry)
         except Unavailable as error:
             return error
         except QuorateError as error:
-            entry.known = None
-            if self._entries.get(entry.collection) is entry:
-                del self._entries[entry.collection]
+            self._note(entry, None)
             return Unavailable(str(error), error.reason) if error.reason in LOADING else error
         finally:
-            entry.reading = None
-        changed = entry.changes.get(known.collection_id, 0)
-        entry.known, entry.read_at, entry.asking_since = known, now(), math.inf
-        entry.is_watched = known.header.revision >= max(self._watched_from, changed)
+            entry.reading, entry.news = None, []
+            self._reading.remove(entry)
+            self._due.pop(entry, None)
+            if entry.known and entry not in self._watched:
+                self._unwatch(entry)
+            self._tidy(entry)
         return None
+
+    async def _find(self, entry: Entry) -> pb.GetShardLeadersResponse:
+        try:
+            return await self._ask(entry)
+        except QuorateError as error:
+            if not is_on_demand(error):
+                raise
+            entry.released = entry.known or entry.released
+            self._note(entry, None)
+            self._due.pop(entry, None)
+            if not entry.deadlines:
+                raise
+        entry.load = Load(self._client, entry.collection)
+        try:
+            return await entry.load.run(entry.deadlines)
+        except QuorateError as error:
+            if error.reason != "COLLECTION_NOT_LOADED":
+                raise
+            refusal = error
+        finally:
+            entry.load = None
+        try:  # the name may have gone to a collection that is loaded, and has no mark
+            return await self._ask(entry)
+        except QuorateError as error:
+            raise (refusal if is_on_demand(error) else error) from None
+
+    async def _ask(self, entry: Entry) -> pb.GetShardLeadersResponse:
+        request = pb.GetShardLeadersRequest(collection=reference(entry.collection))
+        request.with_unserviceable = True
+        entry.is_queued = True
+        async with self._turns:
+            entry.is_queued, self._asking_since = False, min(self._asking_since, now())
+            try:
+                known = await self._client.call(request, pb.GetShardLeadersResponse)
+            except QuorateError as error:
+                if not isinstance(error, Unavailable):
+                    entry.asking_since = self._asking_since = math.inf
+                raise
+        entry.asking_since = self._asking_since = math.inf
+        return known
+
+    async def _catch_up(self) -> None:
+        """Reads what is due before a search needs it: the group may be gone by then."""
+        while await self._is_behind.wait():
+            if not self._due or self._watched_from == math.inf:
+                self._is_behind.clear()
+                continue
+            some = list(itertools.islice(self._due, CATCH_UP_MAX))
+            # With a limit, since one that a search has joined may wait for a load.
+            await asyncio.wait([self._refresh(it) for it in some], timeout=CATCH_UP_PAUSE_SECONDS)
+            if all(it in self._due for it in some):
+                await asyncio.sleep(CATCH_UP_PAUSE_SECONDS)
 
     async def _sweep(self) -> None:
         """Once the group is gone it is too late to check a name for stale reads."""
         while True:
             await asyncio.sleep(SWEEP_SECONDS / 4)
-            for entry in [] if self._hears_names else list(self._entries.values()):
-                is_due = entry.is_watched and now() - entry.read_at > SWEEP_SECONDS
-                if is_due and entry.known and not self._is_covered(entry):
+            for entry in [] if self._hears_names else list(self._watched):
+                is_old = entry in self._watched and now() - entry.read_at > SWEEP_SECONDS
+                if is_old and not self._is_covered(entry):
                     await asyncio.wait([self._refresh(entry)])
                     await asyncio.sleep(SWEEP_PAUSE_SECONDS)
 
@@ -170,7 +279,7 @@ class Directory:
                 async with self._client._connections.use(tour.address) as channel:
                     await self._listen(channel, tour)
             except QuorateError as error:
-                for entry in self._entries.values():
+                for entry in list(self._watched):
                     self._unwatch(entry)
                 self._watched_from, self._hears_names = math.inf, False
                 await asyncio.sleep(tour.failed(error))
@@ -192,29 +301,35 @@ class Directory:
                 news = pb.WatchShardLeadersResponse.FromString(data)
                 if not is_first:  # even a member without a quorum sends the first message
                     tour.answered(news.revision)
+                    self._asking_since = math.inf
                 self._take(news)
                 if is_first:
                     self._hears_names, is_first = await _tells_names(channel), False
 
     def _take(self, news: pb.WatchShardLeadersResponse) -> None:
         self._heard_at, self._heard_revision = now(), news.revision
-        everything = news.everything or self._watched_from == math.inf
-        if everything:
+        if news.everything or self._watched_from == math.inf:
             self._watched_from = news.revision
-        changed = dict.fromkeys(news.collection_ids, news.revision)
-        renamed = dict.fromkeys(news.renamed_ids, news.revision)
-        for entry in self._entries.values():
-            if entry.reading:
-                entry.changes |= changed
-                entry.renames |= renamed
-            if (known := entry.known) and (everything or known.collection_id in changed):
+            for entry in list(self._watched):
                 self._unwatch(entry)
-                if known.header.revision < renamed.get(known.collection_id, 0):
-                    entry.known = None
-                self._refresh(entry)  # at once: the group may be gone by the next search
+            self._is_behind.set()
+        for entry in self._reading if news.collection_ids else ():
+            entry.news.append(news)
+        renamed = set(news.renamed_ids)
+        for collection_id in news.collection_ids:
+            for entry in list(self._by_id.get(collection_id, ())):
+                is_older = entry.known and entry.known.header.revision < news.revision
+                if is_older or collection_id in renamed:
+                    self._unwatch(entry)
+                if is_older and collection_id in renamed:
+                    self._note(entry, None)
+                    entry.released = None
 
-    def _unwatch(self, entry: _Entry) -> None:
-        entry.read_at, entry.is_watched = self._true_at(entry), False
+    def _unwatch(self, entry: Entry) -> None:
+        entry.read_at = self._true_at(entry)
+        self._watched.discard(entry)
+        self._due[entry] = None
+        self._is_behind.set()
 
 
 async def _tells_names(channel: grpc.aio.Channel) -> bool:

@@ -43,7 +43,8 @@ class Holdings(Generic[S]):
     ) -> None:
         self.session, self.engine = session, engine
         self.threads, self.tasks = Threads(), Tasks()
-        self.memory = Memory()
+        # The last measurement, and the sizes of the segments in memory: then, and now.
+        self.memory, self.measured_bytes, self.segment_bytes = Memory(), 0, 0
         self.held: dict[Key, Sealed[S] | Shard[S]] = {}
         # From an earlier session, by collection and segment; each with its replica of that time.
         self.kept: dict[tuple[int, int], tuple[int, Sealed[S]]] = {}
@@ -145,7 +146,7 @@ class Holdings(Generic[S]):
             report.view_acks.add(replica_id=key[0], channel=str(key[1]), revision=revision)
         if self._views_due:
             self.session.hurry()
-        report.memory_bytes, report.used_bytes = self.memory.total_bytes, self.memory.used_bytes
+        report.memory_bytes, report.used_bytes = self.memory.total_bytes, self._used_bytes()
         report.cpus = os.cpu_count() or 0
         if self._report_loads and now() - self._figures_at >= FIGURES_SECONDS:
             report.item_loads.CopyFrom(self._figures())
@@ -161,6 +162,13 @@ class Holdings(Generic[S]):
             # fail and leave the item here. A group without that flag may never take it.
             elif not self.session.granted.accepts_broken_segments:
                 self._give_up_collection(self._wanted[key].collection_id, self._broken[key].reason)
+
+    def _used_bytes(self) -> int:
+        """As of now. The group would take what was released since the measurement for other use."""
+        if not 0 < self.memory.used_bytes <= self.memory.total_bytes:
+            return self.memory.used_bytes
+        used = self.memory.used_bytes + self.segment_bytes - self.measured_bytes
+        return min(max(used, 1), self.memory.total_bytes)
 
     def _was_broken_in(self, key: Key, seq: int) -> bool:
         return self._acks.was_in(key, seq) and self._acks.latest[key] == self._broken.get(key)
@@ -253,6 +261,7 @@ class Holdings(Generic[S]):
     async def _in_turn(self, load: Callable[[], Sealed[S] | Shard[S]]) -> Sealed[S] | Shard[S]:
         def discard(late: asyncio.Future[Sealed[S] | Shard[S]]) -> None:
             if not late.exception():
+                self.segment_bytes += _size(late.result())
                 self.tasks.start(self._release(late.result()))
 
         def announced() -> Sealed[S] | Shard[S]:
@@ -268,6 +277,7 @@ class Holdings(Generic[S]):
             except BaseException:
                 loading.add_done_callback(discard)
                 raise
+            self.segment_bytes += _size(loading.result())
             return loading.result()
 
     def _drop(self, key: Key) -> None:
@@ -296,6 +306,7 @@ class Holdings(Generic[S]):
 
         if not await ends_within(self.tasks.start(release()), self._load_timeout):
             log.error("a release hangs: no result in %g s", self._load_timeout)
+        self.segment_bytes -= _size(copy)
 
     def _release_kept(self) -> None:
         while self.kept:
@@ -329,6 +340,10 @@ class Holdings(Generic[S]):
 
 def _key(key: pb.ItemKey) -> Key:
     return key.replica_id, key.channel or key.segment_id
+
+
+def _size(copy: Copy) -> int:
+    return copy.segment.memory_bytes if isinstance(copy, Sealed) else 0
 
 
 def _content(want: pb.ItemDirective) -> Segment | None:

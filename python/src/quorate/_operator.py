@@ -94,9 +94,32 @@ class Operator:
             await _wait_out(obstacle, wait)
 
     async def collections(self) -> list[pb.CollectionSummary]:
-        """Of all databases."""
+        """Of all databases. `on_demand` is set by its own mark, or by that of its database."""
         pages = await self._client._pages(pb.ListCollectionsRequest(), pb.ListCollectionsResponse)
         return [it for page in pages for it in page.collections]
+
+    async def databases(self) -> list[pb.DatabaseSummary]:
+        """The default database has an empty name."""
+        pages = await self._client._pages(pb.ListDatabasesRequest(), pb.ListDatabasesResponse)
+        return [it for page in pages for it in page.databases]
+
+    async def set_on_demand(
+        self,
+        on_demand: bool | None,
+        *,
+        collection: str | int | None = None,
+        database: str | None = None,
+    ) -> None:
+        """Has a collection, or all of a database, loaded by searches and released when cold.
+
+        None removes a collection's own mark, so that it follows its database. The default
+        database is "". It needs level 9.
+        """
+        if (collection is None) == (database is None):
+            raise TypeError("give either a collection or a database")
+        which = None if collection is None else reference(collection)
+        request = pb.SetOnDemandRequest(collection=which, database=database, on_demand=on_demand)
+        await self._call(request, pb.SetOnDemandResponse)
 
     async def import_segments(
         self, collection_id: int, channel: str, segments: Sequence[NewSegment]

@@ -132,12 +132,14 @@ class QueryNode(Generic[S]):
         asyncio.get_running_loop().call_later(GRACE_SECONDS, measured.set)  # if it hangs
         is_told = False
         while True:
+            before = self._holdings.segment_bytes
             try:
                 self._holdings.memory = await asyncio.shield(self._holdings.threads.start(measure))
             except Exception:
                 if not is_told:
                     log.exception("memory is not reported")
                 self._holdings.memory, is_told = Memory(), True
+            self._holdings.measured_bytes = max(before, self._holdings.segment_bytes)
             measured.set()
             await asyncio.sleep(MEMORY_SECONDS)
 

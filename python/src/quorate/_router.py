@@ -7,9 +7,10 @@ from dataclasses import dataclass
 from typing import Self
 
 from ._client import Client
+from ._demand import WAITS, Use
 from ._directory import Directory
 from ._errors import InvalidQuery, QuorateError, Unavailable
-from ._runtime import all_of, now
+from ._runtime import Tasks, all_of, now
 from ._search_pb2 import SearchResponse, SearchShardRequest
 from ._transport import Connections, Credentials
 from .v1 import collection_pb2 as pb
@@ -34,14 +35,17 @@ class Router:
         self, client: Client, name: str = "router", *, tls: Credentials | None = None
     ) -> None:
         self._directory, self._nodes = Directory(client, name), Connections(tls)
+        self._use, self._tasks = Use(client), Tasks()
         # By address and channel; without a channel, the whole node failed.
         self._failed_at: dict[tuple[str, str], float] = {}
 
     async def __aenter__(self) -> Self:
         self._directory.open()
+        self._tasks.start(self._use.run())
         return self
 
     async def __aexit__(self, *_: object) -> None:
+        await self._tasks.cancel()
         await self._directory.close()
         await self._nodes.close()
 
@@ -55,6 +59,7 @@ class Router:
     ) -> Answer:
         """Searches every shard, or raises. Tries other replicas and leaders for `timeout` seconds.
 
+        A collection that is loaded on demand is loaded first, within the same time.
         `accept_stale` has an effect only within the group's setting `stale_read_ms`.
         """
         deadline, pause = now() + timeout, 0.01
@@ -72,20 +77,24 @@ class Router:
                 answer = await self._search_shard(shard, request, deadline)
                 answers[shard.channel] = (collection_id, request.replica_id), answer
 
-        while True:
-            try:
-                known, stale = await self._directory.leaders(collection, accept_stale, deadline)
-                await all_of(ask(known.collection_id, shard) for shard in known.shards)
-                if _is_same(known, self._directory.latest(collection)):
-                    break
-                raise Unavailable(f"{collection} changed during the search", "COLLECTION_CHANGED")
-            except Unavailable as error:
-                # That the last try ran out of time says less than why the one before failed.
-                obstacle = obstacle if obstacle and now() >= deadline else error
-                if now() + pause >= deadline:
-                    raise obstacle from None
-                await asyncio.sleep(pause)
-                pause = min(2 * pause, 0.1)
+        with self._directory.searching(collection) as entry, self._use.search() as uses:
+            while True:
+                try:
+                    known, stale = await self._directory.leaders(entry, accept_stale, deadline)
+                    uses(known)
+                    await all_of(ask(known.collection_id, shard) for shard in known.shards)
+                    if _is_same(known, entry.known) or _is_same(known, entry.released):
+                        break
+                    message = f"{collection} changed during the search"
+                    raise Unavailable(message, "COLLECTION_CHANGED")
+                except Unavailable as error:
+                    # That the last try ran out of time says less than why the one before failed.
+                    if not obstacle or now() < deadline or error.reason in WAITS:
+                        obstacle = error
+                    if now() + pause >= deadline:
+                        raise obstacle from None
+                    await asyncio.sleep(pause)
+                    pause = min(2 * pause, 0.1)
         shards = {it.channel: answers[it.channel][1] for it in known.shards}
         return Answer(
             [part for it in shards.values() for part in it.parts],
@@ -117,7 +126,9 @@ class Router:
                 raise
             except QuorateError as error:
                 # One collection's bad queries must not crowd all others onto the other replica.
-                channel = shard.channel if error.reason == "SEARCH_FAILED" else ""
+                # Nor must its release.
+                is_own = error.reason in ("SEARCH_FAILED", "NOT_SHARD_LEADER")
+                channel = shard.channel if is_own else ""
                 self._failed_at[leader.address, channel] = now()
                 errors.append(error)
         # A query that made an engine raise is not repeated: that would count against the node.

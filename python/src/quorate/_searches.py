@@ -2,12 +2,12 @@
 
 import asyncio
 import time
-from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Generic
+from weakref import WeakValueDictionary
 
 from ._client import generation_of
-from ._copies import Copy, Key, Sealed, Shard
+from ._copies import Copy, Key, Sealed, Shard, pinned
 from ._engine import Growing, S, View
 from ._errors import InvalidQuery, QuorateError, Unavailable
 from ._holdings import Holdings
@@ -30,10 +30,10 @@ class Searches(Generic[S]):
         self, holdings: Holdings[S], peers: Connections, searches_max: int, search_timeout: float
     ) -> None:
         self._holdings, self._peers, self._session = holdings, peers, holdings.session
-        self._timeout = search_timeout
+        self._timeout, self._searches_max = search_timeout, searches_max
         self._neighbour_turns = asyncio.Semaphore(searches_max)
         # By collection, so that one whose searches hang does not hold up the others.
-        self._turns = defaultdict[int, asyncio.Semaphore](lambda: asyncio.Semaphore(searches_max))
+        self._turns = WeakValueDictionary[int, asyncio.Semaphore]()
 
     async def shard(self, request: SearchShardRequest, seconds: float) -> SearchResponse:
         shard = self._holdings.held.get((request.replica_id, request.channel))
@@ -62,22 +62,33 @@ class Searches(Generic[S]):
                 answer.position, common.query = growing.position, growing.query
                 return (time.thread_time() - began) * 1e6
 
-            await self._run([(shard, lead)], request.query, deletions)
-            by_node: dict[int, list[int]] = {}
+            by_address: dict[str, list[int]] = {}
+            addresses = {it.node_id: it.address for it in view.nodes}
             for route in routes:
                 if not route.level_zero:
-                    by_node.setdefault(route.node_id, []).append(route.segment_id)
-            addresses = {it.node_id: it.address for it in view.nodes}
-            asked = (self._ask(addresses[it], ids, common, seconds) for it, ids in by_node.items())
-            for other in await all_of(asked):
-                answer.parts.extend(other.parts)
-                stale |= other.stale
+                    by_address.setdefault(addresses[route.node_id], []).append(route.segment_id)
+            # Taken now, so that a release meanwhile does not cut the search off.
+            own = [self._sealed(common, it) for it in by_address.pop(self._session.who.address, ())]
+            with pinned(own):
+                await self._run([(shard, lead)], request.query, deletions)
+                asked = [self._ask(it, ids, common, seconds) for it, ids in by_address.items()]
+                if own:
+                    asked.append(self._search(own, common))
+                for other in await all_of(asked):
+                    answer.parts.extend(other.parts)
+                    stale |= other.stale
         answer.stale = stale
         return answer
 
     async def segments(self, request: SearchSegmentsRequest, seconds: float) -> SearchResponse:
+        return await self._search(
+            (self._sealed(request, it) for it in request.segment_ids), request
+        )
+
+    async def _search(
+        self, copies: Iterable[Sealed[S]], request: SearchSegmentsRequest
+    ) -> SearchResponse:
         answer = SearchResponse(stale=self._is_stale(request.accept_stale))
-        copies = (self._sealed(request, it) for it in request.segment_ids)
         await self._run([self._step(it, answer) for it in copies], request.query)
         return answer
 
@@ -96,8 +107,6 @@ class Searches(Generic[S]):
     ) -> SearchResponse:
         request = SearchSegmentsRequest(segment_ids=ids)
         request.MergeFrom(common)
-        if address == self._session.who.address:
-            return await self.segments(request, seconds)
         return await self._peers.call(address, request, SearchResponse, seconds)
 
     def _is_stale(self, is_accepted: bool) -> bool:
@@ -125,16 +134,12 @@ class Searches(Generic[S]):
         """Once the steps have their turn, they are run and judged even if the caller goes."""
         if not steps:
             return
-        used, turns = [*(it for it, _ in steps), *also_read], self._turns[steps[0][0].collection_id]
+        used, collection_id = [*(it for it, _ in steps), *also_read], steps[0][0].collection_id
+        turns = self._turns.setdefault(collection_id, asyncio.Semaphore(self._searches_max))
         for copy, _ in steps:
             copy.unanswered += 1
-        waiting = asyncio.get_running_loop().create_future()
-        for copy in used:
-            copy.pin(waiting)
-        try:
+        with pinned(used):
             await turns.acquire()
-        finally:
-            waiting.set_result(None)
         judging = self._holdings.tasks.start(self._judge(steps, query, used))
         judging.add_done_callback(lambda _: turns.release())
         for copy in used:
