@@ -111,7 +111,8 @@ const waitingChecker = ({ name, active, owner, reason, until_ms, waiting }) =>
       until_ms !== "0" && ` until ${time(until_ms)}`,
       reason && `: “${reason}”`,
     ],
-    ...waiting.map((line) => prose(line.replace(`${name}: waits: `, ""))),
+    ...waiting.slice(0, ROWS).map((line) => prose(line.replace(`${name}: waits: `, ""))),
+    waiting.length > ROWS && `and ${count(waiting.length - ROWS)} more`,
   );
 
 /** @type {(status: v1.GetStatusResponse) => Child} */

@@ -2,11 +2,12 @@
 
 import { h } from "../../core/dom.js";
 import { share } from "../../core/format.js";
-import { here, param } from "../../core/route.js";
+import { digits, here, param } from "../../core/route.js";
 import { ask, read } from "../../core/store.js";
 import { link, mono } from "../../parts/blocks.js";
 
 /** @import {Child} from "../../core/dom.js" */
+/** @typedef {import("../../core/store.js").Answer<v1.DescribeCollectionResponse>} Described */
 
 const COLOURS = 12;
 const NOTHING = {
@@ -29,6 +30,35 @@ export const nodePage = () =>
 export const collectionPage = () =>
   ask("ListCollections", { read, page_size: 100, page_token: param("collections") });
 
+/** @type {(collection: v1.Calls["DescribeCollection"]["request"]["collection"]) => Described} */
+const describe = (collection) => ask("DescribeCollection", { read, collection });
+
+/** One for each way to read the text that is looked up. */
+export const lookups = () => {
+  const text = param("find");
+  const [, database, name] = /^([^/]+)\/(.+)$/.exec(text) ?? [];
+  const isId = digits("find") && BigInt(text) > 0n && BigInt(text) < 2n ** 63n;
+  return [
+    ...(text ? [describe({ name: text })] : []),
+    ...(database && name ? [describe({ database, name })] : []),
+    ...(isId ? [describe({ collection_id: text })] : []),
+  ];
+};
+
+/** @type {(described: v1.DescribeCollectionResponse) => v1.CollectionSummary} */
+export const summaryOf = ({ spec, load }) => ({
+  collection_id: spec?.collection_id ?? "0",
+  name: spec?.name ?? "",
+  database: spec?.database ?? "",
+  channels: spec?.channels.length ?? 0,
+  partitions: spec?.partitions.length ?? 0,
+  status: load?.status ?? "LOAD_STATUS_NOT_LOADED",
+  percent: load?.percent ?? 0,
+  replica_number: load?.replica_number ?? 0,
+  readable: load?.readable ?? false,
+  on_demand: load?.on_demand ?? false,
+});
+
 /** @type {(id: string) => string} */
 export const nodeName = (id) => {
   const { nodes = [], ended = [] } = nodePage().data ?? {};
@@ -38,9 +68,15 @@ export const nodeName = (id) => {
 /** @type {(id: string) => Child} */
 export const nodeLink = (id) => (id === "0" ? "no node" : link(select({ node: id }), nodeName(id)));
 
-/** @type {(id: string) => string} */
-export const collectionName = (id) =>
-  collectionPage().data?.collections.find((it) => it.collection_id === id)?.name ?? id;
+/** Its ID, unless it is listed, looked up or selected. @type {(id: string) => string} */
+export const collectionName = (id) => {
+  const page = collectionPage().data;
+  const listed = page?.collections.find((it) => it.collection_id === id);
+  if (listed) return listed.name;
+  const selected = page && id === digits("collection") ? [describe({ collection_id: id })] : [];
+  const specs = [...lookups(), ...selected].map((it) => it.data?.spec);
+  return specs.find((it) => it?.collection_id === id)?.name ?? id;
+};
 
 /** Neighbours in the list get colours far apart. @type {(id: string) => number} */
 export const hue = (id) => {

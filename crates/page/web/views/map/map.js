@@ -1,14 +1,14 @@
 // Which node holds what; beside it, what is selected, or else what moves and waits.
 
-import { count, plural, variant } from "../../core/format.js";
+import { count, plural } from "../../core/format.js";
 import { digits, param } from "../../core/route.js";
 import { ask, read } from "../../core/store.js";
-import { badge, card, headline, mono, note, split, when } from "../../parts/blocks.js";
-import { pager, table } from "../../parts/table.js";
+import { headline, split, when } from "../../parts/blocks.js";
 import { chosen, described, isOnlyEtcd } from "../milvus/cluster.js";
 import { milvusMap } from "../milvus/map.js";
 import { moving, tasks, waiting } from "./activity.js";
-import { collectionLink, collectionPage, nodePage } from "./cluster.js";
+import { nodePage } from "./cluster.js";
+import { collections } from "./collections.js";
 import { channelDetail, collectionDetail, itemDetail } from "./explain.js";
 import { nodeDetail } from "./node.js";
 import { nodeMap } from "./nodes.js";
@@ -42,25 +42,6 @@ const summary = (it) => {
   );
 };
 
-/** @type {(collection: v1.CollectionSummary) => Child} */
-const loadState = ({ status, percent, readable }) => {
-  if (status === "LOAD_STATUS_LOADING") return badge("info", `loading, ${percent}%`);
-  if (status !== "LOAD_STATUS_LOADED") return badge("plain", variant(status));
-  return readable ? badge("good", "loaded") : badge("error", "not readable");
-};
-
-/** @type {(page: v1.ListCollectionsResponse) => Child} */
-const collections = (page) => [
-  table(page.collections, (it) => it.collection_id, {
-    Collection: (it) => [collectionLink(it.collection_id), it.database && ` in ${it.database}`],
-    State: loadState,
-    ID: (it) => mono(it.collection_id),
-    ">Shards": (it) => count(it.channels),
-    ">Replicas": (it) => count(it.replica_number),
-  }) || note("The catalogue is empty."),
-  pager("collections", page.next_page_token),
-];
-
 const selection = () => {
   const collection = digits("collection");
   if (digits("node")) return nodeDetail(digits("node"));
@@ -78,14 +59,7 @@ export const map = () => {
   return [
     when(status, summary),
     split(
-      [
-        when(nodePage(), nodeMap),
-        card(
-          "Collections",
-          status.data && count(status.data.collections),
-          when(collectionPage(), collections),
-        ),
-      ],
+      [when(nodePage(), nodeMap), collections(status.data)],
       selection() ?? (status.data && [moving(status.data), waiting(status.data)]),
     ),
   ];
