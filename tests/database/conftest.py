@@ -7,7 +7,9 @@ from harness.options import seeds
 from harness.plugin import deselect
 from vectordb.processes import forget_other_groups
 
-pytest.register_assert_rewrite("cluster", "faults", "judge", "tenant_faults", "tenant_seeds")
+pytest.register_assert_rewrite(
+    "cluster", "demand", "faults", "judge", "tenant_faults", "tenant_seeds"
+)
 forget_other_groups()
 
 

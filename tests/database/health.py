@@ -18,6 +18,8 @@ SEAL_SECONDS = 10.0
 OF_ALL = {"worker_silent", "no_quorum", "commit_stalled"}
 OF_SEARCHES = {"collection_unreadable", "item_quarantined", "load_failing"}
 OF_HAND_OFFS = OF_SEARCHES | {"hand_off_stalled", "hand_off_slow", "hand_over_stalled"}
+# A load on demand that cannot fit is refused at once. Nothing waits, so only the error can say it.
+REFUSALS = ("MEMORY_NOT_ENOUGH", "SEGMENT_TOO_LARGE")
 
 
 class Unexplained(AssertionError):
@@ -48,7 +50,8 @@ class Health:
         for tenant in list(self.tenants.served):
             failed = tenant.failing
             lasted = failed[-1].began - failed[0].began if failed else 0
-            if lasted >= UNEXPLAINED_SECONDS and asked - failed[-1].ended < 1:
+            is_failing = lasted >= UNEXPLAINED_SECONDS and asked - failed[-1].ended < 1
+            if is_failing and not failed[-1].error.startswith(REFUSALS):
                 self.explain(tenant, OF_SEARCHES, f"searches fail: {failed[-1].error}")
             if tenant in self.waiting or before - tenant.written_at < SEAL_SECONDS:
                 await self.look_at_hand_offs(tenant, asked)
@@ -59,7 +62,7 @@ class Health:
         new = [it for it in listed if not (it.growing or it.in_current or it.until_revision)]
         searched = {it.spec.segment_id for it in listed if it.in_current}
         before, since = self.waiting.pop(tenant, (None, asked))
-        if new:
+        if new and (searched or tenant not in self.tenants.on_demand):
             since = since if before == searched else time.monotonic()
             self.waiting[tenant] = searched, since
             if asked - since >= UNEXPLAINED_SECONDS:
@@ -71,7 +74,9 @@ class Health:
             it.reason: f"{it.text} {it.remedy}"
             for findings in self.latest
             for it in findings
-            if it.reason in OF_ALL or (it.reason in causes and named.search(it.text))
+            if it.reason in OF_ALL
+            or (it.reason in causes and named.search(it.text))
+            or (it.reason == "on_demand_waiting" and tenant in self.tenants.on_demand)
         }
         if not said:
             texts = [f"{it.reason}: {it.text}" for it in self.latest[-1]]

@@ -6,7 +6,7 @@ import time
 from random import Random
 
 import quorate
-from quorate.v1.collection_pb2 import SEGMENT_LEVEL_L0
+from quorate.v1.collection_pb2 import LOAD_STATUS_NOT_LOADED, SEGMENT_LEVEL_L0
 
 from cluster import EVEN, NODES, Cluster
 from harness.checks import Failed
@@ -150,6 +150,36 @@ async def drop_and_create(service: Service, random: Random) -> None:
     tenants.busy.append(new)
     logs = [service.cluster.store.root / it for it in old.judge.database.channels]
     await until("its files and logs are deleted", lambda: not any(it.exists() for it in logs))
+
+
+async def go_cold(service: Service, random: Random) -> None:
+    """Tenants are released, and then written to. One's new rows are sealed before its next load."""
+    tenants, operator = service.tenants, service.cluster.operator
+    tenants.resting = random.sample(tenants.on_demand, min(len(tenants.on_demand), 3))
+    first = tenants.resting[0]
+
+    async def are_released() -> bool:
+        described = [await operator.describe(it.collection_id) for it in tenants.resting]
+        return all(it.load.status == LOAD_STATUS_NOT_LOADED for it in described)
+
+    async def segments() -> set[int]:
+        listed = await operator.segments(first.collection_id)
+        return {it.spec.segment_id for it in listed if not it.growing}
+
+    async def has_more() -> bool:
+        return bool(await segments() - before)
+
+    await tenants.answer(*tenants.resting)  # so that no earlier search is still to load one
+    await until("idle tenants are released", are_released)
+    before = await segments()
+    first.write(2 * service.cluster.store.config.segment_rows, 5)
+    await until("a released tenant gets a segment", has_more)
+    for tenant in tenants.resting:
+        tenant.write(3, 3)
+    assert await are_released(), "something else than a search has loaded them"
+    cold, tenants.resting = tenants.resting, []
+    for done in await asyncio.gather(*(tenants.search(it, timeout=45) for it in cold * 3)):
+        assert not done.error
 
 
 async def fill_the_nodes(service: Service, random: Random) -> None:

@@ -20,6 +20,7 @@ ALWAYS = [
     faults.move_names,
     faults.create_what_exists,
     faults.drop_and_create,
+    faults.go_cold,
 ]
 OTHERS = [
     faults.a_load_crashes,
@@ -43,7 +44,10 @@ def plan(seed: int) -> list[Fault]:
 async def run(
     folder: Path, seed: int, kind: str, count: int, chosen: Sequence[Fault], config: Config = CONFIG
 ) -> None:
-    """Every fourth seed has two shards in a collection, and every third tenant one replica."""
+    """Every fourth seed has two shards in a collection, and every third tenant one replica.
+
+    With `go_cold` among the faults, some tenants are loaded on demand throughout.
+    """
     config, random = dataclasses.replace(config, shards=1 if seed % 4 else 2), Random(seed)
     async with service(
         folder,
@@ -56,6 +60,8 @@ async def run(
     ) as running:
         cluster, tenants = running.cluster, running.tenants
         files = cluster.store.segment_files()
+        if faults.go_cold in chosen:
+            await tenants.mark()
         for fault in chosen:
             print(f"{time.strftime('%X')} {fault.__name__}")
             await fault(running, random)
@@ -76,4 +82,5 @@ async def run(
     failed = sum(bool(it.error) for it in searches)
     said = sorted({reason for it in running.health.explained.values() for reason in it})
     print(f"seed {seed}, {kind}: {len(searches) - failed} right, {failed} failed,", end=" ")
+    print(f"{tenants.releases} releases,", end=" ")
     print(f"{len(running.supervisor.deaths)} deaths; health said {said}")

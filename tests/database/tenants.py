@@ -19,6 +19,8 @@ from vectordb.messages import Query
 
 # The news of a name takes its time to reach the router, which may answer by the old one meanwhile.
 NEWS_SECONDS = 2.0
+# Among many tenants most are idle for longer, and so are loaded by nearly every search.
+IDLE_MS = 3000
 
 
 class WrongCollection(WrongAnswer):
@@ -48,6 +50,9 @@ class Tenants:
         self.served: list[Tenant] = []  # those that must answer
         self.busy: list[Tenant] = []  # those that are written to all the time
         self.spared: set[Tenant] = set()  # those that get no writes at all
+        self.on_demand: list[Tenant] = []
+        self.resting: list[Tenant] = []  # those that nobody searches for now
+        self.releases = 0
         # Until when a search by this name may begin, and get this tenant's rows.
         self.meanings: dict[tuple[str, Tenant], float] = {}
 
@@ -64,6 +69,19 @@ class Tenants:
         for tenant in new:
             await self.load(tenant)
         self.busy = new[:busy]
+
+    async def mark(self) -> None:
+        """Every third of those that are not busy is loaded on demand from now on."""
+
+        async def count_releases() -> None:
+            async for record in self.operator.events():
+                self.releases += sum(it.kind == "CollectionReleased" for it in record.events)
+
+        self.cluster.beside(count_releases())
+        await self.operator.configure(on_demand_release_after_ms=IDLE_MS)
+        self.on_demand = self.served[len(self.busy) :: 3]
+        for tenant in self.on_demand:
+            await self.operator.set_on_demand(True, collection=tenant.collection_id)
 
     async def create(self, name: str = "", collection_id: int = 0) -> Tenant:
         """With three segments' worth of rows."""
@@ -152,7 +170,8 @@ class Tenants:
             while True:
                 failing = [it for it in self.served if it.failing]
                 chosen = self.random.choice([self.served, self.served, self.busy, failing])
-                searches.create_task(self.search(self.random.choice(chosen or self.served)))
+                if (tenant := self.random.choice(chosen or self.served)) not in self.resting:
+                    searches.create_task(self.search(tenant))
                 await asyncio.sleep(0.1)
 
     async def search(

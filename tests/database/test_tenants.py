@@ -38,4 +38,4 @@ async def test_one_kind(work: Path, kind: str, seed: int, pytestconfig: pytest.C
 @pytest.mark.gate
 async def test_a_few_tenants(work: Path) -> None:
     chosen = [faults.drain, faults.move_names, faults.create_what_exists, faults.drop_and_create]
-    await run(work, 1, "plain", 4, chosen)
+    await run(work, 1, "plain", 4, [*chosen, faults.go_cold])

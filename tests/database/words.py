@@ -44,14 +44,16 @@ async def add_node(
     name: str,
     engine: Words,
     **options: Any,  # noqa: ANN401
-) -> None:
+) -> quorate.QueryNode[bytes]:
     """In this process, so that the test can look into its engine."""
 
     async def has_joined() -> bool:
         return any(it.name == name and it.resource_group for it in await cluster.operator.nodes())
 
-    cluster.beside(quorate.QueryNode(cluster.client, name, engine, **options).run())
+    node = quorate.QueryNode(cluster.client, name, engine, **options)
+    cluster.beside(node.run())
     await until("it can take items", has_joined)
+    return node
 
 
 async def add_tenant(

@@ -49,6 +49,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("database/directives", Light, "database test_directives.py"),
     ("database/lock", Light, "database test_lock.py"),
     ("database/names", Light, "database test_names.py"),
+    ("database/on-demand", Light, "database test_on_demand.py"),
     ("database/operator", Light, "database test_operator.py"),
     ("database/remedies", Light, "database test_remedies.py"),
 
