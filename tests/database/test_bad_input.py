@@ -168,6 +168,8 @@ async def test_a_load_that_fails(work: Path, how: str) -> None:
 @pytest.mark.parametrize("nodes", [1, 2])
 async def test_a_search_that_fails(work: Path, how: str, nodes: int) -> None:
     async with Cluster(work).group() as cluster:
+        # So long does a segment that moves to the new node wait for the searches that hang in it.
+        cluster.rig("a1", QueryNode={"load_timeout": 5})
         await cluster.serve(nodes)
         cluster.rig("a1", search=how)
         await until("searches fail", cluster.judge.failures)
