@@ -55,6 +55,13 @@ fn a_member_on_an_old_volume_does_not_count_as_a_survivor() {
     group.member(2).wipe();
     group.member(3).wipe();
     fs::rename(old, data).unwrap();
+    // Without a leader, it learns from any other member that it was replaced.
+    group.start(&[1, 3]);
+    let is_told = || group.member(3).log().contains("runs on an old volume");
+    wait_for("the old volume to learn of its replacement", is_told);
+    group.member(3).kill();
+    group.says("member recover --data-dir 3 --yes", 4, "member 1 has newer data");
+    group.member(1).kill();
     group.start(&[3]);
     let recovered = group.must("member recover --data-dir 1 --yes");
     assert_eq!(recovered["members_lost"], json!([2, 3]));

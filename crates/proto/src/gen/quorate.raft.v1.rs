@@ -280,6 +280,9 @@ pub struct ProbeResponse {
     /// How much memory it may use; 0: it does not tell. From level 9.
     #[prost(uint64, tag = "27")]
     pub memory_bytes: u64,
+    /// The directory that the group has committed for the caller. From level 9.
+    #[prost(uint64, tag = "28")]
+    pub caller_incarnation: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PeerLink {

@@ -117,6 +117,7 @@ impl Survivor {
         // A member that runs on an old volume is no part of any quorum.
         let known = Arc::new(MemberStatus::default());
         known.learn(&StoredMembership::new(None, self.membership.membership().unwrap_or_default()));
+        let incarnation = known.incarnation(self.me.member);
         let peers = Peers::new(Arc::clone(&self.dir), Faults::default()).of_member(known);
         let peers =
             peers.secured(tls, |tls, to, _| net::tls::client_channel(to, Some(tls.clone())));
@@ -152,7 +153,15 @@ impl Survivor {
         let ours = answers.into_iter().filter(|(other, told)| {
             told.has_data && (cluster.is_none() || peers.is_ours(other, told))
         });
-        self.judge(&ours.map(|(_, told)| told).collect::<Vec<_>>())
+        let ours = Vec::from_iter(ours.map(|(_, told)| told));
+        if let Some(told) = ours.iter().find(|told| told.caller_incarnation > incarnation) {
+            return refused(format!(
+                "this is an old volume of member {}, which its group has replaced; member {} has \
+                 newer data: recover that one",
+                self.me.member, told.member
+            ));
+        }
+        self.judge(&ours)
     }
 
     fn judge(&self, answers: &[ProbeResponse]) -> Result<Vec<u64>, OfflineError> {

@@ -214,6 +214,9 @@ async fn find(replica: &Replica) -> Option<Trouble> {
     };
     if replica.place().leader.is_none() {
         let answers = replica.peers.survey(&replica.others().0, ASK_DEADLINE).await;
+        if answers.iter().any(|told| told.caller_incarnation > replica.dir.incarnation()) {
+            return Some(Trouble::Superseded { member: here.member });
+        }
         // Only a leader is sure to know the present members.
         if let Some(told) = answers.iter().find(|told| told.leader == told.member) {
             return match told.caller_address.as_str() {

@@ -346,8 +346,10 @@ impl pb::raft_service_server::RaftService for Service {
 impl Service {
     /// What this member says of itself in the answer to every probe.
     async fn report(&self, caller: u64, is_introduced: bool) -> pb::ProbeResponse {
+        let caller_incarnation = self.replica.status.applied_incarnation(caller);
         let caller = self.replica.status.member(caller);
         let mut told = pb::ProbeResponse {
+            caller_incarnation,
             cluster_id: self.replica.dir.cluster().map(|id| id.to_string()).unwrap_or_default(),
             member: self.replica.me.member,
             has_data: self.replica.has_data().await,
