@@ -187,3 +187,14 @@ fn changes_that_would_do_harm_are_refused_with_their_reason() {
     let replaced = group.must(&format!("member replace 1 --by {}", group.listed(&[5])));
     assert_eq!(replaced["voters"], json!([2, 4, 5]), "a leader hands over first");
 }
+
+#[test]
+fn a_bootstrap_sets_the_quota_however_soon_the_level_is_raised() {
+    for _ in 0..5 {
+        let mut group = Group::default();
+        group.start(&[1]);
+        group.must(&format!("member bootstrap --quota-for-memory 1GiB {}", group.listed(&[1])));
+        let quota = group.must("settings get etcd_quota_bytes");
+        assert_eq!(quota[0]["value"].as_str().unwrap().parse::<u64>().unwrap() >> 20, 268);
+    }
+}

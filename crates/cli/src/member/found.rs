@@ -1,12 +1,16 @@
 //! `member bootstrap`: forms an empty group.
 
+use std::time::{Duration, Instant};
+
 use client::Operator;
 use client::proto::{
-    BootstrapRequest, GetSettingsRequest, ListMembersRequest, MemberAddress, SetSettingsRequest,
+    BootstrapRequest, GetSettingsRequest, GetStatusRequest, ListMembersRequest, MemberAddress,
+    SetSettingsRequest,
 };
 use console::{Code, Failure, Global, Output, Progress, connect_to};
 use restore::target::founders::{Answers, addresses, existing, warn_if_fragile};
 use serde::Serialize;
+use server::memory::QUOTA_LEVEL;
 
 #[derive(Serialize)]
 struct Bootstrapped {
@@ -48,12 +52,29 @@ pub(super) async fn bootstrap(
         operator.list_members(ListMembersRequest::default()).await?;
     }
     if let Some(bytes) = memory_bytes {
+        if shown.created {
+            await_settable_quota(&operator, global).await?;
+        }
         fit_quota(&operator, server::memory::quota_for(bytes), global).await?;
     }
     drop(progress);
     warn_if_fragile(members.len(), output);
     let state = if shown.created { "exists now" } else { "exists already" };
     output.show(&shown, |shown| format!("group {} {state}", shown.cluster_id))
+}
+
+/// A new group raises its level a moment after its first election; until then its quota is fixed.
+async fn await_settable_quota(operator: &Operator, global: &Global) -> Result<(), Failure> {
+    let began = Instant::now();
+    while operator.get_status(GetStatusRequest { read: global.read() }).await?.level < QUOTA_LEVEL {
+        if began.elapsed() > operator.options().deadline {
+            let reason =
+                format!("the group exists, but has no quota to set below level {QUOTA_LEVEL}");
+            return Err(Failure::new(Code::Conflict, reason));
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    Ok(())
 }
 
 /// Also when the group exists already, in case the first run broke off. A quota that somebody has
