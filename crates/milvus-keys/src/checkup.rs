@@ -44,6 +44,8 @@ pub enum Concern {
 #[derive(Debug)]
 pub struct Problem {
     pub concern: Concern,
+    /// Of the Milvus that has it.
+    pub root: String,
     pub text: String,
     /// The next step.
     pub remedy: String,
@@ -181,7 +183,8 @@ impl Checkup {
     fn add_with(&mut self, concern: Concern, text: &str, remedy: Option<String>) {
         let text = format!("Milvus {}: {text}", self.overview.root);
         let remedy = remedy.unwrap_or_else(|| concern.remedy().into());
-        self.problems.push(Problem { concern, text, remedy, silent_from_ms: None });
+        let root = self.overview.root.clone();
+        self.problems.push(Problem { concern, root, text, remedy, silent_from_ms: None });
     }
 
     /// Most remedies start a process, which does harm while keys are lost or others run unseen.
@@ -252,7 +255,8 @@ impl Checkup {
             let clauses = Vec::from_iter(clauses.filter(|it| !it.is_empty())).join("; ");
             self.add(concern, &format!("{name} {how}: {clauses}"));
             if let Some(problem) = self.problems.last_mut().filter(|_| !incident.is_replaced) {
-                problem.silent_from_ms = Some(incident.row.from_ms);
+                // A stuck process loses its sessions one by one; the first loss dates the cause.
+                problem.silent_from_ms = incident.parts.iter().filter_map(|it| it.lost_at_ms).min();
             }
         }
     }

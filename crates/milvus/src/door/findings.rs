@@ -1,5 +1,6 @@
 //! Findings of `health` about every Milvus, and the one whose query coordinator this group is.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use coordinator::Core;
@@ -123,14 +124,17 @@ fn judge_silence(
     verdict: &mut Verdict,
 ) {
     let ago_of = |at_ms: u64| Duration::from_millis(now.0.saturating_sub(at_ms));
-    let silences = problems.iter().filter_map(|it| it.silent_from_ms).map(ago_of);
-    if silences.into_iter().any(|silence| silence.abs_diff(ago) <= SAME_CAUSE) {
+    let is_stuck = |it: &&Problem| {
+        it.silent_from_ms.is_some_and(|from_ms| ago_of(from_ms).abs_diff(ago) <= SAME_CAUSE)
+    };
+    for root in BTreeSet::from_iter(problems.iter().filter(is_stuck).map(|it| &it.root)) {
         let text = format!(
-            "sessions of Milvus fell silent when member {member} did, {} s ago; if those processes \
-             still run, they are waiting on dead connections, for up to 15 minutes",
+            "Milvus {root}: sessions fell silent when member {member} did, {} s ago; if those \
+             processes still run, they are waiting on dead connections, for up to 15 minutes",
             ago.as_secs()
         );
-        let remedy = "restart Milvus; docs/kubernetes.md has the setting that prevents this";
+        let remedy = "restart that Milvus; docs/kubernetes.md#a-node-loses-power has the settings \
+            that prevent this";
         verdict.add(Reason::MilvusConnectionStuck, || (text, remedy));
     }
 }
@@ -185,8 +189,9 @@ mod tests {
     #[test]
     fn only_sessions_that_fell_silent_with_a_member_are_taken_for_stuck() {
         let count = |silent_from_ms| {
-            let (text, remedy, mut verdict) = Default::default();
-            let down = Problem { concern: Concern::ProcessDown, text, remedy, silent_from_ms };
+            let (root, text, remedy, mut verdict) = Default::default();
+            let down =
+                Problem { concern: Concern::ProcessDown, root, text, remedy, silent_from_ms };
             judge_silence(2, Duration::from_secs(100), Timestamp(500_000), &[down], &mut verdict);
             verdict.count(Reason::MilvusConnectionStuck)
         };
