@@ -32,6 +32,7 @@ use state::outcome::Outcome;
 use state::{State, level};
 use tonic::Status;
 
+use crate::memory::Brake;
 use crate::transaction::{answer_of, keys_answer};
 use crate::wire::{Budgets, Outgoing, SLICE, SMALL_BYTES, Turns};
 use crate::{PortConfig, alarms, auth, errors, importing, milvus, request, response, space};
@@ -150,6 +151,7 @@ pub struct EtcdDoor {
     port: Option<PortConfig>,
     turns: Turns,
     budgets: Arc<Budgets>,
+    brake: Brake,
     grants: AtomicU64,
     readers: milvus::readers::Readers,
 }
@@ -217,7 +219,14 @@ impl EtcdDoor {
     #[must_use]
     pub fn new(port: Option<PortConfig>, memory_bytes: Option<u64>) -> Self {
         let (turns, grants, readers) = Default::default();
-        Self { port, turns, budgets: Budgets::new(memory_bytes), grants, readers }
+        Self {
+            port,
+            turns,
+            budgets: Budgets::new(memory_bytes),
+            brake: Brake::new(memory_bytes),
+            grants,
+            readers,
+        }
     }
 
     /// `is_followed`: the member that asks can take a large answer from its own apply.
@@ -228,6 +237,10 @@ impl EtcdDoor {
         is_followed: bool,
     ) -> Reply {
         let command = KeysCommand::Transact(request::transaction(asked)?);
+        let bytes = prost::Message::encoded_len(asked);
+        if self.brake.holds(bytes) {
+            Box::pin(self.brake.wait(bytes)).await;
+        }
         let (position, outcome) =
             write_returning(forwarded, command, request::returned(asked)).await?;
         let answer = answer_of(&outcome)?;

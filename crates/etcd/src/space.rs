@@ -31,14 +31,15 @@ pub(crate) fn judge(state: &State, least: Option<(u64, Memory)>, verdict: &mut V
         Some(memory) => {
             let whose = least.filter(|it| it.1 == memory).map(|it| format!("member {}", it.0));
             format!(
-                "keys take {share} % of the {quota_mib} MiB that fit into the {} MiB of memory of {}",
+                "keys take {share} % of the {quota_mib} MiB that fit into the {} MiB of memory \
+                 of {}",
                 memory.0 >> 20,
                 whose.as_deref().unwrap_or("the smallest member")
             )
         }
         None => format!("keys take {share} % of the quota of {quota_mib} MiB"),
     };
-    let remedy = more_room(quota, scarce.or(least.map(|it| it.1)), verdict.pod());
+    let remedy = more_room(quota.max(keys.bytes()), scarce.or(least.map(|it| it.1)), verdict.pod());
     if state.is_key_quota_used_up() {
         let text = format!("NOSPACE: {used}; new keys that do not fit are refused");
         verdict.add(Reason::QuotaFull, || (text, remedy));
@@ -63,16 +64,18 @@ pub(crate) fn judge(state: &State, least: Option<(u64, Memory)>, verdict: &mut V
         };
         let remedy = match alarm {
             Alarm::FREEZE => "finish the move to etcd, or run `quorate etcd unfreeze`",
-            _ => "`quorate events --audit` shows who raised it; `etcdctl alarm disarm` clears it",
+            _ => {
+                "`quorate events --audit` shows when it was raised; `etcdctl alarm disarm` ends it"
+            }
         };
         verdict.add(Reason::AlarmRaised, || (format!("alarm {alarm}: {refused}"), remedy));
     }
 }
 
-/// Raises the quota no further than the members have memory for it.
-fn more_room(quota: u64, memory: Option<Memory>, pod: Option<&Pod>) -> String {
-    let raised = quota.saturating_mul(2).min(memory.map_or(u64::MAX, Memory::key_bytes));
-    match memory.filter(|_| raised < quota + quota / 2) {
+/// Raises the quota to twice so many bytes, but no further than the members have memory for it.
+fn more_room(bytes: u64, memory: Option<Memory>, pod: Option<&Pod>) -> String {
+    let raised = bytes.saturating_mul(2).min(memory.map_or(u64::MAX, Memory::key_bytes));
+    match memory.filter(|_| raised < bytes + bytes / 2) {
         Some(memory) => format!("delete keys, or {}", more_memory(memory, pod)),
         None => format!(
             "delete keys, or raise the quota{}: `quorate settings set etcd_quota_bytes={raised}`",

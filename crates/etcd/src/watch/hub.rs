@@ -24,7 +24,7 @@ use crate::wire::SLICE;
 /// always the history has them too, and they share its memory.
 const KEPT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(30));
 /// Beyond this share of the member's memory they are not kept at all.
-const MEMORY_SHARE: u64 = 8;
+const MEMORY_SHARE: u64 = 16;
 /// So many watches send an event within a few milliseconds. More have to take turns.
 const FEW_WATCHES: usize = 256;
 
