@@ -20,11 +20,11 @@ const TABLE: Table = &[
     ("quorate.v1.CollectionService", &[
         (READ, "ListCollections ListDatabases DescribeCollection ListSegments GetLoadProgress
             GetPartitionStates GetShardLeaders WatchShardLeaders GetShardView ListReplicas
-            ListSuspects"),
+            ListSuspects LoadOnDemand ReportUse"),
         (WORKER, "PublishSegments AllocateIds"),
         (OPERATE, "PutCatalog LoadCollection ReleaseCollection UpdateLoad SyncPartition
             RefreshTarget CreateCollection RenameCollection SetAlias DropCollection
-            RetryQuarantined"),
+            RetryQuarantined SetOnDemand"),
     ]),
     ("quorate.v1.EventService", &[(READ, "Watch ListEvents")]),
     ("quorate.v1.GarbageService", &[

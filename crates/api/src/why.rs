@@ -178,12 +178,16 @@ impl Asked<'_> {
 
     fn collection(&self, collection: CollectionId) -> v1::ExplainResponse {
         let state = &self.state;
+        let decided = Some(crate::collections::demand::decision(state, collection));
+        let decided = decided.filter(|it| !it.is_empty()).map(|it| format!("; it was {it}"));
+        let decided = decided.unwrap_or_default();
         let Some(load) = state.load(collection) else {
             let failed = state.failed_load(collection);
+            let unblocked_by = if state.is_on_demand(collection) { "search it" } else { "load it" };
             return v1::ExplainResponse {
-                summary: format!("{collection} is not loaded"),
+                summary: format!("{collection} is not loaded{decided}"),
                 waits: failed.map(|failed| failed.reason.to_string()).unwrap_or_default(),
-                unblocked_by: String::from("load it"),
+                unblocked_by: unblocked_by.into(),
                 collection_id: collection.0,
                 ..Default::default()
             };
@@ -194,7 +198,7 @@ impl Asked<'_> {
         let readable = if state.is_readable(load) { "can be read" } else { "cannot be read now" };
         let status = if load.is_loading() { "loading" } else { "loaded" };
         v1::ExplainResponse {
-            summary: format!("{collection} is {status} ({percent} %) and {readable}"),
+            summary: format!("{collection} is {status} ({percent} %) and {readable}{decided}"),
             collection_id: collection.0,
             waits: wait.as_ref().map(|wait| wait.what.clone()).unwrap_or_default(),
             unblocked_by: wait.map(|wait| wait.unblock).unwrap_or_default(),

@@ -49,6 +49,8 @@ pub(crate) enum Collection {
     Release(loads::Release),
     /// Change the number of replicas or the resource groups of a loaded collection.
     Update(loads::Update),
+    /// Have a collection loaded when it is searched, and released when it is cold.
+    OnDemand(edits::OnDemand),
     /// Show how far loads have come, and what they wait for.
     Progress {
         /// Ids or names of collections; default: all.
@@ -144,6 +146,7 @@ pub(crate) async fn run(
             let request = RetryQuarantinedRequest { write: None, collection };
             operator.retry_quarantined(request).await?.receipt
         }
+        Collection::OnDemand(mark) => mark.run(&operator, global).await?,
         Collection::Rename(rename) => rename.run(&operator, global).await?,
         Collection::Alias(alias) => alias.run(&operator, global).await?,
         Collection::Drop(drop) => drop.run(&operator, global, output).await?,
@@ -176,22 +179,24 @@ async fn list(operator: &Operator, global: &Global, output: &Output) -> Result<(
     if rows.is_empty() {
         crate::milvus::point_to("collections", operator, global, output).await;
     }
-    output.show(&rows, |rows| {
-        columns(
-            rows,
-            [
-                ("collection", "name"),
-                ("id", "collection_id"),
-                ("database", "database"),
-                ("status", "status"),
-                ("percent", "percent"),
-                ("replicas", "replica_number"),
-                ("readable", "readable"),
-                ("channels", "channels"),
-                ("partitions", "partitions"),
-            ],
-        )
-    })
+    let shown = [
+        ("collection", "name"),
+        ("id", "collection_id"),
+        ("database", "database"),
+        ("status", "status"),
+        ("percent", "percent"),
+        ("replicas", "replica_number"),
+        ("readable", "readable"),
+        ("channels", "channels"),
+        ("partitions", "partitions"),
+        ("on demand", "on_demand"),
+    ];
+    let [without_marks @ .., _] = shown;
+    let has_marks = collections.iter().any(|it| it.on_demand);
+    output.show(
+        &rows,
+        |rows| if has_marks { columns(rows, shown) } else { columns(rows, without_marks) },
+    )
 }
 
 fn yes(value: bool) -> String {
@@ -209,6 +214,7 @@ fn summary(one: &CollectionSummary) -> Value {
         "readable": one.readable,
         "channels": one.channels,
         "partitions": one.partitions,
+        "on_demand": one.on_demand,
     })
 }
 
@@ -273,6 +279,8 @@ async fn describe(
             ("bytes", found.bytes.to_string()),
             ("status", format!("{}, {} %", status(load.status()), load.percent)),
             ("readable", yes(load.readable)),
+            ("on demand", if load.on_demand { yes(true) } else { String::new() }),
+            ("last decision", render::moments(&load.demand_decision)),
             ("waits for", load.waiting_for.clone()),
             ("unblocked by", load.unblocked_by.clone()),
             ("last failure", load.failure.clone()),
@@ -307,6 +315,8 @@ fn progress_json(load: &LoadProgress) -> Value {
         "failure": load.failure,
         "failed_ms": load.failed_ms,
         "readable": load.readable,
+        "on_demand": load.on_demand,
+        "demand_decision": load.demand_decision,
     })
 }
 

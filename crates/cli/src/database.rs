@@ -16,6 +16,17 @@ pub(crate) async fn list(
     let shown: Vec<Value> = databases.iter().map(summary).collect();
     output.show(&shown, |_| {
         let mut table = table(["database", "replicas", "groups", "collections", "loaded"]);
+        let has_marks = databases.iter().any(|it| it.on_demand);
+        if has_marks {
+            table.set_header([
+                "DATABASE",
+                "REPLICAS",
+                "GROUPS",
+                "COLLECTIONS",
+                "LOADED",
+                "ON DEMAND",
+            ]);
+        }
         for one in &databases {
             let spec = one.spec.clone().unwrap_or_default();
             let or =
@@ -24,13 +35,15 @@ pub(crate) async fn list(
                 0 => "not set".to_owned(),
                 number => number.to_string(),
             };
-            table.add_row([
+            let row = [
                 or(spec.name, "(default)"),
                 replicas,
                 or(spec.resource_groups.join(", "), "not set"),
                 one.collections.to_string(),
                 one.loaded.to_string(),
-            ]);
+            ];
+            let mark = has_marks.then(|| String::from(if one.on_demand { "yes" } else { "no" }));
+            table.add_row(row.into_iter().chain(mark));
         }
         table.to_string()
     })
@@ -44,5 +57,6 @@ fn summary(one: &DatabaseSummary) -> Value {
         "resource_groups": spec.resource_groups,
         "collections": one.collections,
         "loaded": one.loaded,
+        "on_demand": one.on_demand,
     })
 }

@@ -3,7 +3,8 @@
 //! It has two halves. [`channels`] gives data channels to workers: [`plan`] runs its stages
 //! `repair`, `drain`, `join` and `balance`. [`serving`] gives what collections serve to query
 //! nodes: [`plan_query`] runs `groups` and `replicas`, and when nobody has to change places any
-//! more `returns`, `trials`, `channels`, `segments`, `index`, `pins`, `drain` and `balance`.
+//! more `returns`, `trials`, `tenants`, `channels`, `segments`, `index`, `pins`, `drain` and
+//! `balance`. Beside them, [`demand`] chooses which collections are loaded at all.
 //!
 //! A new stage is a module of its half with one function, called in the `mod.rs` there where its
 //! turn is. It gets what earlier stages left of the budget, and reports why it left what it left.
@@ -14,6 +15,7 @@
 extern crate alloc;
 
 pub mod channels;
+pub mod demand;
 pub mod serving;
 mod view;
 
@@ -24,8 +26,8 @@ pub use channels::{
 };
 pub use serving::{
     Asked, Filled, ItemCandidate, ItemExplanation, LoadWait, Outlook, Pace, QueryPlan, QueryReport,
-    QueryStage, QueryWaiting, QueryWhy, Shifted, WaitCause, bytes_without_room, explain_hand_over,
-    explain_item, explain_load, explain_suspect, group_to_join, has_query_work, old_nodes, outlook,
-    plan_query, unreadable_without,
+    QueryStage, QueryWaiting, QueryWhy, Shifted, Unsettled, WaitCause, bytes_without_room,
+    explain_hand_over, explain_item, explain_load, explain_suspect, group_to_join, has_query_work,
+    old_nodes, outlook, plan_query, plan_query_with, unreadable_without,
 };
 pub use view::{Budget, Plan, View};

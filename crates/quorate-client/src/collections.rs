@@ -42,6 +42,8 @@ writes! { CollectionServiceClient:
     set_alias(SetAliasRequest) -> SetAliasResponse;
     /// Releases and drops a collection, if asked with its data channels.
     drop_collection(DropCollectionRequest) -> DropCollectionResponse;
+    /// Marks a collection or a database as loaded on demand, or removes the mark.
+    set_on_demand(SetOnDemandRequest) -> SetOnDemandResponse;
     /// Has the quarantined items of a collection tried again now.
     retry_quarantined(RetryQuarantinedRequest) -> RetryQuarantinedResponse;
     /// Changes the segments and the position of a channel, if the claim names its owner. Workers

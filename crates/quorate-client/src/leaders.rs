@@ -11,6 +11,7 @@ use tonic::codec::Streaming;
 
 use crate::channel::DECODE_BYTES_MAX;
 use crate::collections::collection_numbered;
+use crate::demand::{Demands, InUse};
 use crate::error::Error;
 use crate::operator::Operator;
 use crate::proto;
@@ -136,6 +137,7 @@ impl LeaderWatch {
 pub struct ShardLeaderCache {
     operator: Operator,
     kept: Mutex<Kept>,
+    demands: Demands,
 }
 
 /// The leaders of a collection for a caller that accepts stale answers.
@@ -170,7 +172,7 @@ struct Stale {
 impl ShardLeaderCache {
     /// An empty cache; it keeps nothing until it is `run`.
     pub fn new(operator: Operator) -> Self {
-        Self { operator, kept: Mutex::default() }
+        Self { operator, kept: Mutex::default(), demands: Demands::default() }
     }
 
     /// The leaders of a collection: kept, or asked for at the revision of their last change.
@@ -193,15 +195,39 @@ impl ShardLeaderCache {
             with_unserviceable: false,
         };
         let answer = Arc::new(self.operator.get_shard_leaders(request).await?);
+        self.keep(collection_id, &answer);
+        Ok(answer)
+    }
+
+    /// The leaders for one search; hold them until it is over. A collection that is loaded on
+    /// demand is loaded if it has to be, within the operator's deadline, and once for all searches
+    /// that wait. Its use is reported only while the cache is [`run`](Self::run).
+    pub async fn for_search(&self, collection_id: u64) -> Result<InUse, Error> {
+        let leaders = match self.leaders(collection_id).await {
+            Err(error) if error.is_on_demand() => {
+                let loaded = self.demands.load(&self.operator, collection_id).await?;
+                self.keep(collection_id, &loaded);
+                loaded
+            }
+            found => found?,
+        };
+        Ok(self.in_use(leaders))
+    }
+
+    /// Counts a search by leaders that [`Self::leaders_or_stale`] has given.
+    pub fn in_use(&self, leaders: Arc<proto::GetShardLeadersResponse>) -> InUse {
+        self.demands.in_use(leaders)
+    }
+
+    fn keep(&self, collection_id: u64, answer: &Arc<proto::GetShardLeadersResponse>) {
         let mut kept = self.kept();
         let revision = answer.header.as_ref().map_or(0, |header| header.revision);
         // 1. The leaders are read. 2. They change, and the watch says so. 3. The answer arrives:
         // kept, it would stay until the next change.
         if kept.followed && revision >= kept.floor_of(collection_id) {
-            kept.leaders.insert(collection_id, Arc::clone(&answer));
+            kept.leaders.insert(collection_id, Arc::clone(answer));
             kept.stale.remove(&collection_id);
         }
-        Ok(answer)
     }
 
     /// The same, but for the group's `stale_read_ms` after the watch broke, what was kept until
@@ -247,8 +273,12 @@ impl ShardLeaderCache {
         }
     }
 
-    /// Follows the watch, under the name of this proxy, until the future is dropped.
+    /// Follows the watch under the name of this proxy, and reports use, until it is dropped.
     pub async fn run(&self, proxy: &str) {
+        futures::future::join(self.follow(proxy), self.demands.report(&self.operator)).await;
+    }
+
+    async fn follow(&self, proxy: &str) {
         let mut watch = self.operator.watch_shard_leaders(proxy);
         let _following = Following(self);
         loop {

@@ -123,6 +123,17 @@ impl Operator {
         Self { options: Arc::new(options), paces: Arc::default(), ..self.clone() }
     }
 
+    /// The same for calls that a coordinator holds for up to `held` before it answers.
+    pub(crate) fn for_waiting(&self, deadline: Duration, held: Duration) -> Self {
+        let options = Options {
+            deadline,
+            attempt_timeout: self.options.attempt_timeout + held,
+            ask_another_after: self.options.ask_another_after + held,
+            ..(*self.options).clone()
+        };
+        Self { options: Arc::new(options), paces: Arc::default(), ..self.clone() }
+    }
+
     /// Its drains, freezes, loads, updates of loads and releases are recorded with this reason, of
     /// at most 256 bytes. Needs behaviour level 6.
     pub fn with_reason(mut self, reason: &str) -> Self {

@@ -96,6 +96,7 @@ pub(crate) struct Leadership<S: Parts> {
     deadlines_in_flight: bool,
     deciding: Option<Deciding>,
     looked: Option<Look>,
+    cache: <S::Planner as Planner>::Cache,
     plan_from_ms: u64,
     pub(super) own: S::Duties,
 }
@@ -129,6 +130,7 @@ impl<S: Half> Leadership<S> {
             deadlines_in_flight: false,
             deciding: None,
             looked: None,
+            cache: Default::default(),
             plan_from_ms: 0,
             own: S::Duties::default(),
         };
@@ -207,7 +209,7 @@ impl<S: Half> Leadership<S> {
             return;
         }
         let view = View { state, term: self.term, now };
-        let plan = S::Planner::plan(&view, &Budget { moves_max: desk.moves_max });
+        let plan = S::Planner::plan(&view, &Budget { moves_max: desk.moves_max }, &mut self.cache);
         let wake_at = plan.wake_at;
         self.looked = Some(Look { state: Arc::new(state.clone()), at: now, wake_at });
         let Some(command) = plan.decision.map(|decision| decision.command) else { return };

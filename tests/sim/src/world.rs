@@ -227,7 +227,8 @@ impl<S: Half> World<S> {
         let mut found = S::unrest(self);
         let now = Timestamp(state.now().0 + 600_000);
         let view = View { state, term: self.term, now };
-        let chosen = S::Planner::plan(&view, &Budget { moves_max: 100 }).decision;
+        let chosen =
+            S::Planner::plan(&view, &Budget { moves_max: 100 }, &mut Default::default()).decision;
         if let Some(command) = chosen.map(|decision| decision.command) {
             found.push(format!("to do: {command}"));
         }

@@ -62,7 +62,7 @@ const ALLOWED: [(&str, &[&str]); 3] = [
         "quorate-state",
         &["bincode", "blake3", "crc32c", "imbl", "serde", "thiserror", "xxhash-rust"],
     ),
-    ("quorate-planner", &["crc32fast", "thiserror"]),
+    ("quorate-planner", &["crc32fast", "imbl", "thiserror"]),
     ("quorate-proto", &["bytes", "prost", "tonic", "tonic-prost"]),
 ];
 

@@ -42,11 +42,13 @@ pub fn page(
 struct Counts {
     collections: u32,
     loaded: u32,
+    on_demand: bool,
 }
 
 fn all(state: &State) -> BTreeMap<&Text, Counts> {
     let mut found: BTreeMap<&Text, Counts> =
         state.databases().map(|(name, _)| (name, Counts::default())).collect();
+    state.on_demand_databases().for_each(|name| found.entry(name).or_default().on_demand = true);
     for (id, collection) in state.collections_after(None) {
         let counts = found.entry(&collection.database).or_default();
         counts.collections += 1;
@@ -56,6 +58,7 @@ fn all(state: &State) -> BTreeMap<&Text, Counts> {
 }
 
 fn summary(state: &State, name: &Text, counts: Counts) -> v1::DatabaseSummary {
+    let Counts { collections, loaded, on_demand } = counts;
     let own = state.database(name);
     let groups = own.into_iter().flat_map(|own| &own.groups);
     let spec = v1::DatabaseSpec {
@@ -63,5 +66,5 @@ fn summary(state: &State, name: &Text, counts: Counts) -> v1::DatabaseSummary {
         replica_number: own.map_or(0, |own| own.replica_number),
         resource_groups: groups.map(ToString::to_string).collect(),
     };
-    v1::DatabaseSummary { spec: Some(spec), collections: counts.collections, loaded: counts.loaded }
+    v1::DatabaseSummary { spec: Some(spec), collections, loaded, on_demand }
 }

@@ -15,6 +15,7 @@ use state::epoch::Revision;
 use state::event::Event;
 use state::ids::{CollectionId, NodeName, Shard};
 use state::items::ShardKey;
+use state::loads::demand::Marked;
 use state::loads::replica::ReplicaPhase;
 use state::serving::event::QueryEvent;
 use tokio::sync::mpsc;
@@ -259,6 +260,13 @@ fn candidate(
             }
         }
         QueryEvent::ItemFailed { key, .. } => found.extend(of(key.replica)),
+        // Routers have to begin to report their use.
+        QueryEvent::OnDemandSet { what: Marked::Collection(collection), .. } => {
+            found.extend([*collection]);
+        }
+        QueryEvent::OnDemandSet { what: Marked::Database(_), .. } => {
+            found.extend(after.loads().map(|load| load.collection));
+        }
         QueryEvent::ViewAcked { shard, .. } => found.extend(of(shard.replica)),
         _ => {}
     }
@@ -270,7 +278,9 @@ fn same(before: &State, after: &State, collection: CollectionId) -> bool {
         return before.load(collection).is_none() && after.load(collection).is_none();
     };
     let version = |load: &state::loads::Load| load.current.as_ref().map(|now| now.version);
-    if (old.status, version(old), &old.replicas) != (new.status, version(new), &new.replicas) {
+    if (old.status, version(old), &old.replicas) != (new.status, version(new), &new.replicas)
+        || before.is_on_demand(collection) != after.is_on_demand(collection)
+    {
         return false;
     }
     let shards = before.wanted(collection).len().max(after.wanted(collection).len());

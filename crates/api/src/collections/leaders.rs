@@ -10,6 +10,7 @@ use state::ids::{ChannelName, CollectionId, NodeId, ReplicaId, Shard};
 use state::items::{ItemKey, ShardKey};
 use state::loads::replica::{Replica, ReplicaPhase};
 use state::loads::{Load, LoadStatus, Target};
+use state::settings::Setting;
 use tonic::Status;
 
 use crate::status::query::{
@@ -37,6 +38,26 @@ fn readable(state: &State, collection: CollectionId) -> Result<&Load, Status> {
         return Err(query::refuse(COLLECTION_NOT_FULLY_LOADED, message));
     }
     Ok(load)
+}
+
+/// The answer to a router, without its header.
+///
+/// # Errors
+/// As [`of_collection`].
+pub(super) fn response(
+    state: &State,
+    collection: CollectionId,
+    with_unserviceable: bool,
+) -> Result<v1::GetShardLeadersResponse, Status> {
+    let (target_version, shards) = of_collection(state, collection, with_unserviceable)?;
+    Ok(v1::GetShardLeadersResponse {
+        header: None,
+        collection_id: collection.0,
+        shards,
+        target_version,
+        stale_read_ms: state.number(Setting::StaleReadMs),
+        report_use_ms: super::demand::report_use_ms(state, collection),
+    })
 }
 
 /// The leaders of each shard of the current target, by channel and replica.

@@ -44,6 +44,8 @@ pub fn progress(
         status: load_status(load.map(AsRef::as_ref)).into(),
         percent: state.progress(collection).unwrap_or_default(),
         leaving_copies: u64::try_from(state.leaving_of(collection).count()).unwrap_or(u64::MAX),
+        on_demand: state.is_on_demand(collection),
+        demand_decision: super::demand::decision(state, collection),
         ..v1::LoadProgress::default()
     };
     if let Some(failed) = state.failed_load(collection) {

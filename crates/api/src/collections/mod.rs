@@ -1,6 +1,7 @@
 //! CollectionService: the catalogue, loads, and where collections are served.
 
 pub mod databases;
+pub mod demand;
 mod edits;
 pub mod leader_watch;
 pub mod leaders;
@@ -26,7 +27,6 @@ use state::outcome::Outcome;
 use state::overrides::reason::Deed;
 use state::serving::command::QueryCommand;
 use state::serving::event::QueryEvent;
-use state::settings::Setting;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
@@ -37,6 +37,9 @@ use super::read::page_rows;
 use super::reason::Reason;
 use super::status::query::{self, COLLECTION_NOT_FOUND};
 use crate::{ApiContext, pages, status};
+
+/// The most collections among which a similar name is looked for.
+const HINTED_MAX: usize = 1_000;
 
 /// Serves CollectionService.
 #[derive(Debug)]
@@ -73,7 +76,9 @@ pub fn find(state: &State, meant: Option<&v1::CollectionRef>) -> Result<Collecti
     };
     state.collection_named(&database, &name).or_else(unnamed).ok_or_else(|| {
         let (database, name) = (database.as_str(), name.as_str());
-        let known = state.collections_after(None).map(|(_, collection)| collection);
+        // Among many tenants a hint helps little, and a flood of unknown names must stay cheap.
+        let most = if state.collection_count() <= HINTED_MAX { HINTED_MAX } else { 0 };
+        let known = state.collections_after(None).take(most).map(|(_, collection)| collection);
         let known = known.filter(|collection| collection.database.as_str() == database);
         let hint = status::did_you_mean(name, known.map(|collection| collection.name.as_str()));
         let message = format!("database {database:?} has no collection {name:?}{hint}");
@@ -293,6 +298,9 @@ impl CollectionService for Collections {
                 load.priority = old.priority;
             }
         }
+        if !request.write.as_ref().is_some_and(|write| write.validate_only) {
+            self.make_room(&load).await?;
+        }
         let receipt = self.write_for(reason, request.write, QueryCommand::Load(load)).await?;
         Ok(Response::new(v1::LoadCollectionResponse { receipt }))
     }
@@ -402,17 +410,34 @@ impl CollectionService for Collections {
         let request = request.into_inner();
         let (view, header) = self.read(request.read.as_ref()).await?;
         let id = find(&view.state, request.collection.as_ref())?;
-        let (target_version, shards) =
-            leaders::of_collection(&view.state, id, request.with_unserviceable)?;
-        let collection_id = id.0;
-        let answer = v1::GetShardLeadersResponse {
-            header,
-            collection_id,
-            shards,
-            target_version,
-            stale_read_ms: view.state.number(Setting::StaleReadMs),
-        };
-        Ok(Response::new(answer))
+        match leaders::response(&view.state, id, request.with_unserviceable) {
+            Ok(answer) => Ok(Response::new(v1::GetShardLeadersResponse { header, ..answer })),
+            Err(refusal) if view.state.is_on_demand(id) => Err(query::on_demand(&refusal)),
+            Err(refusal) => Err(refusal),
+        }
+    }
+
+    async fn set_on_demand(
+        &self,
+        request: Request<v1::SetOnDemandRequest>,
+    ) -> Result<Response<v1::SetOnDemandResponse>, Status> {
+        let receipt = self.mark(request.into_inner()).await?;
+        Ok(Response::new(v1::SetOnDemandResponse { receipt }))
+    }
+
+    async fn load_on_demand(
+        &self,
+        request: Request<v1::LoadOnDemandRequest>,
+    ) -> Result<Response<v1::LoadOnDemandResponse>, Status> {
+        self.demand(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn report_use(
+        &self,
+        request: Request<v1::ReportUseRequest>,
+    ) -> Result<Response<v1::ReportUseResponse>, Status> {
+        self.note_use(request.into_inner()).await?;
+        Ok(Response::new(v1::ReportUseResponse {}))
     }
 
     type WatchShardLeadersStream =

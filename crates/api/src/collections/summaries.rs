@@ -22,6 +22,7 @@ pub(super) fn summary(state: &State, id: CollectionId) -> Option<v1::CollectionS
         percent: state.progress(id).unwrap_or_default(),
         replica_number: load.map_or(0, |load| load.replica_number),
         readable: load.is_some_and(|load| state.is_readable(load)),
+        on_demand: state.is_on_demand(id),
     })
 }
 

@@ -1,7 +1,7 @@
 //! What one query node's stream was told so far, and the pieces that bring it up to date. Pure:
 //! costs what changed, not what the node has. Used by `session` only.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Peekable;
 use std::vec::IntoIter;
 
@@ -12,6 +12,7 @@ use state::epoch::{AssignmentEpoch, Revision};
 use state::ids::{NodeId, ReplicaId};
 use state::items::counts::Told;
 use state::items::{Item, ItemAck, ItemKey, ItemResult, Place, ShardKey, ViewAck};
+use state::serving::ShardViews;
 use state::{DenseMap, State};
 
 use crate::convert::items;
@@ -21,6 +22,8 @@ use crate::limits;
 const CHUNK_BYTES_MAX: usize = 1024 * 1024;
 /// What a line takes beside its names, at most.
 const LINE_BYTES: usize = 96;
+/// Looking at so few channels costs less than finding out which have changed in the whole group.
+const FEW_CHANNELS: usize = 64;
 
 /// A channel that the node is told of.
 #[derive(Debug)]
@@ -40,6 +43,11 @@ pub struct ItemOutbox {
     told: Option<(Revision, DenseMap<ItemKey, Told>)>,
     channels: BTreeMap<ItemKey, Channel>,
     nameless: Vec<ItemAck>,
+    /// As they were when the two sets below were last added to; none: the node has few channels.
+    views: Option<ShardViews>,
+    /// The channels that may need a notice, and those of which an acknowledgement may be due.
+    to_notice: BTreeSet<ItemKey>,
+    to_ack: BTreeSet<ItemKey>,
 }
 
 /// What is new to a node.
@@ -117,6 +125,7 @@ impl ItemOutbox {
         if !matches!(key.item, Item::Channel(_)) {
             return;
         }
+        self.to_notice.insert(key);
         if self.channels.get(&key).is_some_and(|channel| channel.epoch == told.epoch) {
             return;
         }
@@ -130,10 +139,29 @@ impl ItemOutbox {
         }
     }
 
+    fn look_for_changes(&mut self, state: &State) {
+        let present = (self.channels.len() > FEW_CHANNELS).then(|| state.shard_views());
+        let before = std::mem::replace(&mut self.views, present);
+        let changed =
+            self.views.as_ref().zip(before).and_then(|(now, then)| now.changed_since(&then));
+        let keys: Vec<ItemKey> = match changed {
+            Some(shards) => {
+                shards.iter().map(|it| ItemKey::channel(it.replica, it.shard)).collect()
+            }
+            None => self.channels.keys().copied().collect(),
+        };
+        for key in keys.into_iter().filter(|key| self.channels.contains_key(key)) {
+            self.to_notice.insert(key);
+            self.to_ack.insert(key);
+        }
+    }
+
     /// Views that the node was not told of, of the shards that it leads or is ready to take over.
     fn notices(&mut self, state: &State, node: NodeId) -> Vec<v1::ViewNotice> {
         let mut notices = Vec::new();
-        for (key, channel) in &mut self.channels {
+        self.look_for_changes(state);
+        for key in &std::mem::take(&mut self.to_notice) {
+            let Some(channel) = self.channels.get_mut(key) else { continue };
             let next = || taken_over(state, node, *key).filter(|_| channel.is_loaded);
             let Some(shard) = led(state, node, *key).or_else(next) else { continue };
             let changed = state.shard_view(shard).changed;
@@ -154,6 +182,7 @@ impl ItemOutbox {
         let key = ItemKey::channel(ack.shard.replica, ack.shard.shard);
         if let Some(channel) = self.channels.get_mut(&key) {
             channel.known = channel.known.max(ack.revision);
+            self.to_ack.insert(key);
         }
     }
 
@@ -167,6 +196,7 @@ impl ItemOutbox {
         let channel = self.channels.get_mut(&ack.key).filter(|it| it.epoch == ack.epoch);
         if let (Some(channel), ItemResult::Loaded { view }) = (channel, &mut ack.result) {
             channel.is_loaded = true;
+            self.to_notice.insert(ack.key);
             channel.noticed = channel.noticed.max(*view);
             *view = channel.known.max(*view);
         }
@@ -174,14 +204,17 @@ impl ItemOutbox {
 
     /// What it knows and the log does not, as far as it matters.
     #[must_use]
-    pub fn due(&self, state: &State, node: NodeId) -> Vec<ViewAck> {
-        let due = |(key, channel): (&ItemKey, &Channel)| {
-            let shard = led(state, node, *key)?;
+    pub fn due(&mut self, state: &State, node: NodeId) -> Vec<ViewAck> {
+        self.look_for_changes(state);
+        let mut due = Vec::new();
+        self.to_ack.retain(|key| {
+            let Some(channel) = self.channels.get(key) else { return false };
             let revision = channel.known.min(state.revision());
-            let matters = state.view_ack_matters(shard, revision);
-            matters.then_some(ViewAck { shard, revision })
-        };
-        self.channels.iter().filter_map(due).collect()
+            let shard = led(state, node, *key).filter(|it| state.view_ack_matters(*it, revision));
+            due.extend(shard.map(|shard| ViewAck { shard, revision }));
+            shard.is_some() || channel.known > revision
+        });
+        due
     }
 
     /// Channels of collections that are gone from the catalogue: the node cannot be told their

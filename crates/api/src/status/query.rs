@@ -28,6 +28,8 @@ pub const COLLECTION_NOT_FULLY_LOADED: Known =
 /// The collection has no current target.
 pub const COLLECTION_ON_RECOVERING: Known =
     Known(106, "COLLECTION_ON_RECOVERING", Code::FailedPrecondition, true);
+/// Too many loads on demand are waited for.
+pub const TOO_MANY_LOADS: Known = Known(4, "TOO_MANY_LOADS", Code::ResourceExhausted, true);
 /// The collection has no such partition.
 pub const PARTITION_NOT_FOUND: Known = Known(200, "PARTITION_NOT_FOUND", Code::NotFound, false);
 /// Nobody asked for the partition to be served.
@@ -69,6 +71,16 @@ pub fn refuse(known: Known, message: impl Into<String>) -> Status {
         details.set_retry_info(Some(AGAIN));
     }
     Status::with_error_details(code, message, details)
+}
+
+/// The same refusal, of a collection that LoadOnDemand would load or wait for.
+pub fn on_demand(refusal: &Status) -> Status {
+    let mut details = refusal.get_error_details();
+    if let Some(mut info) = details.error_info().cloned() {
+        info.metadata.insert("on_demand".into(), "true".into());
+        details.set_error_info(info.reason, info.domain, info.metadata);
+    }
+    Status::with_error_details(refusal.code(), refusal.message(), details)
 }
 
 fn metadata(number: u32) -> HashMap<String, String> {

@@ -1,11 +1,11 @@
-//! `collection rename`, `alias` and `drop`. Each looks its collection up first, so that a request
-//! which is repeated after a lost answer still means the same one.
+//! `collection rename`, `alias`, `drop` and `on-demand`. Each looks its collection up first, so
+//! that a request which is repeated after a lost answer still means the same one.
 
 use clap::Args;
 use client::proto::catalog_change::Change;
 use client::proto::{
     CatalogChange, DescribeChannelRequest, DropCollectionRequest, PutCatalogRequest,
-    RenameCollectionRequest, SetAliasRequest, WriteReceipt,
+    RenameCollectionRequest, SetAliasRequest, SetOnDemandRequest, WriteReceipt,
 };
 use client::{Operator, collection_numbered};
 use console::{Failure, Global, Output};
@@ -45,6 +45,33 @@ pub(crate) struct Drop {
     /// Release it if it is loaded, and drop its data channels too.
     #[arg(long)]
     with_channels: bool,
+}
+
+/// Arguments of `collection on-demand`.
+#[derive(Debug, Args)]
+pub(crate) struct OnDemand {
+    /// Id or name of the collection; with --database, a database, or '' for the default one.
+    name: String,
+    /// With `inherit`, a collection follows its database.
+    #[arg(value_parser = ["on", "off", "inherit"])]
+    mark: String,
+    /// Mark all collections of a database, also those that are created later.
+    #[arg(long)]
+    database: bool,
+}
+
+impl OnDemand {
+    pub(super) async fn run(self, operator: &Operator, global: &Global) -> Receipt {
+        let on_demand = (self.mark != "inherit").then_some(self.mark == "on");
+        let mut request = SetOnDemandRequest { on_demand, ..Default::default() };
+        if self.database {
+            request.database = self.name;
+        } else {
+            let id = Names::new(operator, global).to_change(&self.name).await?.collection_id;
+            request.collection = Some(collection_numbered(id));
+        }
+        Ok(operator.set_on_demand(request).await?.receipt)
+    }
 }
 
 impl Rename {

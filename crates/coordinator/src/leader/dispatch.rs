@@ -124,6 +124,11 @@ impl Concerned {
             QueryEvent::NextTargetSet { collection, .. }
             | QueryEvent::TargetPromoted { collection } => self.loaded(state, *collection),
             QueryEvent::LoadChanged { load } => self.loaded(state, load.collection),
+            QueryEvent::CollectionReleased { collection }
+                if state.collection(*collection).is_some() =>
+            {
+                self.nodes.extend(state.leaving_of(*collection).map(|(copy, _)| copy.node));
+            }
             // What they had is no longer known by then.
             QueryEvent::CollectionReleased { .. } | QueryEvent::ItemsLost { .. } => {
                 self.all = true;

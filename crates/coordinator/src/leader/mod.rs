@@ -25,6 +25,7 @@ use crate::view::Views;
 use crate::{Core, leases};
 
 pub mod deadlines;
+pub mod demand;
 pub mod dispatch;
 mod doors;
 pub mod effects;
@@ -73,6 +74,8 @@ pub struct LeaderTerm {
     pub channel_planning: Planning<Channels>,
     /// What the planner of query nodes said and did.
     pub item_planning: Planning<Items>,
+    /// Which collections are searched, and which are waited for.
+    pub demands: demand::Demands,
     /// The highest generation for which a worker was refused; each is logged once.
     pub refused_generation: AtomicU32,
     /// Cancelled when the leadership ends.
@@ -87,6 +90,7 @@ net::shared_by_threads!(LeaderTerm {
     cleaners,
     channel_planning,
     item_planning,
+    demands,
     refused_generation,
     over
 });
@@ -242,6 +246,7 @@ async fn establish(
         cleaners: effects::Streams::default(),
         channel_planning: Planning::default(),
         item_planning: Planning::default(),
+        demands: demand::Demands::default(),
         refused_generation: AtomicU32::new(0),
         over,
     });
@@ -254,6 +259,7 @@ async fn establish(
     tasks.spawn(guarded(&leader, levels::run(parts.clone())));
     tasks.spawn(guarded(&leader, planning::run::<Channels>(parts.clone(), Arc::clone(&leader))));
     tasks.spawn(guarded(&leader, planning::run::<Items>(parts.clone(), Arc::clone(&leader))));
+    tasks.spawn(guarded(&leader, demand::run(parts.clone(), Arc::clone(&leader))));
     Some((leader, tasks))
 }
 

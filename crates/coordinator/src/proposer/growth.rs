@@ -129,6 +129,8 @@ fn of_query(command: &QueryCommand) -> bool {
         | QueryCommand::Reclaim { .. }
         | QueryCommand::ItemLoads { .. }
         | QueryCommand::RetryQuarantined { .. }
+        // Searches must go on while a disk is full, and a load gives back what it takes.
+        | QueryCommand::OnDemand(_)
         | QueryCommand::ConfirmGarbage { .. }
         | QueryCommand::Timeout(_)
         | QueryCommand::SetSwitch { .. } => false,

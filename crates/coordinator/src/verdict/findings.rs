@@ -118,6 +118,7 @@ reasons! {
     ReplicaIncomplete "replica_incomplete" Warning workers::REPLICA_INCOMPLETE,
     ReplicasShareZone "replicas_share_zone" Warning workers::REPLICAS_SHARE_ZONE,
     LoadFailing "load_failing" Warning workers::LOAD_FAILING,
+    OnDemandWaiting "on_demand_waiting" Warning workers::ON_DEMAND_WAITING,
     HandOffStalled "hand_off_stalled" Warning workers::HAND_OFF_STALLED,
     HandOverStalled "hand_over_stalled" Warning workers::HAND_OVER_STALLED,
     GarbageFull "garbage_full" Warning workers::GARBAGE_FULL,

@@ -61,6 +61,9 @@ pub async fn judge(
     if loads_are_ours {
         serving::loads(&view.state, core.time(view), &mut verdict);
     }
+    if let Some(leader) = core.leading() {
+        serving::demands(&leader.demands, core.time(view), &mut verdict);
+    }
     serving::judge(&view.state, &core.history.ended, core.time(view), &mut verdict);
     for violation in core.invariants.violations(&view.state, check_age).await {
         let remedy = "keep copies of the data directories and report this; \

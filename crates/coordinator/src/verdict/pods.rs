@@ -14,7 +14,7 @@ pub struct Pod {
 }
 
 impl Pod {
-    /// Recognises the address that the chart and the manifests advertise, `SET-N.SET.NAMESPACE.svc`.
+    /// Knows the address that the chart and the manifests advertise, `SET-N.SET.NAMESPACE.svc`.
     #[must_use]
     pub fn at(peer_address: &str, member: u64, release: Option<&str>) -> Option<Self> {
         let labels = Vec::from_iter(peer_address.rsplit_once(':')?.0.split('.'));
@@ -42,7 +42,7 @@ impl Pod {
         format!("`kubectl -n {} {arguments}`", self.namespace)
     }
 
-    /// Has this pod run the remedy's `quorate` commands, since it has the program and a certificate.
+    /// Has this pod run the remedy's `quorate` commands: it has the program and a certificate.
     pub(super) fn run_here(&self, remedy: &str) -> String {
         let exec = format!(
             "`kubectl -n {} exec -i {} -- quorate ",
@@ -74,18 +74,17 @@ impl Pod {
         let claim = format!("data-{}", self.name(member));
         match self.helm_upgrade("storage.size=SIZE") {
             Some(command) => format!("enlarge the claim {claim} and the others with {command}"),
-            None => format!(
-                "enlarge its claim with {}",
-                self.kubectl(&format!(
-                    r#"patch pvc {claim} -p '{{"spec":{{"resources":{{"requests":{{"storage":"SIZE"}}}}}}}}'"#
-                ))
-            ),
+            None => {
+                let size = r#"{"spec":{"resources":{"requests":{"storage":"SIZE"}}}}"#;
+                let patch = self.kubectl(&format!("patch pvc {claim} -p '{size}'"));
+                format!("enlarge its claim with {patch}")
+            }
         }
     }
 
     pub(super) fn members_differ(&self) -> String {
         format!(
-            "`quorate member witness` shows which member is alone: keep a copy of its volume, and {}",
+            "`quorate member witness` shows which member is alone; copy its volume, then {}",
             self.new_volume("N")
         )
     }

@@ -14,10 +14,12 @@ use state::settings::Setting;
 use super::findings::{Reason, Shared, Verdict};
 use super::waits;
 use crate::history::ended::{CONTEST_OVER_MS, EndedSessions};
+use crate::leader::demand::Demands;
 
 /// How long a dead worker is a finding. Nobody says that a worker is not meant to come back, so the
 /// warning has to end by itself.
 const DEAD_TOLD_MS: u64 = 3_600_000;
+const ROOM_AWAITED_MS: u64 = 5_000;
 
 pub(crate) fn loads(state: &State, now: Timestamp, verdict: &mut Verdict) {
     for load in state.loads() {
@@ -28,6 +30,17 @@ pub(crate) fn loads(state: &State, now: Timestamp, verdict: &mut Verdict) {
     waits::hand_overs(state, now, verdict);
     waits::quarantined(state, verdict);
     waits::garbage(state, now, verdict);
+}
+
+pub(super) fn demands(demands: &Demands, now: Timestamp, verdict: &mut Verdict) {
+    let (count, bytes) = demands.without_room(Timestamp(now.0.saturating_sub(ROOM_AWAITED_MS)));
+    if count > 0 {
+        let text = format!(
+            "searches of {count} collections wait for {bytes} bytes of memory, which collections \
+             that are in use have"
+        );
+        verdict.add(Reason::OnDemandWaiting, || (text, "add query nodes"));
+    }
 }
 
 pub(crate) fn judge(state: &State, ended: &EndedSessions, now: Timestamp, verdict: &mut Verdict) {

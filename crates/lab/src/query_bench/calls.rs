@@ -22,6 +22,7 @@ const ATTEMPT: Duration = Duration::from_secs(10);
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Segments in one message.
 const BATCH: u64 = 5_000;
+pub(super) const SEGMENT_BYTES: u64 = 64 << 20;
 
 /// The group as the benchmark talks to it.
 #[derive(Clone)]
@@ -69,6 +70,9 @@ impl Calls {
     }
 
     async fn put(&self, changes: Vec<CatalogChange>) -> Result<(), Failure> {
+        if changes.is_empty() {
+            return Ok(());
+        }
         let request = PutCatalogRequest { write: None, changes };
         self.leader("put the catalogue", |channel| {
             let request = request.clone();
@@ -103,7 +107,7 @@ impl Calls {
                 }
             }
         }
-        if changes.is_empty() { Ok(()) } else { self.put(changes).await }
+        self.put(changes).await
     }
 
     /// Asks for a collection to be served by one replica.
@@ -165,7 +169,7 @@ fn segment(collection: u64, id: u64) -> SegmentSpec {
         partition_id: 1,
         channel: channel_name(collection),
         rows: 100_000,
-        bytes: 64 << 20,
+        bytes: SEGMENT_BYTES,
         ..SegmentSpec::default()
     }
 }

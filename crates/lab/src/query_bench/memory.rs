@@ -1,4 +1,4 @@
-//! What the leader's process takes in memory, as the kernel counts it.
+//! What the leader's process takes in memory and processor time, as the kernel counts it.
 
 use std::time::Duration;
 
@@ -32,6 +32,19 @@ fn resident(group: &Group, member: u64) -> Option<u64> {
     let pages: u64 = text.split(' ').nth(1)?.parse().ok()?;
     let page = u64::try_from(rustix::param::page_size()).ok()?;
     Some(pages * page)
+}
+
+/// What all threads of the leader have used so far.
+pub(super) async fn leader_cpu(group: &mut Group) -> Result<Duration, Failure> {
+    let (leader, _) = group.leader().await?;
+    let read = || {
+        let process = &group.coordinators.iter().find(|one| one.member == leader)?.process;
+        let text = std::fs::read_to_string(format!("/proc/{}/stat", process.pid()?)).ok()?;
+        let ticks = text.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
+        let ticks: u64 = ticks.map(|it| it.parse::<u64>().ok()).sum::<Option<_>>()?;
+        Some(Duration::from_millis(ticks * 1_000 / rustix::param::clock_ticks_per_second()))
+    };
+    read().ok_or_else(|| Failure::failed("this system does not tell a process' processor time"))
 }
 
 /// Resident bytes of the leader once they have stopped growing.

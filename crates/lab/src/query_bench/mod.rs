@@ -3,22 +3,52 @@
 //! a failover and a restart of all coordinators cost.
 
 mod calls;
+mod fleet;
 mod memory;
 mod node;
 mod scale;
+mod tenants;
+mod trace;
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use console::{Failure, Global, Output, Progress, stop, table};
 use serde::Serialize;
 
 use crate::bench::{SERVE_FLAGS, until_interrupted};
 use crate::group::{Group, Service};
 
+/// What is measured. All but the first have collections of three segments on four nodes.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Case {
+    /// How fast segments are placed, their memory, a failover and a restart.
+    Segments,
+    /// The first search of a collection that is loaded on demand.
+    FirstAnswer,
+    /// Searches by a Zipf law, of more collections than there is room for.
+    Zipf,
+    /// Replacing a node while all collections are loaded twice.
+    Replace,
+}
+
 /// Arguments of `bench query`.
 #[derive(Debug, Args)]
 pub struct QueryBench {
+    /// What to measure.
+    #[arg(long, value_enum, default_value = "segments")]
+    case: Case,
+    /// For `first-answer` and `zipf`: how many collections fit into the nodes.
+    #[arg(long, default_value_t = 500, value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=200_000))]
+    room: u64,
+    /// For `zipf`: number of searches.
+    #[arg(long, default_value_t = 100_000, value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
+    searches: u64,
+    /// Start the members from this other build of quorate.
+    #[arg(long, value_name = "FILE")]
+    program: Option<PathBuf>,
     /// Number of segments in all collections together.
     #[arg(long, default_value_t = 100_000, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=4_000_000))]
@@ -66,7 +96,11 @@ struct Report {
 
 /// Runs it.
 pub async fn run(arguments: QueryBench, global: &Global, output: &Output) -> Result<(), Failure> {
-    let global = &Global { spawns_with_tls: arguments.tls, ..global.clone() };
+    let global = &Global {
+        spawns_with_tls: arguments.tls,
+        spawned_program: arguments.program.clone(),
+        ..global.clone()
+    };
     let measurement = Box::pin(async {
         let progress = Progress::spinner(output, "starting three coordinators");
         let etcd = arguments.hold.then_some(Service { flag: "--etcd-listen", port: None });
@@ -74,8 +108,22 @@ pub async fn run(arguments: QueryBench, global: &Global, output: &Output) -> Res
         let mut group =
             Group::found_with(directory, false, &SERVE_FLAGS, services, 0, global).await?;
         drop(progress);
-        let report = scale::run(&arguments, &mut group, output).await;
-        output.show(&group.confirm(report).await?, text)
+        let figures = match arguments.case {
+            Case::Segments => {
+                let report = scale::run(&arguments, &mut group, output).await;
+                return output.show(&group.confirm(report).await?, text);
+            }
+            Case::FirstAnswer => tenants::first_answer(&arguments, &group).await,
+            Case::Zipf => tenants::zipf(&arguments, &mut group).await,
+            Case::Replace => tenants::replace(&arguments, &mut group).await,
+        };
+        output.show(&group.confirm(figures).await?, |figures| {
+            let mut table = table(["what", "found"]);
+            for (what, found) in figures {
+                table.add_row([what.replace('_', " "), format!("{found:.2}")]);
+            }
+            table.to_string()
+        })
     });
     if !arguments.hold {
         return until_interrupted(measurement, output).await;

@@ -10,7 +10,8 @@ use state::decision::Cause;
 use state::epoch::Timestamp;
 use state::ids::NodeId;
 use state::items::decision::{ItemAction, ItemMove};
-use state::items::{ItemKey, Place};
+use state::items::{Assignment, ItemKey, Place};
+use state::level;
 use state::loads::Load;
 use state::loads::replica::{Replica, ReplicaPhase};
 use state::node::{Node, Role};
@@ -21,6 +22,7 @@ use super::balancers::Balancer;
 use super::even_out::may_go;
 use super::nodes::Nodes;
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
+use super::unsettled::Unsettled;
 use super::urgent::Urgent;
 use super::{balancers, even_out, pins, reported};
 use crate::view::View;
@@ -31,10 +33,12 @@ pub(super) struct Room<'a> {
     pub(super) moves_max: usize,
     /// Groups in which it may do nothing.
     pub(super) urgent: &'a Urgent,
+    pub(super) unsettled: &'a Unsettled,
 }
 
 pub(super) fn balance(
     view: &View<'_>,
+    unsettled: &Unsettled,
     nodes: &mut Nodes<'_>,
     moves_max: usize,
     report: &mut QueryReport,
@@ -43,7 +47,7 @@ pub(super) fn balance(
         report.waits(QueryWaiting::new(QueryStage::Balance, why));
         return Vec::new();
     }
-    let urgent = Urgent::of(view.state, report);
+    let urgent = Urgent::of(view.state, nodes.small, report);
     urgent.tell(report);
     for node in view.state.nodes().map(|node| node.node) {
         if let Some(why) = reported::unsettled(view.state, node, view.time()) {
@@ -51,7 +55,7 @@ pub(super) fn balance(
             report.waits(QueryWaiting { node: Some(node), ..waiting });
         }
     }
-    let room = Room { moves_max, urgent: &urgent };
+    let room = Room { moves_max, urgent: &urgent, unsettled };
     match balancers::named(view, view.state.balancer()) {
         Some(balancer) => follow(view, nodes, &*balancer, room, report),
         None => even_out::even_out(view, nodes, room, report),
@@ -88,9 +92,17 @@ pub fn old_nodes(state: &State) -> Vec<NodeId> {
     live.filter(old).map(|node| node.node).collect()
 }
 
-/// When what was moved may be moved again.
+/// When what was moved may be moved again. A first placement does not rest once a further node
+/// has started, so that nodes which start just after a load get their share at once.
 pub(super) fn rests_until(view: &View<'_>, key: ItemKey) -> Timestamp {
-    let since = view.state.item(key).map(|item| item.since).unwrap_or_default();
+    let Some(&Assignment { since, cause, .. }) = view.state.item(key) else { return view.time() };
+    let has_new_node = || {
+        let newest = view.state.nodes().rfind(|it| it.registration.role == Role::Query);
+        newest.is_some_and(|it| it.registered_at > since)
+    };
+    if cause == Cause::Unassigned && view.state.level() >= level::TENANTS && has_new_node() {
+        return since;
+    }
     since.plus_ms(view.state.policy().min_move_interval_ms)
 }
 

@@ -12,6 +12,7 @@ use state::overrides::switch::Checker;
 
 use super::nodes::Nodes;
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
+use super::unsettled::{self, Unsettled};
 use crate::view::View;
 
 /// Loads that are looked at in one plan.
@@ -30,7 +31,7 @@ pub(super) fn channels(
         return moves;
     }
     for id in state.lacking() {
-        let Some(replica) = state.replica(id) else { continue };
+        let Some(replica) = state.replica(id).filter(|_| !nodes.is_postponed(id)) else { continue };
         let Some(collection) = state.collection(replica.collection) else { continue };
         for (shard, _) in (0_u16..).map(Shard).zip(&collection.channels) {
             let key = ItemKey::channel(id, shard);
@@ -57,9 +58,10 @@ pub(super) fn channels(
 
 /// Reports what leaders of shards do not know yet. Nothing is decided here: they are told by
 /// directives, which are derived.
-pub(super) fn leaders(view: &View<'_>, report: &mut QueryReport) {
+pub(super) fn leaders(view: &View<'_>, unsettled: &Unsettled, report: &mut QueryReport) {
     let state = view.state;
-    let waiting = state.loads().filter(|load| load.is_loading() || load.next.is_some());
+    let loads = unsettled::loads(state, &unsettled.preparing);
+    let waiting = loads.filter(|load| load.is_loading() || load.next.is_some());
     for load in waiting.take(LOADS_MAX) {
         for replica in &load.replicas {
             for (shard, _) in (0_u16..).map(Shard).zip(state.wanted(load.collection)) {

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use state::State;
 use state::decision::Cause;
-use state::ids::{NodeId, ReplicaId, SegmentId};
+use state::ids::{NodeId, SegmentId};
 use state::items::counts::NodeItems;
 use state::items::decision::{ItemAction, ItemMove};
 use state::items::{Assignment, Item, ItemKey, Place};
@@ -15,43 +15,77 @@ use state::settings::Setting;
 
 use super::nodes::Nodes;
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
+use super::tenants;
+use super::unsettled::{self, Unsettled};
 use crate::view::View;
 
 pub(super) fn drain(
     view: &View<'_>,
+    unsettled: &Unsettled,
     nodes: &mut Nodes<'_>,
     moves_max: usize,
     only_leaving: bool,
     report: &mut QueryReport,
 ) -> Vec<ItemMove> {
     let state = view.state;
-    let mut moves = Vec::new();
-    for node in state.nodes() {
-        if only_leaving && state.group_of(node.node).is_some() {
-            continue;
+    let mut strays = Vec::new();
+    for load in unsettled::loads(state, &unsettled.strayed) {
+        for replica in unsettled::replicas_of(state, load) {
+            let is_due = |node: &NodeId| {
+                (!only_leaving || state.group_of(*node).is_none())
+                    && !is_member(state, replica, *node)
+            };
+            strays
+                .extend(state.holders(replica.replica).filter(is_due).map(|node| (node, replica)));
         }
-        let Some(items) = state.node_items(node.node) else { continue };
-        for replica in replicas_on(items) {
-            let Some(found) = state.replica(replica) else { continue };
-            if is_member(state, found, node.node) {
-                continue;
-            }
-            empty(state, nodes, found, node.node, items, moves_max, &mut moves, report);
+    }
+    strays.sort_unstable_by_key(|(node, replica)| (*node, replica.replica));
+    let mut moves = Vec::new();
+    for (node, replica) in strays {
+        let Some(items) = state.node_items(node) else { continue };
+        match as_a_whole(state, nodes, replica, node, moves_max.saturating_sub(moves.len())) {
+            Ok(Some(whole)) => moves.extend(whole),
+            Ok(None) => empty(state, nodes, replica, node, items, moves_max, &mut moves, report),
+            Err(why) => report.waits(QueryWaiting {
+                collection: Some(replica.collection),
+                replica: Some(replica.replica),
+                node: Some(node),
+                ..QueryWaiting::new(QueryStage::Drain, why)
+            }),
         }
     }
     moves
 }
 
-/// The replicas of which a node has something: one seek for each.
-fn replicas_on(items: &NodeItems) -> Vec<ReplicaId> {
-    let mut replicas = Vec::new();
-    let mut from = ItemKey::first(ReplicaId(0));
-    while let Some((key, _)) = items.items.range(from..).next() {
-        replicas.push(key.replica);
-        let Some(next) = key.replica.0.checked_add(1) else { break };
-        from = ItemKey::first(ReplicaId(next));
+/// The moves of a small replica that lives on this node; none: it goes item by item.
+fn as_a_whole(
+    state: &State,
+    nodes: &mut Nodes<'_>,
+    replica: &Replica,
+    from: NodeId,
+    room: usize,
+) -> Result<Option<Vec<ItemMove>>, QueryWhy> {
+    if !nodes.small.is_together(state, replica) {
+        return Ok(None);
     }
-    replicas
+    let most = usize::try_from(state.number(Setting::ItemMovesMax)).unwrap_or(usize::MAX);
+    let is_free =
+        |keys: &Vec<ItemKey>| keys.len() <= most && !keys.iter().any(|it| nodes.is_given(*it));
+    let Some(keys) = tenants::movable(state, replica, from).filter(is_free) else {
+        return Ok(None);
+    };
+    if keys.len() > room {
+        return Err(QueryWhy::MovesInFlight);
+    }
+    let moves =
+        |to| tenants::moves(state, &keys, ItemAction::Move { from, to }, Cause::Drain).collect();
+    Ok(nodes.pick_for_all(&keys, replica)?.map(moves))
+}
+
+/// With streaming, that also depends on where its channels are, which is not kept track of.
+pub(super) fn may_have_strayed(state: &State, replica: &Replica) -> bool {
+    state.flag(Setting::Streaming)
+        || state.holders(replica.replica).any(|node| !is_member(state, replica, node))
 }
 
 /// Whether the replica may have segments on the node.

@@ -2,6 +2,8 @@
 //! potential of its group most, again and again. The potential depends on what is where
 //! and on what nodes can hold (see `settled`); on their reports only by a setting.
 
+pub(super) mod standing;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,7 +12,7 @@ use core::cmp::Reverse;
 use state::State;
 use state::catalog::SegmentLevel;
 use state::decision::Cause;
-use state::epoch::{AssignmentEpoch, Timestamp};
+use state::epoch::Timestamp;
 use state::ids::{GroupName, NodeId, ReplicaId, SegmentId};
 use state::items::decision::{ItemAction, ItemMove};
 use state::items::{Item, ItemKey, Place};
@@ -23,6 +25,8 @@ use super::potential::{Aspect, Load, Scale, Side, Spread, Weights};
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
 use super::reported;
 use super::settled::{self, Settled, load_of};
+use super::tenants::{self, Small};
+use super::unsettled;
 use crate::view::View;
 
 /// Nodes at each end that are looked at for one move.
@@ -39,7 +43,7 @@ pub(super) fn even_out(
     report: &mut QueryReport,
 ) -> Vec<ItemMove> {
     let state = view.state;
-    let Room { moves_max, urgent } = room;
+    let Room { moves_max, urgent, unsettled } = room;
     let mut settled = starting_point(state);
     let mut moves = Vec::new();
     for (group, _) in state.groups() {
@@ -47,11 +51,12 @@ pub(super) fn even_out(
         if members.len() < 2 || urgent.holds(&group) {
             continue;
         }
-        let replicas: Vec<&Arc<Replica>> = state
-            .replicas_in(&group)
-            .iter()
-            .filter_map(|replica| state.replica(*replica))
-            .collect();
+        let spread = unsettled::loads(state, &unsettled.spread);
+        let spread = spread.flat_map(|load| unsettled::replicas_of(state, load));
+        let is_spread =
+            |it: &&Arc<Replica>| it.group == group && !nodes.small.is_together(state, it);
+        let mut replicas = Vec::from_iter(spread.filter(is_spread));
+        replicas.sort_unstable_by_key(|it| it.replica);
         let unconfirmed = reported::unconfirmed_until(state, &group).filter(|it| view.time() < *it);
         if let Some(until) = unconfirmed {
             report.waits(QueryWaiting::new(QueryStage::Balance, QueryWhy::Rests { until }));
@@ -135,8 +140,9 @@ pub(super) fn weights(state: &State) -> Weights {
 #[derive(Debug, Clone, Copy)]
 struct Movable {
     key: ItemKey,
-    guard: AssignmentEpoch,
     load: Load,
+    /// It stands for all items of a small replica, which go together.
+    is_whole: bool,
 }
 
 /// A move with what it gains beyond its price. One that leaves the receiver above what is tolerated
@@ -157,6 +163,7 @@ struct Arena<'v, 's> {
     scale: Scale,
     sides: Vec<Side>,
     aspect: Aspect,
+    small: Small,
     given: BTreeMap<NodeId, u64>,
     given_max: u64,
     peak_percent: u64,
@@ -193,6 +200,7 @@ impl<'v, 's> Arena<'v, 's> {
             scale,
             settled,
             aspect,
+            small: Small::of(state),
             given: BTreeMap::new(),
             given_max: state.number(Setting::BalanceNodeLoadsMax),
             peak_percent: state.number(Setting::BalanceLoadPeakPercent),
@@ -214,8 +222,8 @@ impl<'v, 's> Arena<'v, 's> {
         while moves.len() < moves_max {
             let (donors, receivers) = self.ends();
             let offers = self.offers(&donors, &receivers, None);
-            let Some(chosen) = self.take(nodes, offers) else { break };
-            moves.push(chosen);
+            let Some(chosen) = self.take(nodes, offers, moves_max - moves.len()) else { break };
+            moves.extend(chosen);
         }
         for replica in replicas {
             if moves.len() >= moves_max {
@@ -223,7 +231,7 @@ impl<'v, 's> Arena<'v, 's> {
             }
             let Some((donor, receivers)) = self.uneven(replica) else { continue };
             let offers = self.offers(&[donor], &receivers, Some(replica.replica));
-            moves.extend(self.take(nodes, offers));
+            moves.extend(self.take(nodes, offers, 1).into_iter().flatten());
         }
         moves
     }
@@ -308,6 +316,7 @@ impl<'v, 's> Arena<'v, 's> {
                         last = Some((replica, self.spread_gain(replica, &giving, &side)));
                     }
                     let Some(spread) = last.and_then(|(_, gain)| gain) else { continue };
+                    let spread = if item.is_whole { 0 } else { spread };
                     let gain = self.scale.gain(item.load, &giving, &side).saturating_add(spread);
                     let net = gain.saturating_sub(self.scale.price(item.load));
                     let Load([.., load]) = item.load;
@@ -358,15 +367,33 @@ impl<'v, 's> Arena<'v, 's> {
         })
     }
 
-    /// Takes the best offer that may be had.
-    fn take(&mut self, nodes: &mut Nodes<'_>, offers: Vec<Offer>) -> Option<ItemMove> {
+    /// Takes the best offer that may be had, and needs at most so many moves.
+    fn take(
+        &mut self,
+        nodes: &mut Nodes<'_>,
+        offers: Vec<Offer>,
+        room: usize,
+    ) -> Option<Vec<ItemMove>> {
+        let state = self.view.state;
         for Offer { key: Reverse(key), from, to, .. } in offers {
             let (giving, getting) = (self.sides.get(from)?.node, self.sides.get(to)?.node);
             let item = *self.movable.get(&giving)?.iter().find(|item| item.key == key)?;
-            let replica = self.view.state.replica(key.replica)?;
-            let bytes = nodes.bytes_with(key, replica);
-            let fits = nodes.has_room(getting, bytes, self.peak_percent);
-            if let Err(why) = fits.and_then(|()| nodes.pick_node(key, replica, bytes, getting)) {
+            let replica = state.replica(key.replica)?;
+            let (keys, bytes) = if item.is_whole {
+                (tenants::movable(state, replica, giving)?, state.replica_bytes(replica.collection))
+            } else {
+                (Vec::from([key]), nodes.bytes_with(key, replica))
+            };
+            let taken = nodes.has_room(getting, bytes, self.peak_percent).and_then(|()| {
+                if keys.len() > room {
+                    Err(QueryWhy::MovesInFlight)
+                } else if item.is_whole {
+                    nodes.take_all(&keys, replica, getting)
+                } else {
+                    nodes.pick_node(key, replica, bytes, getting).map(drop)
+                }
+            });
+            if let Err(why) = taken {
                 self.refused.get_or_insert(why);
                 continue;
             }
@@ -379,7 +406,7 @@ impl<'v, 's> Arena<'v, 's> {
             let given = self.given.entry(getting).or_default();
             *given = given.saturating_add(1);
             let action = ItemAction::Move { from: giving, to: getting };
-            return Some(ItemMove { key, guard: item.guard, action, cause: Cause::Balance });
+            return Some(tenants::moves(state, &keys, action, Cause::Balance).collect());
         }
         None
     }
@@ -391,22 +418,36 @@ impl<'v, 's> Arena<'v, 's> {
         }
         let state = self.view.state;
         let mut movable = Vec::new();
+        let mut last: Option<(ReplicaId, bool)> = None;
         for (key, told) in state.node_items(node).into_iter().flat_map(|items| &items.items) {
-            if told.release
-                || matches!(key.item, Item::Channel(_)) != (self.aspect == Aspect::Channels)
-            {
+            let known = last.filter(|(id, _)| *id == key.replica).map(|(_, is_whole)| is_whole);
+            let replica = || state.replica(key.replica);
+            let is_whole = known
+                .unwrap_or_else(|| replica().is_some_and(|it| self.small.is_together(state, it)));
+            last = Some((key.replica, is_whole));
+            let is_channel = matches!(key.item, Item::Channel(_));
+            let is_of_aspect = is_channel == (self.aspect == Aspect::Channels);
+            if told.release || !(if is_whole { known.is_none() } else { is_of_aspect }) {
                 continue;
             }
-            let Some(item) = state.item(*key) else { continue };
-            if item.place != (Place::Serving { on: node }) || !may_go(state, *key) {
+            let is_here =
+                state.item(*key).is_some_and(|it| it.place == Place::Serving { on: node });
+            if !is_here || !may_go(state, *key) {
                 continue;
             }
-            let until = rests_until(self.view, *key);
-            if until > self.view.time() {
+            let whole = replica().filter(|_| is_whole).map(|it| tenants::movable(state, it, node));
+            let keys = match &whole {
+                Some(Some(keys)) => keys.as_slice(),
+                Some(None) => continue,
+                None => core::slice::from_ref(key),
+            };
+            let until = keys.iter().map(|key| rests_until(self.view, *key)).max();
+            if let Some(until) = until.filter(|until| *until > self.view.time()) {
                 self.rests = self.rests.into_iter().chain([until]).min();
                 continue;
             }
-            movable.push(Movable { key: *key, guard: item.epoch, load: weighed(state, *key) });
+            let load = keys.iter().fold(Load::default(), |sum, key| sum.plus(weighed(state, *key)));
+            movable.push(Movable { key: *key, load, is_whole });
         }
         self.movable.insert(node, movable.clone());
         movable
@@ -421,43 +462,6 @@ impl<'v, 's> Arena<'v, 's> {
             report.waits(QueryWaiting::new(QueryStage::Balance, why));
         }
     }
-}
-
-/// How a node stands for an item.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Standing {
-    pub(super) node: NodeId,
-    /// In thousandths of its share.
-    pub(super) fullness: u64,
-    /// What the item would gain here beyond the price of the move; none: it is not served, or it is
-    /// here.
-    pub(super) net: Option<i64>,
-}
-
-/// How all nodes of its group stand for one item, ascending.
-pub(super) fn stand(view: &View<'_>, replica: &Replica, key: ItemKey) -> Vec<Standing> {
-    let state = view.state;
-    let members: Vec<NodeId> = state.nodes_in(&replica.group).into_iter().collect();
-    let mut settled = starting_point(state);
-    let aspect = if matches!(key.item, Item::Channel(_)) { Aspect::Channels } else { Aspect::Size };
-    let mut arena = Arena::new(view, &mut settled, &members, aspect);
-    let place = state.item(key).map(|item| item.place);
-    let from = place.and_then(|place| place.loading().or(place.serving()));
-    let from = arena.sides.iter().find(|side| Some(side.node) == from).copied();
-    let item = weighed(state, key);
-    let sides = arena.sides.clone();
-    let number =
-        |value: i128| i64::try_from(value).unwrap_or(if value < 0 { i64::MIN } else { i64::MAX });
-    let one = |side: &Side| {
-        let fullness = arena.full(side).saturating_mul(1_000) / Scale::FULL;
-        let net = from.filter(|from| from.node != side.node).and_then(|from| {
-            let spread = arena.spread_gain(key.replica, &from, side)?;
-            let gain = arena.scale.gain(item, &from, side).saturating_add(spread);
-            Some(number(gain.saturating_sub(arena.scale.price(item))))
-        });
-        Standing { node: side.node, fullness: u64::try_from(fullness).unwrap_or(u64::MAX), net }
-    };
-    sides.iter().map(one).collect()
 }
 
 /// Whether balance may choose an item: it is not pinned, its replica serves, and it does not belong

@@ -16,7 +16,7 @@ use state::loads::replica::Replica;
 use state::node::Role;
 use state::overrides::switch::Checker;
 
-use super::even_out::{Standing, stand};
+use super::even_out::standing::{Standing, stand};
 use super::remedy::{after_failure, nodes_to_join};
 use super::report::QueryWhy;
 use crate::view::View;

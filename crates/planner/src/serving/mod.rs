@@ -1,6 +1,6 @@
 //! What collections serve: which query node has which channels and segments. Stages in fixed order:
-//! who belongs where (`groups`, `replicas`), then where items go (`returns`, `trials`, `channels`,
-//! `segments`, `index`, `pins`, `drain`, `balance`). Each is bounded and says why it left the rest.
+//! who belongs where (`groups`, `replicas`), then where items go (`returns`, `trials`, `tenants`,
+//! `channels`, `segments`, `index`, `pins`, `drain`, `balance`). Each says why it left the rest.
 
 mod balance;
 pub mod balancers;
@@ -27,7 +27,9 @@ mod segments;
 mod settled;
 mod stalls;
 mod stops;
+mod tenants;
 mod trials;
+mod unsettled;
 mod urgent;
 mod zones;
 
@@ -49,6 +51,7 @@ pub use remedy::group_to_join;
 pub use report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
 pub use stalls::{bytes_without_room, explain_hand_over, explain_suspect};
 pub use stops::unreadable_without;
+pub use unsettled::Unsettled;
 
 use crate::view::{Budget, View};
 use nodes::Nodes;
@@ -72,6 +75,17 @@ pub struct QueryPlan {
 /// long as nothing else is applied in between. Nothing to do is neither arrangement nor decision.
 #[must_use]
 pub fn plan_query(view: &View<'_>, budget: &Budget) -> QueryPlan {
+    plan(view, budget, &Unsettled::all(view.state))
+}
+
+/// The same plan, at the cost of what has changed since `unsettled` was last passed.
+#[must_use]
+pub fn plan_query_with(view: &View<'_>, budget: &Budget, unsettled: &mut Unsettled) -> QueryPlan {
+    unsettled.follow(view);
+    plan(view, budget, unsettled)
+}
+
+fn plan(view: &View<'_>, budget: &Budget, unsettled: &Unsettled) -> QueryPlan {
     let moves_max = budget.moves_max.min(limits::MOVES_MAX);
     let mut report = QueryReport::new(view.state.revision(), view.time());
     let basis = Basis { term: view.term, revision: view.state.revision() };
@@ -80,14 +94,14 @@ pub fn plan_query(view: &View<'_>, budget: &Budget) -> QueryPlan {
         steps = groups::groups(view, &mut report);
     }
     if steps.is_empty() {
-        steps = replicas::replicas(view, moves_max, &mut report);
+        steps = replicas::replicas(view, unsettled, moves_max, &mut report);
     }
     if !steps.is_empty() {
         steps.truncate(moves_max);
         let arrangement = Some(Arrangement { basis, steps });
         return QueryPlan { arrangement, decision: None, report, wake_at: None };
     }
-    let moves = items(view, moves_max, &mut report);
+    let moves = items(view, unsettled, moves_max, &mut report);
     let decision = (!moves.is_empty()).then_some(ItemDecision { basis, moves });
     let wake_at = report.wake_at();
     QueryPlan { arrangement: None, decision, report, wake_at }
@@ -107,29 +121,35 @@ pub fn has_query_work(state: &State) -> bool {
         })
 }
 
-fn items(view: &View<'_>, moves_max: usize, report: &mut QueryReport) -> Vec<ItemMove> {
+fn items(
+    view: &View<'_>,
+    unsettled: &Unsettled,
+    moves_max: usize,
+    report: &mut QueryReport,
+) -> Vec<ItemMove> {
     let mut nodes = Nodes::new(view);
     let mut moves = returns::returns(view, &mut nodes, moves_max, report);
     let room = moves_max.saturating_sub(moves.len());
     moves.extend(trials::trials(view, &mut nodes, room, report));
     let room = moves_max.saturating_sub(moves.len());
+    moves.extend(tenants::tenants(view.state, &mut nodes, room, report));
+    let room = moves_max.saturating_sub(moves.len());
     moves.extend(channels::channels(view, &mut nodes, room, report));
     let room = moves_max.saturating_sub(moves.len());
     moves.extend(segments::segments(view, &mut nodes, room, report));
-    channels::leaders(view, report);
+    channels::leaders(view, unsettled, report);
     let room = moves_max.saturating_sub(moves.len());
     moves.extend(index::index(view, &mut nodes, room, report));
     nodes.report_exhausted(report);
     let room = moves_max.saturating_sub(moves.len()).min(moves_left(view));
     moves.extend(pins::pins(view, &mut nodes, room, report));
     let room = moves_max.saturating_sub(moves.len()).min(moves_left(view));
-    // Looking for what a replica may not use on nodes that may be used costs one seek for each
-    // replica and node: not while there is more urgent work. Other nodes are always emptied.
+    // Nodes that are leaving are always emptied, others only if there is no more urgent work.
     let only_leaving = !moves.is_empty();
-    moves.extend(drain::drain(view, &mut nodes, room, only_leaving, report));
+    moves.extend(drain::drain(view, unsettled, &mut nodes, room, only_leaving, report));
     let room = moves_max.saturating_sub(moves.len()).min(moves_left(view));
     if moves.is_empty() {
-        moves.extend(balance::balance(view, &mut nodes, room, report));
+        moves.extend(balance::balance(view, unsettled, &mut nodes, room, report));
     }
     moves
 }

@@ -1,6 +1,8 @@
 //! Query nodes while a plan grows: what each will have, ranked by how full it is. A node is picked
 //! by the least score; hard limits first (memory, loads at a time), the score second.
 
+mod small;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -18,6 +20,7 @@ use state::settings::Setting;
 
 use super::refused::{Refused, candidates};
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
+use super::tenants::Small;
 use super::{settled, trials};
 use crate::view::View;
 
@@ -71,6 +74,9 @@ pub(super) struct Nodes<'a> {
     total_bytes: u64,
     /// Until when the segments of a replica wait for further workers that have kept them.
     pub(super) gathering: BTreeMap<ReplicaId, Timestamp>,
+    pub(super) small: Small,
+    /// Small replicas that wait for one node to take them as a whole.
+    postponed: BTreeSet<ReplicaId>,
 }
 
 /// A share of one: scores are parts of a billion.
@@ -107,6 +113,8 @@ impl<'a> Nodes<'a> {
         let mut nodes = Self {
             total_bytes: loads.keys().map(|it| state.held_bytes(*it)).fold(0, u64::saturating_add),
             gathering: BTreeMap::new(),
+            small: Small::of(state),
+            postponed: BTreeSet::new(),
             trying: state
                 .trials()
                 .filter_map(|(_, key)| Some(state.replica(key.replica)?.group.clone()))

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use state::State;
-use state::ids::{CollectionId, GroupName, NodeId};
+use state::ids::{GroupName, NodeId, ReplicaId};
 use state::items::decision::Step;
 use state::loads::Load;
 use state::loads::replica::{Members as Stored, Replica, ReplicaPhase};
@@ -16,47 +16,71 @@ use state::settings::Setting;
 
 use super::members::{self, Members, Plan, Pool};
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
-use super::{returns, zones};
+use super::returns::{self, Expecting};
+use super::unsettled::{self, Unsettled};
+use super::zones;
 use crate::view::View;
 
-pub(super) fn replicas(view: &View<'_>, moves_max: usize, report: &mut QueryReport) -> Vec<Step> {
-    let state = view.state;
-    let pool = streaming_pool(state);
-    let expecting = returns::expecting(view);
-    let mut steps = Vec::new();
-    for load in concerned(state, pool.is_some()) {
+pub(super) fn replicas(
+    view: &View<'_>,
+    unsettled: &Unsettled,
+    moves_max: usize,
+    report: &mut QueryReport,
+) -> Vec<Step> {
+    let (sharing, mut steps) = (Sharing::of(view), Vec::new());
+    for load in unsettled::loads(view.state, &unsettled.sharing) {
         if steps.len() >= moves_max {
             break;
         }
-        let replicas: Vec<&Arc<Replica>> =
-            load.replicas.iter().filter_map(|replica| state.replica(*replica)).collect();
-        let expected = || replicas.iter().filter_map(|it| Some((it, expecting.get(&it.replica)?)));
+        steps.extend(sharing.steps(load, report));
+    }
+    steps
+}
+
+/// What the replicas of all collections depend on.
+pub(super) struct Sharing<'a> {
+    state: &'a State,
+    pool: Option<Vec<NodeId>>,
+    expecting: BTreeMap<ReplicaId, Expecting>,
+}
+
+impl<'a> Sharing<'a> {
+    pub(super) fn of(view: &View<'a>) -> Self {
+        let state = view.state;
+        Self { state, pool: streaming_pool(state), expecting: returns::expecting(view) }
+    }
+
+    /// Whether there is nothing to do or to report for it, however much time passes.
+    pub(super) fn is_at_rest(&self, load: &Load) -> bool {
+        let mut reserved = self.state.reservations().map(|(_, it)| &it.replicas);
+        let mut report = QueryReport::new(self.state.revision(), self.state.now());
+        !reserved.any(|replicas| load.replicas.iter().any(|id| replicas.contains(id)))
+            && self.steps(load, &mut report).is_empty()
+            && report.waiting.is_empty()
+    }
+
+    fn steps(&self, load: &Load, report: &mut QueryReport) -> Vec<Step> {
+        let (state, mut steps) = (self.state, Vec::new());
+        let replicas = Vec::from_iter(unsettled::replicas_of(state, load));
+        let lists = replicas.iter().any(|replica| matches!(replica.members, Stored::Listed(_)));
+        if !lists && self.pool.is_none() {
+            return steps;
+        }
+        let expected =
+            || replicas.iter().filter_map(|it| Some((it, self.expecting.get(&it.replica)?)));
         if let Some((_, first)) = expected().next() {
             let waiting = QueryWaiting::new(QueryStage::Replicas, first.why.clone());
             report.waits(QueryWaiting { collection: Some(load.collection), ..waiting });
             // One at a time: a worker may name two replicas, and can join only one.
             steps.extend(expected().find_map(|(replica, it)| it.rejoin(state, replica)));
-        } else if replicas.iter().any(|replica| matches!(replica.members, Stored::Listed(_))) {
+        } else if lists {
             steps.extend(share(state, &replicas, report));
         }
-        if let Some(pool) = &pool {
+        if let Some(pool) = &self.pool {
             steps.extend(stream(state, &replicas, pool, report));
         }
+        steps
     }
-    steps
-}
-
-/// The loads of which a replica may have to change, ascending: all where streaming is on, else
-/// those with a replica that lists its nodes. With 100,000 loads of one replica each, looking them
-/// all up took longer than the time between two plans.
-fn concerned(state: &State, streaming: bool) -> Vec<&Arc<Load>> {
-    if streaming {
-        return state.loads().collect();
-    }
-    let lists = |replica: &&Arc<Replica>| matches!(replica.members, Stored::Listed(_));
-    let collections: BTreeSet<CollectionId> =
-        state.replicas().filter(lists).map(|replica| replica.collection).collect();
-    collections.into_iter().filter_map(|collection| state.load(collection)).collect()
 }
 
 /// One replica with the nodes it may use and those that only give.

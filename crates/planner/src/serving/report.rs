@@ -283,6 +283,15 @@ impl QueryReport {
         self.soon.values()
     }
 
+    /// Whether anything but the balance waits for memory.
+    #[must_use]
+    pub fn lacks_room(&self) -> bool {
+        let lacks = |it: &QueryWaiting| {
+            it.stage != QueryStage::Balance && matches!(it.why, QueryWhy::NoRoom { .. })
+        };
+        self.waiting.iter().any(lacks)
+    }
+
     /// When a cool-down that something waits for ends.
     #[must_use]
     pub const fn wake_at(&self) -> Option<Timestamp> {

@@ -47,9 +47,8 @@ pub(super) fn segments(
     // What somebody waits for before what is done in the background.
     for wanted in [Priority::High, Priority::Low] {
         for id in state.lacking() {
-            let Some(replica) = state.replica(id).filter(|found| found.priority == wanted) else {
-                continue;
-            };
+            let replica = (!nodes.is_postponed(id)).then(|| state.replica(id)).flatten();
+            let Some(replica) = replica.filter(|found| found.priority == wanted) else { continue };
             let room = moves_max.saturating_sub(moves.len());
             if room == 0 {
                 report.waits(QueryWaiting::new(QueryStage::Segments, QueryWhy::Deferred));
@@ -123,6 +122,9 @@ fn of_replica(
                     moves.extend(hand_over(state, nodes, replica, lack.shard, leader));
                 }
                 found
+            }
+            (Some(leader), _) if nodes.small.is_together(state, replica) => {
+                nodes.pick_near(lack.key, replica, lack.bytes, leader)
             }
             (Some(_), Some(ranking)) => nodes.pick(lack.key, replica, lack.bytes, ranking),
             (Some(_), None) => nodes.pick_wide(lack.key, replica, lack.bytes),

@@ -12,6 +12,7 @@ use state::items::candidate::TRIES_MAX;
 use state::loads::replica::Replica;
 
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
+use super::tenants::Small;
 
 /// Groups that are held up, each with the first item that is waited for.
 #[derive(Debug, Default)]
@@ -20,11 +21,13 @@ pub(super) struct Urgent {
 }
 
 impl Urgent {
-    /// What the stages before left for now, and what is being loaded.
-    pub(super) fn of(state: &State, report: &QueryReport) -> Self {
+    /// What the stages before left for now, and what is being loaded. Small collections do not
+    /// count: with many tenants, one of them is always being loaded.
+    pub(super) fn of(state: &State, small: Small, report: &QueryReport) -> Self {
         let mut urgent = Self::default();
+        let large = |id| state.replica(id).filter(|replica| !small.has(state, replica));
         for waiting in report.soon() {
-            let Some(replica) = waiting.replica.and_then(|id| state.replica(id)) else { continue };
+            let Some(replica) = waiting.replica.and_then(large) else { continue };
             urgent
                 .hold(replica, waiting.item.map(|item| ItemKey { replica: replica.replica, item }));
         }
@@ -40,7 +43,7 @@ impl Urgent {
             let Some(item) = state.item(key) else { continue };
             let moved = matches!(item.cause, Cause::Drain | Cause::Balance | Cause::Manual);
             if !moved && !keeps_failing(state, key) {
-                let Some(replica) = state.replica(key.replica) else { continue };
+                let Some(replica) = large(key.replica) else { continue };
                 urgent.hold(replica, Some(key));
             }
         }

@@ -73,6 +73,7 @@ fn among_equally_full_nodes_the_higher_id_gives() {
 #[test]
 fn it_waits_for_silence_to_the_millisecond() {
     let mut fixture = quiet(&[2, 0]);
+    fixture.stir();
     fixture.now = fixture.state.last_activity().plus_ms(299_999);
     let plan = fixture.plan();
     assert_eq!(show(&plan), "");

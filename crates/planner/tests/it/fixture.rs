@@ -196,6 +196,12 @@ impl Fixture {
         self.accept(Command::Release { channel: name(channel), term });
     }
 
+    /// The silent time of balance begins anew, and no channel is other than before.
+    pub(super) fn stir(&mut self) {
+        self.buffer(&["gone"]);
+        self.accept(Command::RemoveChannel { channel: name("gone") });
+    }
+
     pub(super) fn plan(&self) -> Plan {
         plan(&View { state: &self.state, term: self.term, now: self.now }, &ALL)
     }

@@ -72,6 +72,7 @@ fn when_channels_that_should_be_apart_have_rested() {
         fixture.place(channel, node);
         fixture.ack(channel, AckResult::Ok);
     }
+    fixture.stir();
     wakes_for(&mut fixture, "b:1->2 c:2->1");
     fixture.policies(&[("balance_silent_ms", "0"), ("min_move_interval_ms", "900000")]);
     wakes_for(&mut fixture, "b:1->2 c:2->1");

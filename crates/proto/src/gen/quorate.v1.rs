@@ -4993,6 +4993,9 @@ pub struct CollectionSummary {
     /// Some replica serves every shard of the current target.
     #[prost(bool, tag = "9")]
     pub readable: bool,
+    /// By its own mark or that of its database.
+    #[prost(bool, tag = "10")]
+    pub on_demand: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListCollectionsRequest {
@@ -5023,6 +5026,8 @@ pub struct DatabaseSummary {
     /// Of these, loaded or being loaded.
     #[prost(uint32, tag = "3")]
     pub loaded: u32,
+    #[prost(bool, tag = "4")]
+    pub on_demand: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListDatabasesRequest {
@@ -5189,6 +5194,59 @@ pub struct ReleaseCollectionResponse {
     pub receipt: ::core::option::Option<WriteReceipt>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetOnDemandRequest {
+    #[prost(message, optional, tag = "1")]
+    pub write: ::core::option::Option<WriteOptions>,
+    /// Unset: the database is meant.
+    #[prost(message, optional, tag = "2")]
+    pub collection: ::core::option::Option<CollectionRef>,
+    /// Empty: the default database.
+    #[prost(string, tag = "3")]
+    pub database: ::prost::alloc::string::String,
+    /// Unset: the mark is removed, so that a collection follows its database.
+    #[prost(bool, optional, tag = "4")]
+    pub on_demand: ::core::option::Option<bool>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetOnDemandResponse {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<WriteReceipt>,
+}
+/// Refused with COLLECTION_NOT_LOADED if it has no mark or its load has failed; with SEGMENT_TOO_LARGE or MEMORY_NOT_ENOUGH if no
+/// release could make room for it; with TOO_MANY_LOADS, which passes, if this caller or all callers together wait for too many.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LoadOnDemandRequest {
+    #[prost(message, optional, tag = "1")]
+    pub collection: ::core::option::Option<CollectionRef>,
+    /// How long the leader waits before it answers without leaders; it waits 1,000 at most.
+    #[prost(uint32, tag = "2")]
+    pub wait_ms: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LoadOnDemandResponse {
+    /// As GetShardLeaders gives them, with only those that can serve. Unset: not yet.
+    #[prost(message, optional, tag = "1")]
+    pub leaders: ::core::option::Option<GetShardLeadersResponse>,
+    /// Otherwise what it waits for, in words.
+    #[prost(string, tag = "2")]
+    pub waiting_for: ::prost::alloc::string::String,
+    /// That is memory, which collections that are in use have taken.
+    #[prost(bool, tag = "3")]
+    pub lacks_room: bool,
+}
+/// Ids of collections without a mark are passed over. At most 20,000 in each list.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportUseRequest {
+    /// Those of which a search has begun to ask the nodes since the last report.
+    #[prost(uint64, repeated, tag = "1")]
+    pub searched: ::prost::alloc::vec::Vec<u64>,
+    /// Others of which such a search was under way since the last report.
+    #[prost(uint64, repeated, tag = "2")]
+    pub in_use: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportUseResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UpdateLoadRequest {
     #[prost(message, optional, tag = "1")]
     pub write: ::core::option::Option<WriteOptions>,
@@ -5337,6 +5395,12 @@ pub struct LoadProgress {
     /// Copies that nodes still hold and are to release. After a release, wait until this is 0.
     #[prost(uint64, tag = "14")]
     pub leaving_copies: u64,
+    /// By its own mark or that of its database.
+    #[prost(bool, tag = "15")]
+    pub on_demand: bool,
+    /// If the leader has loaded or released it on demand: when and why, in words.
+    #[prost(string, tag = "16")]
+    pub demand_decision: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PartitionProgress {
@@ -5420,6 +5484,9 @@ pub struct GetShardLeadersResponse {
     /// For how long a router that has lost the group may go on using this answer, for callers that accept stale answers.
     #[prost(uint64, tag = "5")]
     pub stale_read_ms: u64,
+    /// Of a collection that is loaded on demand: while it is searched, call ReportUse this often. 0: it has no mark.
+    #[prost(uint32, tag = "6")]
+    pub report_use_ms: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchShardLeadersRequest {
@@ -6020,6 +6087,56 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("quorate.v1.CollectionService", "ReleaseCollection"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
+        /// Marks a collection, or all of a database, as loaded on demand and released when cold. Level 9, as are the next two.
+        pub async fn set_on_demand(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetOnDemandRequest>,
+        ) -> std::result::Result<tonic::Response<super::SetOnDemandResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.CollectionService/SetOnDemand");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.CollectionService", "SetOnDemand"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// For routers, at the leader: has a marked collection loaded, and waits a while for it. Repeat it until it gives the leaders.
+        pub async fn load_on_demand(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LoadOnDemandRequest>,
+        ) -> std::result::Result<tonic::Response<super::LoadOnDemandResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.CollectionService/LoadOnDemand");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.CollectionService", "LoadOnDemand"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// For routers, at the leader: says which marked collections were searched. Those that nobody reports count as cold.
+        pub async fn report_use(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReportUseRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReportUseResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.CollectionService/ReportUse");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.CollectionService", "ReportUse"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
         /// Another number of replicas or other groups for loaded collections; those not loaded are left out.
         pub async fn update_load(
             &mut self,
@@ -6141,7 +6258,8 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("quorate.v1.CollectionService", "GetPartitionStates"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
-        /// Which nodes lead the shards of a collection; never one that cannot serve, unless asked for.
+        /// Which nodes lead the shards of a collection; never one that cannot serve, unless asked for. A refusal of a collection that
+        /// LoadOnDemand would load, or wait for, has `on_demand` in its metadata.
         pub async fn get_shard_leaders(
             &mut self,
             request: impl tonic::IntoRequest<super::GetShardLeadersRequest>,
@@ -6295,6 +6413,21 @@ pub mod collection_service_server {
             &self,
             request: tonic::Request<super::ReleaseCollectionRequest>,
         ) -> std::result::Result<tonic::Response<super::ReleaseCollectionResponse>, tonic::Status>;
+        /// Marks a collection, or all of a database, as loaded on demand and released when cold. Level 9, as are the next two.
+        async fn set_on_demand(
+            &self,
+            request: tonic::Request<super::SetOnDemandRequest>,
+        ) -> std::result::Result<tonic::Response<super::SetOnDemandResponse>, tonic::Status>;
+        /// For routers, at the leader: has a marked collection loaded, and waits a while for it. Repeat it until it gives the leaders.
+        async fn load_on_demand(
+            &self,
+            request: tonic::Request<super::LoadOnDemandRequest>,
+        ) -> std::result::Result<tonic::Response<super::LoadOnDemandResponse>, tonic::Status>;
+        /// For routers, at the leader: says which marked collections were searched. Those that nobody reports count as cold.
+        async fn report_use(
+            &self,
+            request: tonic::Request<super::ReportUseRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReportUseResponse>, tonic::Status>;
         /// Another number of replicas or other groups for loaded collections; those not loaded are left out.
         async fn update_load(
             &self,
@@ -6329,7 +6462,8 @@ pub mod collection_service_server {
             &self,
             request: tonic::Request<super::GetPartitionStatesRequest>,
         ) -> std::result::Result<tonic::Response<super::GetPartitionStatesResponse>, tonic::Status>;
-        /// Which nodes lead the shards of a collection; never one that cannot serve, unless asked for.
+        /// Which nodes lead the shards of a collection; never one that cannot serve, unless asked for. A refusal of a collection that
+        /// LoadOnDemand would load, or wait for, has `on_demand` in its metadata.
         async fn get_shard_leaders(
             &self,
             request: tonic::Request<super::GetShardLeadersRequest>,
@@ -6960,6 +7094,131 @@ pub mod collection_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReleaseCollectionSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.CollectionService/SetOnDemand" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetOnDemandSvc<T: CollectionService>(pub Arc<T>);
+                    impl<T: CollectionService>
+                        tonic::server::UnaryService<super::SetOnDemandRequest>
+                        for SetOnDemandSvc<T>
+                    {
+                        type Response = super::SetOnDemandResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetOnDemandRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::set_on_demand(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetOnDemandSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.CollectionService/LoadOnDemand" => {
+                    #[allow(non_camel_case_types)]
+                    struct LoadOnDemandSvc<T: CollectionService>(pub Arc<T>);
+                    impl<T: CollectionService>
+                        tonic::server::UnaryService<super::LoadOnDemandRequest>
+                        for LoadOnDemandSvc<T>
+                    {
+                        type Response = super::LoadOnDemandResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LoadOnDemandRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::load_on_demand(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LoadOnDemandSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.CollectionService/ReportUse" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportUseSvc<T: CollectionService>(pub Arc<T>);
+                    impl<T: CollectionService> tonic::server::UnaryService<super::ReportUseRequest>
+                        for ReportUseSvc<T>
+                    {
+                        type Response = super::ReportUseResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReportUseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::report_use(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportUseSvc(inner);
                         let (method, codec) = crate::erased::serve(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::sleep;
@@ -101,13 +101,15 @@ pub struct DemoQueryWorker {
     segment_loads: BTreeMap<u64, u64>,
     begun: AtomicU64,
     asked: AtomicU64,
-    store: Mutex<Store>,
+    store: Arc<Mutex<Store>>,
 }
 
 #[derive(Debug, Default)]
 struct Store {
     /// Items loaded or being loaded, with their bytes.
     taken: BTreeMap<ItemId, u64>,
+    /// Their sum.
+    used: u64,
     /// Items served.
     served: BTreeSet<ItemId>,
     /// How often each was loaded.
@@ -140,6 +142,12 @@ impl DemoQueryWorker {
         Self { segment_loads, ..self }
     }
 
+    /// For looking at what this worker has, once an agent has taken it.
+    #[must_use]
+    pub fn onlooker(&self) -> Self {
+        Self { store: Arc::clone(&self.store), ..Self::default() }
+    }
+
     /// Items served now.
     pub fn served(&self) -> BTreeSet<ItemId> {
         self.store().served.clone()
@@ -152,7 +160,7 @@ impl DemoQueryWorker {
 
     /// Memory taken by what is loaded or being loaded, in bytes; without the overhead.
     pub fn used_bytes(&self) -> u64 {
-        self.store().taken.values().sum()
+        self.store().used
     }
 
     /// The segments that a search of this shard would see here: sealed ones, then growing ones.
@@ -197,13 +205,14 @@ impl DemoQueryWorker {
         let (bytes, has) = (load.content.bytes, self.options.memory_bytes);
         let mut store = self.store();
         let before = store.taken.get(&load.item).copied().unwrap_or_default();
-        let used = store.taken.values().sum::<u64>().saturating_sub(before);
-        let used = used.saturating_add(self.options.overhead_bytes);
+        let items = store.used.saturating_sub(before);
+        let used = items.saturating_add(self.options.overhead_bytes);
         if used.saturating_add(bytes) > has {
             let reason = format!("{bytes} bytes are needed, {used} of {has} are taken");
             return Err(LoadFailure::Exhausted(reason));
         }
         store.taken.insert(load.item.clone(), bytes);
+        store.used = items.saturating_add(bytes);
         Ok(())
     }
 
@@ -232,7 +241,8 @@ impl QueryWorker for DemoQueryWorker {
         }
         sleep(self.options.release).await;
         let mut store = self.store();
-        store.taken.remove(item);
+        let freed = store.taken.remove(item).unwrap_or_default();
+        store.used = store.used.saturating_sub(freed);
         store.served.remove(item);
         store.searched.remove(item);
         Ok(())
@@ -248,6 +258,7 @@ impl QueryWorker for DemoQueryWorker {
     async fn stop_all(&self) {
         let mut store = self.store();
         store.taken.clear();
+        store.used = 0;
         store.served.clear();
         store.searched.clear();
     }

@@ -240,8 +240,23 @@ impl CollectionService for Service {
             shards,
             target_version: 1,
             stale_read_ms: STALE_READ_MS,
+            report_use_ms: 0,
         };
         Ok(Response::new(answer))
+    }
+
+    async fn load_on_demand(
+        &self,
+        _: Request<LoadOnDemandRequest>,
+    ) -> Result<Response<LoadOnDemandResponse>, Status> {
+        Err(Status::unimplemented("nothing here is marked"))
+    }
+
+    async fn report_use(
+        &self,
+        _: Request<ReportUseRequest>,
+    ) -> Result<Response<ReportUseResponse>, Status> {
+        Err(Status::unimplemented("nothing here is marked"))
     }
 
     async fn publish_segments(
@@ -271,6 +286,7 @@ impl CollectionService for Service {
             -> GetPartitionStatesResponse from read;
         read list_replicas(ListReplicasRequest) -> ListReplicasResponse from read;
         read list_suspects(ListSuspectsRequest) -> ListSuspectsResponse from read;
+        write set_on_demand(SetOnDemandRequest) -> SetOnDemandResponse from write;
         write retry_quarantined(RetryQuarantinedRequest) -> RetryQuarantinedResponse from write;
         write create_collection(CreateCollectionRequest) -> CreateCollectionResponse from write;
         write rename_collection(RenameCollectionRequest) -> RenameCollectionResponse from write;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use api::ApiContext;
+use prometheus_client::metrics::gauge::ConstGauge;
 use state::State;
 use state::node::{Node, NodeStatus, Role};
 
@@ -16,10 +17,25 @@ pub(super) fn render(page: &mut Page, api: &ApiContext) {
     items(page, &state);
     nodes(page, &state);
     each_worker(page, &state);
+    demands(page, api, &state);
     let proxies = api.proxies.load(Ordering::Relaxed);
     page.value(workers::PROXIES, proxies);
     page.value(workers::SESSION_STRAY_ITEMS, api.stray_items.load(Ordering::Relaxed));
     page.value(workers::CAPACITY_IGNORED, api.impossible_capacity_reports.load(Ordering::Relaxed));
+}
+
+fn demands(page: &mut Page, api: &ApiContext, state: &State) {
+    let totals = &api.core.totals;
+    let events = [
+        ("loaded", &totals.demand_loads),
+        ("released", &totals.demand_releases),
+        ("refused", &totals.demand_refusals),
+    ];
+    page.values(workers::ON_DEMAND, events.map(|(event, it)| (event, it.load(Ordering::Relaxed))));
+    let spare = api.core.leading().map(|leader| leader.spare_bytes(state, api.core.clock.stamp()));
+    let rows = spare.into_iter().flatten();
+    let rows = rows.map(|(group, bytes)| ([group.to_string()], ConstGauge::new(bytes)));
+    page.series(workers::QUERY_MEMORY_SPARE_BYTES, rows);
 }
 
 fn number(count: usize) -> u64 {

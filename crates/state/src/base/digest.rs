@@ -123,6 +123,9 @@ pub(crate) enum Table {
     Trims,
     Suspects,
     Trials,
+    DemandMarks,
+    Decided,
+    Hot,
 }
 
 impl Table {
@@ -180,6 +183,9 @@ impl Table {
             Self::Trims => 49,
             Self::Suspects => 50,
             Self::Trials => 51,
+            Self::DemandMarks => 52,
+            Self::Decided => 53,
+            Self::Hot => 54,
         }
     }
 }

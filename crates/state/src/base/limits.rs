@@ -147,3 +147,5 @@ const MIB: usize = 1024 * 1024;
 const _: () = assert!(WATCH_CHANNELS_MAX <= CHANNELS_MAX);
 const _: () = assert!(NODES_MAX <= OBSERVED_MAX);
 const _: () = assert!(MOVES_MAX <= PINS_MAX);
+/// Databases whose collections are loaded on demand.
+pub const MARKED_DATABASES_MAX: usize = 100_000;

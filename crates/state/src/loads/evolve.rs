@@ -119,6 +119,7 @@ impl Writer<'_> {
         let Some(load) = self.query.loads.get(&collection).cloned() else { return };
         load.replicas.iter().for_each(|replica| self.remove_replica(*replica));
         self.query.take_load(self.sum, collection);
+        self.forget_demand(collection);
         let retired = self.query.counts.retired.range(range_of(collection));
         let retired: Vec<_> = retired.copied().collect();
         retired.iter().for_each(|key| self.forget_segment(key));

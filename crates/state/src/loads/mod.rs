@@ -1,6 +1,7 @@
 //! A load: a collection that is, or is to be, served; its targets. Handlers are in `loading`, what
 //! follows from acknowledgements in `settle`.
 
+pub mod demand;
 mod evolve;
 pub(crate) mod progress;
 pub mod replica;

@@ -75,6 +75,10 @@ pub const GARBAGE: u32 = 9;
 pub const COLLECTION_EDITS: u32 = 9;
 /// From here on the members' memory limits the keys and their history.
 pub const MEMORY: u32 = 9;
+/// From here on collections can be loaded on demand.
+pub const ON_DEMAND: u32 = 9;
+/// From here on a small collection lives on one node, and a first placement is not a move.
+pub const TENANTS: u32 = 9;
 /// From here on the history has dropped partitions and truncated collections.
 pub(crate) const DROPPED_ROWS: u32 = 9;
 /// From here on an import replaces the setting that a Milvus wrote before it was refused.

@@ -137,6 +137,7 @@ fn of_query(command: &QueryCommand) -> Need {
             return ("this change of a collection", level::COLLECTION_EDITS);
         }
         QueryCommand::RetryQuarantined { .. } => return QUARANTINE,
+        QueryCommand::OnDemand(_) => return ("loading on demand", level::ON_DEMAND),
         QueryCommand::Arrange(it) if it.steps.iter().any(is_about_a_suspect) => return QUARANTINE,
         QueryCommand::ConfirmGarbage { .. }
         | QueryCommand::ReportStored { .. }

@@ -15,6 +15,7 @@ use crate::groups::GroupConfig;
 use crate::ids::{ChannelName, CollectionId, GroupName, NodeName, PartitionId, Text};
 use crate::items::decision::{Arrangement, ItemDecision};
 use crate::items::{ItemAck, ItemKey, ViewAck};
+use crate::loads::demand::DemandCommand;
 use crate::loads::timeout::QueryTimeout;
 use crate::loads::{LoadRequest, LoadUpdate};
 use crate::node::NodeRef;
@@ -120,6 +121,8 @@ pub enum QueryCommand {
     },
     /// These segments were found in storage; level 9.
     ReportStored { segments: Vec<(SegmentKey, Opaque)> },
+    /// Collections are marked, or loaded or released on demand; level 9.
+    OnDemand(DemandCommand),
 }
 
 impl QueryCommand {
@@ -134,6 +137,7 @@ impl QueryCommand {
                 | Self::ExcludePartitions { .. }
                 | Self::EditCollection(_)
                 | Self::RetryQuarantined { .. }
+                | Self::OnDemand(DemandCommand::Mark { .. })
         )
     }
 }

@@ -16,6 +16,7 @@ use crate::items::decision::ItemAction;
 use crate::items::reservation::Reservation;
 use crate::items::suspects::{CollectionItem, Death};
 use crate::items::{FailureKind, ItemKey, ShardKey};
+use crate::loads::demand::{Decision, Marked};
 use crate::loads::replica::{Members, Replica};
 use crate::loads::{Load, Target};
 use crate::node::NodeRef;
@@ -194,6 +195,12 @@ pub enum QueryEvent {
     GarbageForgotten { segments: u64 },
     /// Segments are in storage that the group did not know.
     OrphansFound { orphans: Vec<(SegmentKey, Opaque)> },
+    /// A collection or database has another mark for loading on demand, or none.
+    OnDemandSet { what: Marked, on_demand: Option<bool> },
+    /// Why the events before this one have loaded or released the collection.
+    DemandDecided { collection: CollectionId, decision: Decision },
+    /// These were searched repeatedly while they were loaded.
+    CollectionsHot { collections: Vec<CollectionId> },
 }
 
 /// What was found unneeded of a channel.
@@ -252,6 +259,9 @@ impl QueryEvent {
             Self::GarbageConfirmed { .. } => "GarbageConfirmed",
             Self::GarbageForgotten { .. } => "GarbageForgotten",
             Self::OrphansFound { .. } => "OrphansFound",
+            Self::OnDemandSet { .. } => "OnDemandSet",
+            Self::DemandDecided { .. } => "DemandDecided",
+            Self::CollectionsHot { .. } => "CollectionsHot",
         }
     }
 
@@ -287,6 +297,7 @@ impl QueryEvent {
                 let metadata = orphans.iter().map(|(_, it)| it.0.len());
                 metadata.fold(many(orphans.len(), 40), usize::saturating_add)
             }
+            Self::CollectionsHot { collections } => many(collections.len(), 8),
             _ => 256,
         }
     }

@@ -57,10 +57,7 @@ impl Writer<'_> {
             QueryEvent::LoadFailed { collection, reason } => self.load_failed(*collection, reason),
             QueryEvent::CollectionReleased { collection } => self.released(*collection),
             QueryEvent::ItemsPlaced { items, .. } => items.iter().for_each(|it| self.placed(it)),
-            QueryEvent::ItemsServed { node, keys } => {
-                keys.iter().for_each(|key| self.served(*node, *key));
-                self.progressed(keys);
-            }
+            QueryEvent::ItemsServed { node, keys } => self.all_served(*node, keys),
             QueryEvent::ItemsReleased { node, keys } => self.copies_released(*node, keys),
             QueryEvent::ItemFailed { .. } => self.failed(event),
             QueryEvent::ItemsLost { node, .. } => self.lost(*node),
@@ -92,10 +89,23 @@ impl Writer<'_> {
             QueryEvent::GarbageConfirmed { segments, channels } => self.deleted(segments, channels),
             QueryEvent::GarbageForgotten { .. } => self.garbage_forgotten(),
             QueryEvent::OrphansFound { orphans } => self.orphans_found(orphans),
+            QueryEvent::OnDemandSet { what, on_demand } => self.on_demand_set(what, *on_demand),
+            QueryEvent::DemandDecided { collection, decision } => {
+                self.demand_decided(*collection, decision);
+            }
+            QueryEvent::CollectionsHot { collections } => self.collections_hot(collections),
         }
     }
 
+    fn all_served(&mut self, node: NodeId, keys: &[crate::items::ItemKey]) {
+        keys.iter().for_each(|key| self.served(node, *key));
+        self.progressed(keys);
+    }
+
     fn load_changed(&mut self, load: &Load) {
+        if !self.query.loads.contains_key(&load.collection) {
+            self.forget_demand(load.collection);
+        }
         self.query.take_failed(self.sum, &load.collection);
         self.query.put_load(self.sum, load.clone());
     }

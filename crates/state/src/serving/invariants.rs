@@ -240,6 +240,16 @@ fn nothing_outlives_its_subject(state: &State, out: &mut Vec<String>) {
     for (gone, _) in query.published.keys().filter(|it| state.collection(it.0).is_none()) {
         out.push(format!("{gone} is gone and has a position"));
     }
+    let marked = query.demand_marks.keys().filter_map(|what| match what {
+        crate::loads::demand::Marked::Collection(collection) => Some(collection),
+        crate::loads::demand::Marked::Database(_) => None,
+    });
+    for gone in marked.chain(query.decided.keys()).filter(|it| state.collection(**it).is_none()) {
+        out.push(format!("{gone} is gone and is on demand"));
+    }
+    for released in query.hot.keys().filter(|it| state.load(**it).is_none()) {
+        out.push(format!("{released} is not loaded and is hot"));
+    }
     for copy in query.staged.keys() {
         if state.item(copy.key).and_then(|item| item.place.loading()) != Some(copy.node) {
             out.push(format!("{} is staged on {}, which is not to get it", copy.key, copy.node));

@@ -12,13 +12,14 @@ pub(crate) mod tables;
 
 pub(crate) use evolve::Writer;
 pub(crate) use invariants::{OF_CONSEQUENCES, OF_SERVING};
+pub use read::ShardViews;
 pub(crate) use tables::{Records, Serving};
 
 use crate::catalog::{edit, publish, put};
 use crate::garbage;
 use crate::groups::{arrange, configure};
 use crate::items::{ack, activity, capacity, place, reservation, suspects};
-use crate::loads::{request, timeout, update};
+use crate::loads::{demand, request, timeout, update};
 use crate::overrides::switch;
 use crate::tx::{Handled, Tx};
 use command::QueryCommand;
@@ -70,5 +71,6 @@ pub(crate) fn handle(tx: &mut Tx<'_>, command: &QueryCommand) -> Handled {
             garbage::confirm(tx, segments, channels)
         }
         QueryCommand::ReportStored { segments } => garbage::report_stored(tx, segments),
+        QueryCommand::OnDemand(command) => demand::handle(tx, command),
     }
 }

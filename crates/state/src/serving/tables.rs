@@ -21,6 +21,7 @@ use crate::items::counts::Counts;
 use crate::items::reservation::Reservation;
 use crate::items::suspects::{CollectionItem, Suspect};
 use crate::items::{Assignment, CopyKey, ItemKey, Leaving, ShardKey, ShardView, SharedTrouble};
+use crate::loads::demand::{Decided, Marked};
 use crate::loads::replica::Replica;
 use crate::loads::{FailedLoad, Load};
 use crate::maps::{Change, FromSorted};
@@ -64,6 +65,9 @@ pub(crate) struct Serving {
     pub(crate) trims: OrdMap<ChannelName, Arc<Trim>>,
     pub(crate) suspects: OrdMap<CollectionItem, Arc<Suspect>>,
     pub(crate) trials: OrdMap<NodeId, Trial>,
+    pub(crate) demand_marks: OrdMap<Marked, bool>,
+    pub(crate) decided: OrdMap<CollectionId, Arc<Decided>>,
+    pub(crate) hot: OrdMap<CollectionId, Timestamp>,
     /// The next id of each kind, and the times of the garbage; none before the first was set.
     pub(crate) counters: OrdMap<u8, u64>,
     pub(crate) counts: Counts,
@@ -231,6 +235,12 @@ tables! {
     Suspects, suspects, CollectionItem, Arc<Suspect>, Suspect, SUSPECTS = 53;
     /// The last suspect that each node was told to load.
     Trials, trials, NodeId, Trial, Trial, TRIALS = 54;
+    /// What is loaded on demand, and what is not although its database is.
+    DemandMarks, demand_marks, Marked, bool, bool, DEMAND_MARKS = 55;
+    /// Why collections were last loaded or released on demand.
+    Decided, decided, CollectionId, Arc<Decided>, Decided, DECIDED = 56;
+    /// Since when loaded collections are known to be searched repeatedly.
+    Hot, hot, CollectionId, Timestamp, Timestamp, HOT = 57;
 }
 
 macro_rules! plain {
@@ -273,6 +283,9 @@ plain! {
     FormerIndexes, former_indexes, SegmentKey, Periods, put_former_indexes, take_former_indexes;
     Suspects, suspects, CollectionItem, Arc<Suspect>, put_suspect, take_suspect;
     Trials, trials, NodeId, Trial, put_trial, take_trial;
+    DemandMarks, demand_marks, Marked, bool, put_demand_mark, take_demand_mark;
+    Decided, decided, CollectionId, Arc<Decided>, put_decided, take_decided;
+    Hot, hot, CollectionId, Timestamp, put_hot, take_hot;
 }
 
 macro_rules! counted {

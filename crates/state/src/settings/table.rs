@@ -43,6 +43,7 @@ const SESSIONS: &str = "Sessions of workers";
 const CHANNELS: &str = "Data channels";
 const BALANCE: &str = "Balancing in general";
 const LOADING: &str = "Loading collections";
+const DEMAND: &str = "Loading on demand";
 const DELETING: &str = "Deleting files";
 const EVENING: &str = "Balancing collections";
 const NAMED: &str = "Balancers known from Milvus";
@@ -213,6 +214,15 @@ settings! {
             "Whose deaths count against the items being loaded; `all` includes Milvus' nodes.";
         QuarantinePauseMs "quarantine_pause_ms" = "15000", number(100, DAY), QUARANTINE, LOADING,
             "First pause of a quarantined item; each further one is 8 times as long, up to 6 h.";
+
+        OnDemandMinIdleMs "on_demand_min_idle_ms" = "1000", number(200, HOUR), ON_DEMAND, DEMAND,
+            "A collection that was in use within this time is never released.";
+        OnDemandReleaseAfterMs "on_demand_release_after_ms" = "0", number(0, 365 * DAY),
+            ON_DEMAND, DEMAND,
+            "A collection is released after this time without a search; 0: only for room.";
+        OnDemandLoadsPerCaller "on_demand_loads_per_caller" = "64", number(1, 1_024), ON_DEMAND,
+            DEMAND,
+            "Loads that one user, or else one address, may wait for at a time.";
 
         CollectGarbage "collect_garbage" = "false", Flag, GARBAGE, DELETING,
             "Whether files to delete are listed; not for Milvus. `false` forgets the list.";

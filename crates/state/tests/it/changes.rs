@@ -63,7 +63,7 @@ fn all(before: &State, after: &State) -> Vec<String> {
         databases collections segments growing groups memberships loads failed replicas items
         troubles leaving views capacities exhausted switches pins pauses plans usages counters
         metadata published staged reservations item_loads trends
-        removed former_indexes trims suspects trials;);
+        removed former_indexes trims suspects trials demand_marks decided hot;);
     compare!(out, KeysRecords, &before.keys, &after.keys;
         entries changes leases counters notes staged lost; lean_changes);
     out

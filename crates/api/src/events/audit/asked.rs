@@ -93,6 +93,7 @@ fn query(event: &QueryEvent, person: bool) -> bool {
         QueryEvent::GroupPut { .. }
         | QueryEvent::GroupDropped { .. }
         | QueryEvent::QuarantineLifted { .. }
+        | QueryEvent::OnDemandSet { .. }
         | QueryEvent::SwitchSet { .. } => true,
         QueryEvent::LoadChanged { .. }
         | QueryEvent::CollectionReleased { .. }
@@ -132,6 +133,8 @@ fn query(event: &QueryEvent, person: bool) -> bool {
         | QueryEvent::GarbageConfirmed { .. }
         | QueryEvent::GarbageForgotten { .. }
         | QueryEvent::OrphansFound { .. }
+        | QueryEvent::DemandDecided { .. }
+        | QueryEvent::CollectionsHot { .. }
         | QueryEvent::MembersSet { .. }
         | QueryEvent::StreamingSet { .. } => false,
     }

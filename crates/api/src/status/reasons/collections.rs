@@ -14,6 +14,12 @@ errors! {
         "The collection was never loaded, has been released, or its load timed out.",
         "Load it, in Milvus or with `quorate collection load COLLECTION`.";
 
+    "TOO_MANY_LOADS" ResourceExhausted = 4:
+        "This caller, or all callers together, already wait for as many [loads on \
+         demand](on-demand.md) as they may.",
+        "Try again shortly; our routers do that within the deadline of the search. If one router \
+         needs more loads at a time, raise the setting `on_demand_loads_per_caller`.";
+
     "COLLECTION_NOT_FULLY_LOADED" FailedPrecondition = 103:
         "The collection is still being loaded.",
         "Try again shortly. `quorate collection progress` shows how far it is, and what it waits \

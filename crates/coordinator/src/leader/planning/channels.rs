@@ -21,6 +21,7 @@ pub struct Channels;
 
 impl Planner for Channels {
     type Report = Report;
+    type Cache = ();
     const MOVES_MAX: usize = limits::DECISION_MOVES_MAX;
 
     fn of(leader: &LeaderTerm) -> &Planning<Self> {
@@ -39,7 +40,7 @@ impl Planner for Channels {
         Some(last.map_or(due, |last| due.max(last.at.plus_ms(LOOK_MS))))
     }
 
-    fn plan(view: &View<'_>, budget: &Budget) -> Plan<Report> {
+    fn plan(view: &View<'_>, budget: &Budget, (): &mut ()) -> Plan<Report> {
         let plan = planner::plan(view, budget);
         let decision = plan.decision.map(|decision| {
             let balance = |chosen: &&Move| chosen.cause == Cause::Balance;

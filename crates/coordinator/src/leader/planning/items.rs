@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use planner::{Budget, QueryReport, View, has_query_work, plan_query};
+use planner::{Budget, QueryReport, Unsettled, View, has_query_work, plan_query_with};
 use state::State;
 use state::command::Command;
 use state::decision::Cause;
@@ -16,6 +16,9 @@ use crate::limits;
 /// While something is to be done, a changed state is looked at this often: each acknowledgement
 /// changes it, and a plan reads much.
 const WORK_MS: u64 = 10;
+/// Or this often, if no more than so many replicas lack anything and a search waits for one.
+const AWAITED_MS: u64 = 1;
+const AWAITED_MAX: usize = 4;
 /// Else this often: for groups and replicas that could be shared out otherwise, for balance.
 const LOOK_MS: u64 = 100;
 /// But so many items need a further millisecond: a look at a million takes 80 ms.
@@ -30,6 +33,7 @@ pub struct Items;
 
 impl Planner for Items {
     type Report = QueryReport;
+    type Cache = Unsettled;
     const MOVES_MAX: usize = limits::QUERY_MOVES_MAX;
 
     fn of(leader: &LeaderTerm) -> &Planning<Self> {
@@ -47,13 +51,17 @@ impl Planner for Items {
             return last.wake_at;
         }
         if has_query_work(state) {
-            return Some(last.at.plus_ms(WORK_MS));
+            let is_awaited =
+                |id| state.replica(id).is_some_and(|it| state.is_on_demand(it.collection));
+            let is_awaited = state.lacking().take(AWAITED_MAX).any(is_awaited)
+                && state.lacking().nth(AWAITED_MAX).is_none();
+            return Some(last.at.plus_ms(if is_awaited { AWAITED_MS } else { WORK_MS }));
         }
         Some(last.at.plus_ms(LOOK_MS.max(pause)))
     }
 
-    fn plan(view: &View<'_>, budget: &Budget) -> Plan<QueryReport> {
-        let plan = plan_query(view, budget);
+    fn plan(view: &View<'_>, budget: &Budget, cache: &mut Unsettled) -> Plan<QueryReport> {
+        let plan = plan_query_with(view, budget, cache);
         let decision = match (plan.arrangement, plan.decision) {
             (Some(arrangement), _) => Some(Decision {
                 moves: arrangement.steps.len(),

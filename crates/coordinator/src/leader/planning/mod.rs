@@ -32,6 +32,8 @@ const TIMES_KEPT: usize = 64;
 pub trait Planner: Sized + 'static {
     /// What it says of its choices.
     type Report: Send + Sync + 'static;
+    /// What spares its next plan work, without changing it.
+    type Cache: std::fmt::Debug + Default + Send + 'static;
     /// Moves in one decision.
     const MOVES_MAX: usize;
 
@@ -44,7 +46,7 @@ pub trait Planner: Sized + 'static {
     fn plan_at(state: &State, last: Option<&Look>, began: Timestamp) -> Option<Timestamp>;
 
     /// Chooses what is to be done next.
-    fn plan(view: &View<'_>, budget: &Budget) -> Plan<Self::Report>;
+    fn plan(view: &View<'_>, budget: &Budget, cache: &mut Self::Cache) -> Plan<Self::Report>;
 
     /// How long to leave the planner alone after a plan that took `planned` and found nothing that
     /// can be done.
@@ -91,6 +93,7 @@ pub struct Look {
 pub struct Planning<P: Planner> {
     report: Mutex<Option<Arc<P::Report>>>,
     times: Mutex<VecDeque<PlanTime>>,
+    cache: Mutex<P::Cache>,
 }
 
 /// How long one decision took.
@@ -110,7 +113,7 @@ pub struct PlanTime {
 
 impl<P: Planner> Default for Planning<P> {
     fn default() -> Self {
-        Self { report: Mutex::default(), times: Mutex::default() }
+        Self { report: Mutex::default(), times: Mutex::default(), cache: Mutex::default() }
     }
 }
 
@@ -153,6 +156,12 @@ pub struct Totals {
     pub plan_us: AtomicU64,
     /// Microseconds of the longest plan.
     pub plan_max_us: AtomicU64,
+    /// Collections loaded on demand.
+    pub demand_loads: AtomicU64,
+    /// Cold collections released.
+    pub demand_releases: AtomicU64,
+    /// Loads on demand that were refused.
+    pub demand_refusals: AtomicU64,
 }
 
 /// The duty: plans on every change that leaves work, proposes, waits for the outcome.
@@ -203,15 +212,19 @@ pub async fn run<P: Planner>(parts: Parts, leader: Arc<LeaderTerm>) {
 /// Plans off the async threads: a large state takes milliseconds.
 async fn plan<P: Planner>(
     parts: &Parts,
-    leader: &LeaderTerm,
+    leader: &Arc<LeaderTerm>,
     state: &Arc<State>,
 ) -> Option<(Plan<P::Report>, Duration)> {
     parts.totals.rounds.fetch_add(1, Ordering::Relaxed);
-    let (state, term, now) = (Arc::clone(state), leader.term, parts.clock.stamp());
+    let (state, leader, now) = (Arc::clone(state), Arc::clone(leader), parts.clock.stamp());
     let (plan, took) = net::host::spawn_blocking(move || {
         let begun = Instant::now();
         let budget = Budget { moves_max: P::MOVES_MAX };
-        let plan = P::plan(&View { state: &state, term, now }, &budget);
+        let plan = P::plan(
+            &View { state: &state, term: leader.term, now },
+            &budget,
+            &mut P::of(&leader).cache.lock(),
+        );
         (plan, begun.elapsed())
     })
     .await

@@ -5,8 +5,8 @@ use crate::manual::Explanation;
 
 pub(crate) const QUOTA_FULL: Explanation = Explanation {
     meaning: "The keys have used up their quota, or what fits into the \
-        [memory](etcd-space.md#memory) of the smallest member. Writes that add data fail with `mvcc: database \
-        space exceeded`, while reads, deletes and lease renewals go on.",
+        [memory](etcd-space.md#memory) of the smallest member. Writes that add data fail with \
+        `mvcc: database space exceeded`, while reads, deletes and lease renewals go on.",
     advice: "See what takes the room with `quorate milvus space` or `quorate keys list \
         --by-size`. If all members have enough memory, raise the quota, as in `quorate settings \
         set etcd_quota_bytes=8GiB`. Otherwise delete keys that you do not need, but never Milvus' \

@@ -23,7 +23,9 @@ pub(crate) const INVARIANT_BROKEN: Explanation = Explanation {
 pub(crate) const MEMBER_SHUT_OUT: Explanation = Explanation {
     meaning: "A member runs but cannot take part in its group. It has lost its data, was removed, \
         runs on a volume that was replaced, or now has other addresses than the group knows. Or \
-        it is fenced, because a restore or recovery has replaced its group.",
+        it is fenced, because a restore or recovery has replaced its group. A removed \
+        member, or one on a replaced volume, sends callers to the others. If you ask it alone, \
+        `quorate health` gives its cause and remedy as an error, and exits with 5.",
     advice: "The finding says which case it is. For lost data, run `quorate member replace N`. \
         For new addresses, run `quorate member update N=PEER,CLIENT`. Stop a member that was \
         removed. If it is [fenced](fence.md), stop all members of the old group.",

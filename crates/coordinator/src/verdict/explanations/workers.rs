@@ -48,6 +48,14 @@ pub(crate) const WORKER_RESTARTING: Explanation = Explanation {
         placed on other nodes. See [restart workers](availability.md#restart-workers).",
 };
 
+pub(crate) const ON_DEMAND_WAITING: Explanation = Explanation {
+    meaning: "Searches have waited for 5 s for collections that are loaded on demand, because \
+        collections that are in use have all the memory. Those go on answering. Only the leader \
+        reports this.",
+    advice: "Add query nodes. The metric `quorate_query_memory_spare_bytes` says how much memory \
+        is missing. See [loading on demand](on-demand.md).",
+};
+
 pub(crate) const REPLICA_INCOMPLETE: Explanation = Explanation {
     meaning: "One replica of a collection cannot answer searches, but another can. That is normal \
         for a while after a query node is lost.",

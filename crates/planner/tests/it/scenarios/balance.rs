@@ -58,6 +58,7 @@ fn releases(world: &Fixture) -> BTreeMap<String, usize> {
 fn a_node_that_joins_gets_its_share_after_the_silent_time() {
     let mut world = quiet(&[4]);
     world.register("D2", Role::Data);
+    world.stir();
     world.buffer(&["n"]);
     world.settle();
     assert_eq!(releases(&world).len(), 0, "no release at the join");
@@ -134,8 +135,22 @@ fn a_running_operation_anywhere_holds_balance_back() {
 }
 
 #[test]
+fn a_steady_supply_of_new_channels_does_not_keep_the_balance_waiting() {
+    let mut world = quiet(&[100]);
+    world.stir();
+    world.register("D2", Role::Data);
+    for tenant in 0..8 {
+        world.later(60_000);
+        world.buffer(&[&format!("tenant-{tenant}")]);
+        world.settle();
+    }
+    assert!(!releases(&world).is_empty() && loads(&world)[1] > 8, "{:?}", loads(&world));
+}
+
+#[test]
 fn balance_waits_for_300_s_of_silence() {
     let mut world = quiet(&[2, 0]);
+    world.stir();
     let last = world.state.last_activity();
     world.now = last.plus_ms(299_000);
     let plan = world.plan();

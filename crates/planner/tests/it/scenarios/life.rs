@@ -42,7 +42,7 @@ fn the_first_node_gets_what_waits_without_any_further_event() {
 fn three_commands_bring_a_channel_to_its_node() {
     let mut world = with_nodes(&["D1"]);
     let start = world.state.revision().count();
-    let mut activity = world.state.last_activity();
+    let activity = world.state.last_activity();
     for (step, expected) in ["Buffered", "D1 ToWatch", "D1 Watched"].into_iter().enumerate() {
         world.later(10);
         match step {
@@ -51,8 +51,7 @@ fn three_commands_bring_a_channel_to_its_node() {
             _ => world.ack("c", AckResult::Ok),
         }
         assert_eq!(world.at("c"), expected);
-        assert!(world.state.last_activity() > activity, "{expected}");
-        activity = world.state.last_activity();
+        assert_eq!(world.state.last_activity(), activity, "a new channel is no unrest");
     }
     assert_eq!(world.state.revision().count(), start + 3);
     assert_eq!(world.plan().decision, None);

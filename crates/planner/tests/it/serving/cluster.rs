@@ -2,8 +2,9 @@
 //! again.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
 
-use planner::{Budget, QueryPlan, View, plan_query};
+use planner::{Budget, QueryPlan, Unsettled, View, plan_query, plan_query_with};
 use state::catalog::{CatalogChange, CollectionSpec, IndexState, SegmentLevel, SegmentSpec};
 use state::command::{Command, Request};
 use state::epoch::{AssignmentEpoch, Revision, Term, Timestamp};
@@ -42,6 +43,7 @@ pub(super) struct Cluster {
     /// Moves of all decisions so far.
     pub(super) loads: usize,
     term: Term,
+    unsettled: Arc<Mutex<Unsettled>>,
 }
 
 pub(super) fn text(text: &str) -> Text {
@@ -61,6 +63,7 @@ impl Cluster {
             record: None,
             loads: 0,
             term: Term(1),
+            unsettled: Arc::default(),
         };
         cluster.accept(Command::LeaderStart { term: Term(1), member: MemberId(1) });
         cluster.accept(Command::SetLevel { level: level::STRICT });
@@ -264,8 +267,18 @@ impl Cluster {
         served.map(|(key, item)| (*key, item.epoch)).collect()
     }
 
+    pub(super) fn view(&self) -> View<'_> {
+        View { state: &self.state, term: self.term, now: self.now }
+    }
+
+    /// Every plan of every test is also made from the changes alone.
     pub(super) fn plan(&self) -> QueryPlan {
-        plan_query(&View { state: &self.state, term: self.term, now: self.now }, &BUDGET)
+        let full = plan_query(&self.view(), &BUDGET);
+        assert_eq!(
+            plan_query_with(&self.view(), &BUDGET, &mut self.unsettled.lock().unwrap()),
+            full
+        );
+        full
     }
 
     /// Plans once and carries it out; false: there was nothing to do. Nothing chosen is refused.

@@ -219,7 +219,7 @@ fn after_a_failed_drain() -> (Cluster, NodeId) {
         cluster.load(id, 1, &[]);
     }
     cluster.rest();
-    let dying = cluster.nodes(&["b"])[0];
+    let dying = cluster.labelled("b", 64, &[]);
     cluster.accept(Command::SetStopping { node: cluster.state.node_ref(serving).unwrap() });
     while cluster.step() {}
     exit(&mut cluster, dying);

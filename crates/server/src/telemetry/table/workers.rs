@@ -95,6 +95,19 @@ metrics! {
         "Add nodes before `used` plus `overhead` reaches 90 % of `capacity`, the default of \
          `node_memory_percent`. Leave room for the loss of a node.";
 
+    QUERY_MEMORY_SPARE_BYTES = Gauge "quorate_query_memory_spare_bytes" ["group"]:
+        "The usable memory of a resource group, less what its collections need. Of those that are \
+         [loaded on demand](on-demand.md), only the ones count that were searched repeatedly in \
+         the last five minutes, or are being waited for. Only the leader has it.",
+        "Let an autoscaler follow it: add nodes while it is negative, and remove one while it \
+         exceeds the memory of a node.";
+
+    ON_DEMAND = Counter "quorate_on_demand" ["event"]:
+        "How many collections this member has `loaded` on demand and `released` as the leader, and \
+         how many such loads it has `refused`.",
+        "If the same collections are loaded again and again, add query nodes or raise the setting \
+         `on_demand_min_idle_ms`.";
+
     WORKER_MEMORY_BYTES = Gauge "quorate_worker_memory_bytes" ["worker"]:
         "The memory that each query worker says it has.",
         "Use it as the base for `quorate_worker_memory_used_bytes`. A worker that reports no \

@@ -8,7 +8,7 @@ use crate::catalog::CatalogChange;
 use crate::catalog::edit::CollectionEdit;
 use crate::groups::GroupConfig;
 use crate::items::candidate::NotItemCandidate;
-use crate::items::decision::{ItemAction, ItemMove, Step};
+use crate::items::decision::{ItemAction, ItemDecision, ItemMove, Step};
 use crate::items::suspects::CollectionItem;
 use crate::items::{Assignment, FailureKind, Item, ItemKey, Place, ShardKey};
 use crate::loads::replica::{Members, Priority, Replica, ReplicaPhase};
@@ -359,11 +359,11 @@ fn fmt_items(event: &QueryEvent, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         QueryEvent::ItemLoadsChanged { node, loads } => {
             write!(f, "ItemLoadsChanged {node} {} items", loads.len())
         }
-        _ => fmt_suspects_and_garbage(event, f),
+        _ => fmt_of_level_9(event, f),
     }
 }
 
-fn fmt_suspects_and_garbage(event: &QueryEvent, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+fn fmt_of_level_9(event: &QueryEvent, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     match event {
         QueryEvent::ItemsSuspected { death, items } => {
             let items = Vec::from_iter(items.iter().map(|(item, _)| item));
@@ -386,6 +386,15 @@ fn fmt_suspects_and_garbage(event: &QueryEvent, f: &mut fmt::Formatter<'_>) -> f
             write!(f, "GarbageForgotten {segments} segments")
         }
         QueryEvent::OrphansFound { orphans } => write!(f, "OrphansFound {}", orphans.len()),
+        QueryEvent::OnDemandSet { what, on_demand } => {
+            write!(f, "OnDemandSet {what} {}", crate::loads::demand::word(*on_demand))
+        }
+        QueryEvent::DemandDecided { collection, decision } => {
+            write!(f, "DemandDecided {collection} {decision}")
+        }
+        QueryEvent::CollectionsHot { collections } => {
+            write!(f, "CollectionsHot {}", Some3(collections))
+        }
         _ => Ok(()),
     }
 }
@@ -430,9 +439,8 @@ impl fmt::Display for QueryCommand {
             Self::Arrange(it) => {
                 write!(f, "Arrange on {}: {}", it.basis.revision, Some3(&it.steps))
             }
-            Self::Place(decision) => {
-                let (basis, count) = (&decision.basis, decision.moves.len());
-                write!(f, "PlaceItems {count} on {}: {}", basis.revision, Some3(&decision.moves))
+            Self::Place(ItemDecision { basis, moves }) => {
+                write!(f, "PlaceItems {} on {}: {}", moves.len(), basis.revision, Some3(moves))
             }
             Self::Report { node, acks, views } => {
                 write!(f, "Report {node} {} acks {} views", acks.len(), views.len())
@@ -449,6 +457,7 @@ impl fmt::Display for QueryCommand {
             Self::Reclaim { name, kept } => write!(f, "Reclaim {name}: {}", Some3(kept)),
             Self::ItemLoads { node, loads } => write!(f, "ItemLoads {node} {} items", loads.len()),
             Self::EditCollection(edit) => edit.fmt(f),
+            Self::OnDemand(command) => command.fmt(f),
             Self::RetryQuarantined { collection } => write!(f, "RetryQuarantined {collection}"),
             Self::ConfirmGarbage { segments, channels } => {
                 write!(f, "ConfirmGarbage {} segments {} channels", segments.len(), channels.len())

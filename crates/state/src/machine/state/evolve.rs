@@ -195,8 +195,17 @@ impl State {
         self.scalars_mut().last_activity = now;
     }
 
+    /// Otherwise a steady supply of new tenants would keep the balance waiting for ever.
+    fn activity_unless_new(&mut self, name: &ChannelName) {
+        let is_new =
+            self.channels.get(name).is_none_or(|it| it.last_done.is_none() && it.attempts == 0);
+        if !is_new || self.level() < crate::level::TENANTS {
+            self.activity();
+        }
+    }
+
     fn added(&mut self, spec: &Arc<ChannelSpec>, term: ChannelTerm, former: &[FormerOwner]) {
-        self.activity();
+        self.activity_unless_new(&spec.name);
         self.take_drop(&spec.name);
         self.put_channel(Channel {
             spec: Arc::clone(spec),
@@ -222,7 +231,7 @@ impl State {
         (term, op): (ChannelTerm, Op),
         placed_by: &PlacedBy,
     ) {
-        self.activity();
+        self.activity_unless_new(name);
         let (now, revision) = (self.now(), self.revision());
         self.scalars_mut().first_placed.get_or_insert(revision);
         self.change(name, |channel| {
@@ -234,7 +243,7 @@ impl State {
     }
 
     fn watch_completed(&mut self, name: &ChannelName, done: LastDone) {
-        self.activity();
+        self.activity_unless_new(name);
         self.change(name, |channel| {
             channel.phase = Phase::Watched { owner: done.node, op: done.op };
             channel.attempts = 0;

@@ -96,6 +96,8 @@ fn times_are_in_the_unit_that_their_name_says() {
         Setting::BalanceReportSettleMs,
         Setting::QuarantinePauseMs,
         Setting::GarbageRetentionMs,
+        Setting::OnDemandMinIdleMs,
+        Setting::OnDemandReleaseAfterMs,
     ];
     for tunable in BY_NAME {
         let is_time = times.contains(tunable);

@@ -23,6 +23,7 @@ use state::ids::{
 };
 use state::items::decision::{Arrangement, Step};
 use state::level;
+use state::loads::demand::{Decision, DemandCommand, Marked, ReleaseCause};
 use state::loads::replica::Priority;
 use state::loads::timeout::QueryTimeout;
 use state::loads::{LoadRequest, LoadUpdate};
@@ -129,7 +130,7 @@ impl World {
         let suspect =
             dice.pick(&Vec::from_iter(state.suspects().map(|(of, it)| (*of, it.failed_trials))));
         let edit = |edit: CollectionEdit| QueryCommand::EditCollection(edit.into());
-        Command::Query(match (dice.below(22), loader, suspect) {
+        Command::Query(match (dice.below(26), loader, suspect) {
             (0..=3, Some(node), _) => return Command::NodeExited { node },
             (4..=6, _, Some((item, failed_trials))) => {
                 let until = Timestamp(self.now + dice.below(5_000));
@@ -157,6 +158,7 @@ impl World {
                 edit(CollectionEdit::Create(collection_spec(collection.0, &[&channel])))
             }
             (14..=18, ..) => shared_files(state, collection, dice),
+            (22.., ..) => QueryCommand::OnDemand(on_demand(collection, dice)),
             _ => return self.overdue(state, dice),
         })
     }
@@ -400,4 +402,16 @@ fn shared_files(state: &State, collection: CollectionId, dice: &mut Dice) -> Que
             .into()
     };
     QueryCommand::PutCatalog { changes }
+}
+
+fn on_demand(collection: CollectionId, dice: &mut Dice) -> DemandCommand {
+    let on_demand = (!dice.once_in(5)).then(|| !dice.once_in(4));
+    let decision = match dice.below(6) {
+        0 => return DemandCommand::Mark { what: Marked::Collection(collection), on_demand },
+        1 => return DemandCommand::Mark { what: Marked::Database(text("")), on_demand },
+        2 => return DemandCommand::NoteHot { collections: [collection].into() },
+        3 => Decision::Release { cause: ReleaseCause::Idle, idle_ms: 1 },
+        _ => Decision::Load { caller: text("anna") },
+    };
+    DemandCommand::Decide { collection, decision }
 }

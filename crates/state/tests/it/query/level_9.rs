@@ -22,13 +22,15 @@ use state::ids::{CollectionId, NodeId, SegmentId};
 use state::items::decision::{Arrangement, ItemAction, Step};
 use state::items::suspects::CollectionItem;
 use state::items::{Item, ItemKey};
+use state::loads::demand::{Decision, DemandCommand, Marked, ReleaseCause};
 use state::loads::timeout::QueryTimeout;
 use state::serving::command::QueryCommand;
 use state::serving::event::QueryEvent;
 use state::{State, check, codec};
 
 /// Those that came with level 9.
-pub(crate) const TABLES: [&str; 5] = ["removed", "former_indexes", "trims", "suspects", "trials"];
+pub(crate) const TABLES: [&str; 8] =
+    ["removed", "former_indexes", "trims", "suspects", "trials", "demand_marks", "decided", "hot"];
 
 /// What an observer of the whole history knows.
 #[derive(Default)]
@@ -138,6 +140,8 @@ fn histories_of_level_9_keep_their_promises() {
         "GarbageAged",
         "GarbageConfirmed",
         "OrphansFound",
+        "DemandDecided",
+        "CollectionsHot",
         "NOT_GARBAGE",
         "COLLECTION_EXISTS",
     ]);
@@ -170,6 +174,25 @@ fn kill_loader(cluster: &mut Cluster, name: &str) -> Vec<Event> {
     cluster
         .act(ItemKey::segment(cluster.first_replica(1), SegmentId(2)), ItemAction::Assign { to });
     events(cluster.run(Command::NodeExited { node: cluster.node_ref(to) }))
+}
+
+/// Leaves a third collection marked, loaded on demand and hot.
+fn on_demand() -> Vec<QueryCommand> {
+    let (collection, on_demand, idle_ms) = (CollectionId(3), Some(true), 1_500);
+    let decide = |decision| DemandCommand::Decide { collection, decision };
+    let load = || decide(Decision::Load { caller: text("anna") });
+    let commands = [
+        DemandCommand::Mark { what: Marked::Collection(collection), on_demand },
+        DemandCommand::Mark { what: Marked::Database(text("later")), on_demand },
+        load(),
+        decide(Decision::Release { cause: ReleaseCause::Idle, idle_ms }),
+        load(),
+        decide(Decision::Release { cause: ReleaseCause::RoomFor(CollectionId(1)), idle_ms }),
+        load(),
+        DemandCommand::NoteHot { collections: [collection].into() },
+    ];
+    let create = edit(CollectionEdit::Create(collection_spec(3, &["marked"])));
+    [create].into_iter().chain(commands.map(QueryCommand::OnDemand)).collect()
 }
 
 #[test]
@@ -205,6 +228,9 @@ fn level_9_keeps_its_bytes_and_is_not_admitted_before() {
     ] {
         all.extend(run(&mut cluster, command));
     }
+    for command in on_demand() {
+        all.extend(run(&mut cluster, command));
+    }
     cluster.now += RETENTION_MS;
     for command in [QueryCommand::Timeout(QueryTimeout::Garbage), confirm(&[8])] {
         all.extend(run(&mut cluster, command));
@@ -228,4 +254,18 @@ fn level_9_keeps_its_bytes_and_is_not_admitted_before() {
     let kept = keeps_the_snapshot("snapshot-level-9", || cluster.state.clone());
     let empty = state::internals::query_records(&kept).empty();
     assert!(!TABLES.iter().any(|table| empty.contains(table)), "{empty:?}");
+}
+
+/// In scripts: `RetryQuarantined 1`, `SetOnDemand 1`, `NoteHot 1`, `Demand 1` and `Idle 1`. The
+/// last two load a marked collection for a search, and release it.
+pub(super) fn of(kind: &str, collection: CollectionId) -> QueryCommand {
+    let (what, decide) =
+        (Marked::Collection(collection), |decision| DemandCommand::Decide { collection, decision });
+    QueryCommand::OnDemand(match kind {
+        "RetryQuarantined" => return QueryCommand::RetryQuarantined { collection },
+        "SetOnDemand" => DemandCommand::Mark { what, on_demand: Some(true) },
+        "NoteHot" => DemandCommand::NoteHot { collections: [collection].into() },
+        "Demand" => decide(Decision::Load { caller: text("anna") }),
+        _ => decide(Decision::Release { cause: ReleaseCause::Idle, idle_ms: 60_000 }),
+    })
 }

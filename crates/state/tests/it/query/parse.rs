@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::fixture::{collection_spec, sealed};
+use super::level_9::of;
 use crate::build::{channel, text};
 use crate::parse::{Defaults, Words};
 use state::catalog::publish::Publication;
@@ -33,8 +34,7 @@ use state::serving::command::QueryCommand;
 /// - `PutCatalog CHANGE; ...`: `collection 1 NAME channels a b partitions 1=x`, `partition 1 2=x`,
 ///   `drop_partition 1 2`, `drop_collection 1`, `database replicas 2 groups g`, `segments 1 put
 ///   ID:CHANNEL:PARTITION[:BYTES[:LEVEL[:INDEX]]] grow ... remove ID ...`
-/// - `CreateGroup g requests 1 limits 2 [from g] [to g] [key=value]`: also each part of
-///   `UpdateGroups`
+/// - `CreateGroup g requests 1 limits 2 [from g] [to g] [key=value]`; so each of `UpdateGroups`
 /// - `Load 1 [replicas 2] [partitions 1 2] [into g g] [fields 1] [priority low]`
 /// - `Release collection 1 [partitions 1]`, `UpdateLoad 1 2 [replicas 2] [into g]`
 /// - `ExcludePartitions 1 partitions 2`, `RequestRefresh 1`
@@ -45,7 +45,7 @@ use state::serving::command::QueryCommand;
 /// - `Report n1 e2 SAID; ...`: `loaded ITEM aE [view R]`, `released ITEM aE`, `failed`, `exhausted`
 ///   or `missing ITEM aE REASON`, `knows c0 of r1 R`
 /// - `Timeout load 1`, `Timeout target 1`, `Timeout ITEM aE`, `Timeout garbage`
-/// - `RetryQuarantined 1`; `ReportStored 1 8 9` and `ConfirmGarbage 1 8 9`: a collection, segments
+/// - `ReportStored 1 8 9` and `ConfirmGarbage 1 8 9`: a collection, segments; for others see [`of`]
 pub(crate) fn command(
     kind: &str,
     words: &mut Words<'_>,
@@ -136,7 +136,7 @@ fn of_worker(kind: &str, words: &mut Words<'_>) -> Option<QueryCommand> {
             node: words.node(),
             loads: each(words, |words| (key(words), words.number(""))),
         },
-        "RetryQuarantined" => QueryCommand::RetryQuarantined { collection: id(words) },
+        "RetryQuarantined" | "SetOnDemand" | "Demand" | "Idle" | "NoteHot" => of(kind, id(words)),
         "ReportStored" => {
             let stored = segment_keys(words).into_iter().map(|key| (key, Opaque::default()));
             QueryCommand::ReportStored { segments: stored.collect() }

@@ -183,6 +183,7 @@ pub(crate) const fn command_place(command: &QueryCommand) -> u8 {
         QueryCommand::RetryQuarantined { .. } => 25,
         QueryCommand::ConfirmGarbage { .. } => 26,
         QueryCommand::ReportStored { .. } => 27,
+        QueryCommand::OnDemand(_) => 28,
     }
 }
 
@@ -319,5 +320,8 @@ pub(crate) const fn event_place(event: &QueryEvent) -> u8 {
         QueryEvent::GarbageConfirmed { .. } => 38,
         QueryEvent::GarbageForgotten { .. } => 39,
         QueryEvent::OrphansFound { .. } => 40,
+        QueryEvent::OnDemandSet { .. } => 41,
+        QueryEvent::DemandDecided { .. } => 42,
+        QueryEvent::CollectionsHot { .. } => 43,
     }
 }

@@ -1,0 +1,144 @@
+//! Small collections live on one node, and a plan from the changes alone is that of a full pass.
+
+use std::collections::BTreeMap;
+
+use proptest::prelude::*;
+use state::catalog::SegmentLevel;
+use state::command::Command;
+use state::ids::{CollectionId, NodeId};
+use state::level;
+use state::loads::demand::{DemandCommand, Marked};
+use state::serving::command::QueryCommand;
+
+use super::cluster::{Cluster, sealed, setting};
+use crate::scale::is_at_scale;
+
+/// So many tenants of three segments of 1 GiB, on nodes of 64 GiB.
+fn tenants(level: u32, nodes: &[&str], count: u64, replicas: u32) -> (Cluster, Vec<NodeId>) {
+    let mut cluster = Cluster::at_level(level, &[]);
+    let nodes = cluster.nodes(nodes);
+    (1..=count).for_each(|id| cluster.collection(id, &[&format!("c{id}")], 3));
+    (1..=count).for_each(|id| cluster.load(id, replicas, &[]));
+    cluster.rest();
+    (cluster, nodes)
+}
+
+/// How many replicas live on each node; fails if one is spread or incomplete.
+fn homes(cluster: &Cluster) -> BTreeMap<NodeId, usize> {
+    let mut homes = BTreeMap::new();
+    for replica in cluster.state.replicas() {
+        let holders = Vec::from_iter(cluster.state.holders(replica.replica));
+        assert!(
+            holders.len() == 1 && cluster.state.serves_current(replica),
+            "{replica}: {holders:?}"
+        );
+        *homes.entry(holders[0]).or_default() += 1;
+    }
+    homes
+}
+
+#[test]
+fn a_tenant_stays_whole_through_a_hand_off_a_death_new_nodes_and_a_drain() {
+    let (mut cluster, nodes) = tenants(level::TENANTS, &["a", "b", "c"], 24, 1);
+    assert_eq!(Vec::from_iter(homes(&cluster).into_values()), [8, 8, 8]);
+    cluster.put(5, vec![sealed(9, "c5", 1 << 20, SegmentLevel::L1)]);
+    cluster.rest();
+    homes(&cluster);
+    cluster.lose(nodes[0]);
+    assert_eq!((1..=24).filter(|id| !cluster.readable(*id)).count(), 8);
+    cluster.rest();
+    assert_eq!(Vec::from_iter(homes(&cluster).into_values()), [12, 12]);
+    // Nothing has rested yet.
+    let new = cluster.nodes(&["d", "e"]);
+    assert!(new.iter().all(|node| homes(&cluster)[node] >= 5), "{:?}", homes(&cluster));
+    let node = cluster.state.node_ref(nodes[1]).unwrap();
+    cluster.accept(Command::SetStopping { node });
+    cluster.rest();
+    assert_eq!(Vec::from_iter(homes(&cluster).into_values()), [8, 8, 8]);
+}
+
+#[test]
+fn each_replica_has_a_node_of_its_own() {
+    let (cluster, _) = tenants(level::TENANTS, &["a", "b", "c", "d"], 16, 2);
+    assert_eq!(Vec::from_iter(homes(&cluster).into_values()), [8; 4]);
+}
+
+#[test]
+fn one_of_few_collections_is_spread_unless_it_is_marked() {
+    let (mut cluster, _) = tenants(level::TENANTS, &["a", "b", "c"], 1, 1);
+    cluster.collection(2, &["c2"], 3);
+    let what = Marked::Collection(CollectionId(2));
+    cluster.query(QueryCommand::OnDemand(DemandCommand::Mark { what, on_demand: Some(true) }));
+    cluster.load(2, 1, &[]);
+    cluster.rest();
+    let holders = cluster.state.replicas().map(|it| cluster.state.holders(it.replica).count());
+    assert_eq!(Vec::from_iter(holders.map(|count| count > 1)), [true, false]);
+}
+
+#[test]
+fn raising_the_level_moves_nothing() {
+    let (mut cluster, _) = tenants(level::TENANTS - 1, &["a", "b", "c"], 24, 1);
+    cluster.pass_ms(3_600_000);
+    let before = cluster.loads;
+    assert!(cluster.state.replicas().any(|it| cluster.state.holders(it.replica).count() > 1));
+    cluster.accept(Command::SetLevel { level: level::TENANTS });
+    cluster.pass_ms(3_600_000);
+    assert_eq!(cluster.loads, before);
+}
+
+/// One drawn event; many are refused, which is as good.
+fn disturb(cluster: &mut Cluster, step: usize, (kind, drawn): (u8, u8)) {
+    let (id, name) = (u64::from(drawn % 12) + 1, format!("n{step}"));
+    let live =
+        Vec::from_iter(cluster.state.nodes().filter_map(|it| cluster.state.live_id(it.node)));
+    let node = live.get(usize::from(drawn) % live.len().max(1)).map(|it| it.node_ref());
+    let collection = CollectionId(id);
+    let command = match (kind, node) {
+        (0, _) => {
+            cluster.labelled(&name, 32, &[("zone", ["a", "b"][step % 2])]);
+            return;
+        }
+        (1, Some(node)) => Command::Revoke { node },
+        (2, Some(node)) => Command::SetStopping { node },
+        (3, Some(node)) => Command::Query(QueryCommand::Restart { node, within_ms: 5_000 }),
+        (4 | 5, _) => {
+            Command::Query(QueryCommand::Load(cluster.request(id, u32::from(drawn % 3) + 1)))
+        }
+        (6, _) => Command::Query(QueryCommand::Release { collection, partitions: Vec::new() }),
+        (7, _) => {
+            let level = if drawn % 4 == 0 { SegmentLevel::L0 } else { SegmentLevel::L1 };
+            let segment =
+                sealed(100 + u64::try_from(step).unwrap(), &format!("c{id}"), 1 << 30, level);
+            return cluster.put(id, vec![segment]);
+        }
+        (8, _) => setting("zone_label", ["", "zone"][usize::from(drawn % 2)]),
+        (9, _) => return cluster.now = cluster.now.plus_ms(u64::from(drawn) * 1_000),
+        (10..=12, _) => return cluster.answer(),
+        _ => {
+            cluster.step();
+            return;
+        }
+    };
+    cluster.apply(command);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        cases: if is_at_scale() { 1_000 } else { 20 },
+        rng_seed: prop::test_runner::RngSeed::Fixed(84),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
+
+    /// `Cluster::plan` compares the two, decision and report.
+    #[test]
+    fn a_plan_from_the_changes_is_that_of_a_full_pass(
+        events in prop::collection::vec((0..18_u8, any::<u8>()), 80),
+    ) {
+        let (mut cluster, _) = tenants(level::KNOWN, &["a", "b", "c", "d"], 12, 2);
+        for (step, event) in events.into_iter().enumerate() {
+            disturb(&mut cluster, step, event);
+        }
+        cluster.pass_ms(60_000);
+    }
+}
