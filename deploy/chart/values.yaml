@@ -31,7 +31,7 @@ tls:
   # To change this later, follow docs/security.md.
   enabled: true
   # A Secret of your own, with ca.pem, member.pem and member.key. Default: NAME-tls, which the chart
-  # makes and renews unless you have created it first.
+  # makes and renews unless you have created it first. Never NAME-ca, which holds the CA's key.
   secret: ""
   # Of the members' certificate, in hours or minutes. The chart renews it after half of that.
   validFor: 8760h
@@ -84,6 +84,8 @@ storage:
   className: ""
 
 # For the default quota of 4 GiB. With etcd_quota_bytes=536870912, 3Gi are enough.
+# A request above its limit is lowered to it. At the installation, a limit on the memory also lowers
+# the quota to what fits.
 # Set no limit on the CPU: a throttled leader misses its heartbeats.
 resources:
   requests: {cpu: 500m, memory: 11Gi}
@@ -170,7 +172,7 @@ restore:
 
 # After the loss of the quorum. Read docs/kubernetes.md first.
 recover:
-  # The member to recover from. While this is set, all members are stopped.
+  # The member to recover from, at most `members`. While this is set, all members are stopped.
   survivor: 0
   # More flags for `quorate member recover`.
   args: []

@@ -129,15 +129,20 @@ subjects:
 {{- end }}
 
 {{/*
-Takes `root`, `job`, `events` and `weight`, and begins a job whose log Helm prints. Each run has a
-name of its own: `kubectl apply` cannot change a job, and would take a finished one for the new one.
+Takes `root` and `job`. Each run has a name of its own: `kubectl apply` cannot change a job, and
+would take a finished one for the new one.
 */}}
-{{- define "quorate.hook" -}}
+{{- define "quorate.hookName" -}}
 {{- $run := .root.Release.Revision }}
 {{- if not (include "quorate.isLive" .root) }}
 {{- $run = list .root.Values .root.Chart.Version | toJson | sha256sum | trunc 8 }}
 {{- end }}
-{{- $name := printf "%s-%s-%v" (include "quorate.fullname" .root | trunc 45) .job $run }}
+{{- include "quorate.fitted" (list .root (printf "-%s-%v" .job $run) 63) }}
+{{- end }}
+
+{{/* Takes `root`, `job`, `events` and `weight`, and begins a job whose log Helm prints. */}}
+{{- define "quorate.hook" -}}
+{{- $name := include "quorate.hookName" . }}
 {{- $notes := dict "helm.sh/hook" .events "helm.sh/hook-weight" (toString .weight) }}
 {{- $notes = set $notes "helm.sh/hook-output-log-policy" "hook-succeeded,hook-failed" }}
 ---

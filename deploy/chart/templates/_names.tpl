@@ -24,6 +24,26 @@ A CronJob's name has at most 52 characters; the hash keeps long names apart.
 {{- $name }}
 {{- end }}
 
+{{/* Takes the root, a suffix and the greatest length. A name that fits stays as it is. */}}
+{{- define "quorate.fitted" -}}
+{{- $name := include "quorate.fullname" (first .) }}
+{{- $suffix := index . 1 }}
+{{- $room := sub (last .) (len $suffix) | int }}
+{{- if gt (len $name) $room }}
+{{- $name = printf "%s-%s" (trunc (sub $room 9 | int) $name) (sha256sum $name | trunc 8) }}
+{{- end }}
+{{- print $name $suffix }}
+{{- end }}
+
+{{/* Kubernetes would take the StatefulSet, and then fail to label its pods with name and hash. */}}
+{{- define "quorate.refuseLongName" -}}
+{{- $isLong := gt (len (include "quorate.fullname" .)) 52 }}
+{{- if and $isLong .Release.IsInstall (include "quorate.isLive" .) }}
+{{- $remedy := "choose a shorter name for the release, or set scopedNames=true" }}
+{{- fail (print "the name of a StatefulSet has at most 52 characters: " $remedy) }}
+{{- end }}
+{{- end }}
+
 {{/* Not the chart's name: a release `quorate` selects every pod that has `name: quorate`. */}}
 {{- define "quorate.selector" -}}
 app.kubernetes.io/name: {{ include "quorate.fullname" . | quote }}

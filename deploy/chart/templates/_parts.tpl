@@ -13,6 +13,18 @@ them. tests/deploy/test_chart.py fails when the two differ.
 {{ .Values.tls.secret | default (print (include "quorate.fullname" .) "-tls") | quote }}
 {{- end }}
 
+{{/* Pods get the whole of each Secret that these values name. */}}
+{{- define "quorate.refuseCaSecret" -}}
+{{- $ca := print (include "quorate.fullname" .) "-ca" }}
+{{- range list "tls.secret" "login.adminSecret" "login.backupSecret" "continuousBackup.secret" }}
+{{- $path := splitList "." . }}
+{{- if eq $ca (get (get $.Values (first $path) | default dict) (last $path) | toString) }}
+{{- $why := "the chart keeps the CA's key under that name, and pods would get it" }}
+{{- fail (printf "%s must not be %s: %s. Leave it empty, or name another Secret" . $ca $why) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- define "quorate.caKey" -}}
 {{ if (.Values.tls.certManager).enabled }}ca.crt{{ else }}ca.pem{{ end }}
 {{- end }}

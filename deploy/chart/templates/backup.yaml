@@ -13,7 +13,8 @@ spec:
 ---
 apiVersion: batch/v1
 kind: CronJob
-{{ include "quorate.metadata" (dict "root" . "suffix" "-backup") }}
+{{- $cronJob := include "quorate.fitted" (list . "-backup" 52) }}
+{{ include "quorate.metadata" (dict "root" . "name" $cronJob) }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   concurrencyPolicy: Forbid

@@ -22,8 +22,8 @@ spec:
             {{- include "quorate.members" . | trim | nindent 12 }}
           env:
             {{- include "quorate.founding" . | nindent 12 }}
-            {{- $memory := dig "resources" "limits" "memory" "" .Values.AsMap | toJson | trimAll "\"" }}
-            {{- if and .Release.IsInstall (regexMatch "^[0-9.]+(k|[KMGT]i|[MGT])?$" $memory) }}
+            {{- $memory := include "quorate.memoryLimit" . }}
+            {{- if and .Release.IsInstall $memory }}
             # A variable, because an older image would refuse the flag.
             - {name: QUORATE_QUOTA_FOR_MEMORY, value: {{ quote $memory }}}
             {{- end }}

@@ -5,7 +5,8 @@
 ---
 apiVersion: batch/v1
 kind: CronJob
-{{ include "quorate.metadata" (dict "root" . "suffix" "-renew") }}
+{{- $cronJob := include "quorate.fitted" (list . "-renew" 52) }}
+{{ include "quorate.metadata" (dict "root" . "name" $cronJob) }}
 spec:
   schedule: {{ .Values.tls.renewSchedule | default "17 3 * * *" | quote }}
   concurrencyPolicy: Forbid

@@ -1,6 +1,8 @@
 {{- $name := include "quorate.fullname" . -}}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.tls.enabled -}}
 {{- if .Release.IsUpgrade }}{{ include "quorate.refuseRenaming" . }}{{ end -}}
+{{- include "quorate.refuseLongName" . -}}
+{{- include "quorate.refuseCaSecret" . -}}
 {{- $count := include "quorate.count" . -}}
 {{- $notes := dict -}}
 {{- if include "quorate.isAutomated" . -}}
@@ -80,8 +82,8 @@ spec:
             # A variable, because an older image would refuse the flag.
             - {name: QUORATE_AUTO_REJOIN, value: "true"}
             {{- end }}
-            {{- if include "quorate.isAutomated" . }}
-            # So that remedies name Helm's commands, which need the jobs.
+            {{- if and .Chart.IsRoot (include "quorate.isAutomated" .) }}
+            # So that remedies name Helm's commands, which need the jobs and top-level values.
             - {name: QUORATE_HELM_RELEASE, value: {{ quote .Release.Name }}}
             {{- end }}
             - {name: QUORATE_COORDINATORS, value: "localhost:7420,$(HOST):7420"}
@@ -103,7 +105,7 @@ spec:
             httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
             periodSeconds: 2
             timeoutSeconds: 2
-          resources: {{ toJson .Values.resources }}
+          resources: {{ include "quorate.resources" . }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/quorate}
             {{- include "quorate.mounts" . | nindent 12 }}

@@ -2,6 +2,14 @@
 {{- if and (.Values.recover).confirmed (not .Values.recover.survivor) }}
 {{- fail "without recover.survivor, set recover.confirmed=false: the next recovery would have no preview" }}
 {{- end }}
+{{- /* Also if the group still has that member: the others would be erased, and it not start. */}}
+{{- $count := int (include "quorate.count" .) }}
+{{- $asked := int (.Values.recover).survivor }}
+{{- if gt $asked $count }}
+{{- $cause := printf "recover.survivor is %d, but members is %d" $asked $count }}
+{{- $remedy := "name one of those, or also set members=5 if the group still has five" }}
+{{- fail (printf "%s, so that member would never start: %s" $cause $remedy) }}
+{{- end }}
 {{- if $survivor }}
 {{- if not (include "quorate.isAutomated" .) }}{{ fail "recover.survivor needs automation.enabled" }}{{ end }}
 {{- $args := list (print "--survivor=" $survivor) "--data-dir=/var/lib/quorate/data" }}
