@@ -128,6 +128,7 @@ def test_no_value_gives_a_pod_the_key_of_the_ca(value: str) -> None:
         with pytest.raises(Failed, match=f"{value} must not be .*-ca.*the CA's key"):
             automated(f"--set={flags}")
     assert automated(f"--set={value}=quorate-ca,fullnameOverride=meta")
+    assert automated(f"--set={value}=quorate-ca", "--is-upgrade"), "values of 0.2.0 go on working"
 
 
 @pytest.mark.parametrize("length", [45, 46, 47, 50, 52])

@@ -13,12 +13,16 @@ them. tests/deploy/test_chart.py fails when the two differ.
 {{ .Values.tls.secret | default (print (include "quorate.fullname" .) "-tls") | quote }}
 {{- end }}
 
-{{/* Pods get the whole of each Secret that these values name. */}}
+{{/*
+Pods get the whole of each Secret that these values name. A running release may have a Secret of
+its own under that name, from a chart that made no CA.
+*/}}
 {{- define "quorate.refuseCaSecret" -}}
 {{- $ca := print (include "quorate.fullname" .) "-ca" }}
 {{- range list "tls.secret" "login.adminSecret" "login.backupSecret" "continuousBackup.secret" }}
 {{- $path := splitList "." . }}
-{{- if eq $ca (get (get $.Values (first $path) | default dict) (last $path) | toString) }}
+{{- $named := get (get $.Values (first $path) | default dict) (last $path) | toString }}
+{{- if and (eq $ca $named) $.Release.IsInstall }}
 {{- $why := "the chart keeps the CA's key under that name, and pods would get it" }}
 {{- fail (printf "%s must not be %s: %s. Leave it empty, or name another Secret" . $ca $why) }}
 {{- end }}
