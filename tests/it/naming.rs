@@ -106,6 +106,7 @@ fn without_node_list(group: &Group) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_explanation_says_who_its_nodes_are_or_were() {
     let (group, _query, a) = loaded().await;
+    says(&group, "balance pause --reason b-stays-empty", 0, "");
     let _b = QueryNode::start(&group, "b").await;
     let segment = "explain segment 11 --collection c1";
     says(&group, segment, 0, "\n\nn1 is a\n");

@@ -65,8 +65,10 @@ async fn no_series_is_left_of_what_was_dropped() {
     wait_for("everything is released", || async { (query.tasks().await.total == 0).then_some(()) })
         .await;
     let after = series(&group).await;
-    let known =
-        ["group", "how", "kind", "le", "phase", "port", "reason", "state", "status", "worker"];
+    let known = [
+        "event", "group", "how", "kind", "le", "phase", "port", "reason", "state", "status",
+        "worker",
+    ];
     assert_eq!(labels(&after).difference(&known.map(str::to_owned).into()).count(), 0, "{after:?}");
     // A reason appears when a move is refused for the first time, a method with its first call.
     let names = |series: &BTreeMap<String, u64>| -> Vec<String> {

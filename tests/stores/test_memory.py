@@ -37,7 +37,12 @@ class Limited(Advised):
 
     def until(self, what: str, holds: Callable[[], object]) -> None:
         """Fails as soon as a member is killed."""
-        wait_for(what, PATIENCE, lambda: self.check() or holds(), 0.5)
+
+        def holds_with_all_alive() -> object:
+            self.check()
+            return holds()
+
+        wait_for(what, PATIENCE, holds_with_all_alive, 0.5)
 
     def catches_up_by_snapshot(self, member: int) -> None:
         self.start_empty(member)
