@@ -19,6 +19,7 @@ use state::overrides::switch::Checker;
 use super::even_out::standing::{Standing, stand};
 use super::remedy::{after_failure, nodes_to_join};
 use super::report::QueryWhy;
+use super::tenants::Small;
 use crate::view::View;
 
 /// One node, seen from an item: the terms of the score, and why it may not have the item.
@@ -279,6 +280,11 @@ fn stays(
         && record(segment).is_some_and(|record| record.level == SegmentLevel::L0)
     {
         return ("deletions stay with the leader of their shard".to_string(), String::new());
+    }
+    if state.replica(key.replica).is_some_and(|it| Small::of(state).is_together(state, it)) {
+        let waits =
+            "its collection is small, so its replica lives on one node and moves as a whole";
+        return (waits.to_string(), String::new());
     }
     let open = candidates.iter().filter(|one| one.refused.is_empty());
     let best = open.filter_map(|one| Some((one.gain?, one.node))).max();

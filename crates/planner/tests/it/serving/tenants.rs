@@ -61,6 +61,11 @@ fn a_tenant_stays_whole_through_a_hand_off_a_death_new_nodes_and_a_drain() {
 fn each_replica_has_a_node_of_its_own() {
     let (cluster, _) = tenants(level::TENANTS, &["a", "b", "c", "d"], 16, 2);
     assert_eq!(Vec::from_iter(homes(&cluster).into_values()), [8; 4]);
+    let replica = cluster.state.replicas().next().unwrap().replica;
+    for (key, _) in cluster.state.items_of(replica) {
+        let waits = planner::explain_item(&cluster.view(), *key).unwrap().waits;
+        assert!(waits.contains("moves as a whole"), "{waits}");
+    }
 }
 
 #[test]
