@@ -26,6 +26,7 @@ use crate::port::CallTimes;
 use crate::proposer::Proposer;
 use crate::verdict::invariants::Invariants;
 use crate::verdict::pods::Pod;
+use crate::verdict::survey::Survey;
 use crate::view::{View, Views};
 use crate::{forward, leases, limits};
 
@@ -81,6 +82,8 @@ pub struct Core {
     pub quorum_fresh: Duration,
     /// The last check of the invariants.
     pub invariants: Invariants,
+    /// The last look at the loads.
+    pub survey: Mutex<Survey>,
     /// Cancelled when this coordinator stops.
     pub stop: CancellationToken,
     /// See [`Door`].
@@ -105,6 +108,7 @@ net::shared_by_threads!(Core {
     cleanups,
     quorum_fresh,
     invariants,
+    survey,
     stop,
     doors,
     attendance,
@@ -171,6 +175,7 @@ impl Core {
             cleanups: Arc::default(),
             quorum_fresh,
             invariants: Invariants::default(),
+            survey: Mutex::default(),
             stop: stop.clone(),
             doors,
             attendance: Arc::default(),

@@ -148,7 +148,7 @@ fn nodes_of(api: &ApiContext, state: &state::State, status: NodeStatus) -> u32 {
 /// Adds the numbers of the query side.
 fn query_numbers(state: &state::State, answer: &mut v1::GetStatusResponse) {
     let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
-    let loading = number(state.loads().filter(|load| load.is_loading()).count());
+    let loading = number(state.loading_count());
     let query = |node: &&Arc<Node>| {
         node.registration.role == Role::Query && node.status != NodeStatus::Down
     };

@@ -10,6 +10,7 @@ pub mod pods;
 mod security;
 pub(crate) mod serving;
 mod stalls;
+pub mod survey;
 mod waits;
 
 use std::time::Duration;
@@ -18,6 +19,7 @@ use raft::MemberState;
 
 use self::findings::{Reason, Verdict};
 use self::pods::Pod;
+use self::survey::Survey;
 use crate::Core;
 use crate::door::Loads;
 use crate::history::ended::EndedSessions;
@@ -59,7 +61,8 @@ pub async fn judge(
         loads_are_ours &= door.judge(core, &view.state, &mut verdict).await == Loads::Ours;
     }
     if loads_are_ours {
-        serving::loads(&view.state, core.time(view), &mut verdict);
+        let summary = core.survey.lock().of(&view.state).clone();
+        serving::loads(&view.state, &summary, core.time(view), &mut verdict);
     }
     if let Some(leader) = core.leading() {
         serving::demands(&leader.demands, core.time(view), &mut verdict);
@@ -82,7 +85,12 @@ pub async fn judge_past(core: &Core, view: &View, ended: &EndedSessions) -> Verd
         loads_are_ours &= door.judge_past(core, view, &mut verdict).await == Loads::Ours;
     }
     if loads_are_ours {
-        serving::loads(&view.state, core.time(view), &mut verdict);
+        serving::loads(
+            &view.state,
+            Survey::default().of(&view.state),
+            core.time(view),
+            &mut verdict,
+        );
     }
     serving::judge(&view.state, ended, core.time(view), &mut verdict);
     verdict

@@ -1,5 +1,5 @@
-//! Findings about workers and what they serve. Every scrape comes here: it may visit loads,
-//! replicas and nodes, but never segments, items or data channels. `waits` has those that must.
+//! Findings about workers and what they serve. Every scrape comes here: it may visit nodes and
+//! notable loads, but never segments, items or data channels. `waits` has those that must.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +12,7 @@ use state::node::{NodeStatus, Registration, Role};
 use state::settings::Setting;
 
 use super::findings::{Reason, Shared, Verdict};
+use super::survey::Summary;
 use super::waits;
 use crate::history::ended::{CONTEST_OVER_MS, EndedSessions};
 use crate::leader::demand::Demands;
@@ -21,15 +22,27 @@ use crate::leader::demand::Demands;
 const DEAD_TOLD_MS: u64 = 3_600_000;
 const ROOM_AWAITED_MS: u64 = 5_000;
 
-pub(crate) fn loads(state: &State, now: Timestamp, verdict: &mut Verdict) {
-    for load in state.loads() {
-        collection(state, load, now, verdict);
-        zones(state, load, verdict);
+pub(crate) fn loads(state: &State, summary: &Summary, now: Timestamp, verdict: &mut Verdict) {
+    let notable = || summary.notable.iter().filter_map(|it| state.load(*it)).map(AsRef::as_ref);
+    for load in notable() {
+        of_load(state, load, now, verdict);
     }
-    waits::hand_offs(state, now, verdict);
+    waits::hand_offs(state, notable(), now, verdict);
     waits::hand_overs(state, now, verdict);
     waits::quarantined(state, verdict);
     waits::garbage(state, now, verdict);
+}
+
+/// The time changes only the words of these findings.
+pub(super) fn has_finding(state: &State, load: &Load) -> bool {
+    let mut verdict = Verdict::default();
+    of_load(state, load, state.now(), &mut verdict);
+    verdict.into_findings().next().is_some()
+}
+
+fn of_load(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict) {
+    collection(state, load, now, verdict);
+    zones(state, load, verdict);
 }
 
 pub(super) fn demands(demands: &Demands, now: Timestamp, verdict: &mut Verdict) {

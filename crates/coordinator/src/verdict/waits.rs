@@ -20,9 +20,14 @@ const STILL_MS: u64 = 10_000;
 const UNCONFIRMED_MS: (u64, u64) = (10_000, 3_600_000);
 const FULL_PERCENT: u64 = 90;
 
-pub(super) fn hand_offs(state: &State, now: Timestamp, verdict: &mut Verdict) {
+pub(super) fn hand_offs<'a>(
+    state: &State,
+    loads: impl Iterator<Item = &'a Load>,
+    now: Timestamp,
+    verdict: &mut Verdict,
+) {
     let lacking = BTreeSet::from_iter(state.lacking());
-    for load in state.loads() {
+    for load in loads {
         hand_off(state, load, load.replicas.iter().any(|it| lacking.contains(it)), now, verdict);
     }
 }

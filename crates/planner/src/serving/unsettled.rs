@@ -8,6 +8,7 @@ use state::State;
 use state::ids::CollectionId;
 use state::loads::Load;
 use state::loads::replica::Replica;
+use state::serving::LoadTables;
 
 use super::tenants::Small;
 use super::{drain, replicas};
@@ -16,7 +17,7 @@ use crate::view::View;
 /// A cache that spares a plan the collections at rest. It never changes what is decided.
 #[derive(Debug, Default)]
 pub struct Unsettled {
-    known: Option<(State, Small)>,
+    known: Option<(LoadTables, Small)>,
     /// Their replicas may have to use other nodes.
     pub(super) sharing: BTreeSet<CollectionId>,
     /// They have copies on nodes that they may not use.
@@ -64,7 +65,7 @@ impl Unsettled {
                 let _ = if is_in { set.insert(collection) } else { set.remove(&collection) };
             }
         }
-        self.known = Some((state.without_keys(), small));
+        self.known = Some((state.load_tables(), small));
     }
 }
 

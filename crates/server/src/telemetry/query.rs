@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use api::ApiContext;
+use coordinator::verdict::survey::ItemCounts;
 use prometheus_client::metrics::gauge::ConstGauge;
 use state::State;
 use state::node::{Node, NodeStatus, Role};
@@ -14,7 +15,7 @@ use super::table::workers;
 pub(super) fn render(page: &mut Page, api: &ApiContext) {
     let state = api.core.views.now().state;
     catalogue(page, &state);
-    items(page, &state);
+    items(page, api, &state);
     nodes(page, &state);
     each_worker(page, &state);
     demands(page, api, &state);
@@ -44,7 +45,7 @@ fn number(count: usize) -> u64 {
 
 fn catalogue(page: &mut Page, state: &State) {
     let loads = number(state.load_count());
-    let loading = number(state.loads().filter(|load| load.is_loading()).count());
+    let loading = number(state.loading_count());
     let all = number(state.collection_count());
     let statuses = [
         ("not_loaded", all.saturating_sub(loads)),
@@ -56,18 +57,8 @@ fn catalogue(page: &mut Page, state: &State) {
     page.value(workers::SEGMENTS, segments);
 }
 
-fn items(page: &mut Page, state: &State) {
-    let (mut wanted, mut placed, mut served) = (0_u64, 0_u64, 0_u64);
-    let sum = |counts: &[state::items::counts::ShardCounts]| -> u64 {
-        counts.iter().map(|shard| u64::from(shard.any)).sum()
-    };
-    for replica in state.replicas() {
-        wanted += sum(state.wanted(replica.collection));
-        if let Some(counts) = state.replica_counts(replica.replica) {
-            placed += sum(&counts.placed);
-            served += sum(&counts.served);
-        }
-    }
+fn items(page: &mut Page, api: &ApiContext, state: &State) {
+    let ItemCounts { wanted, placed, served } = api.core.survey.lock().of(state).items;
     let states = [
         ("serving", served),
         ("loading", number(state.pending_items().count())),

@@ -420,6 +420,12 @@ impl State {
         Self { keys: Keys::default(), ..self.clone() }
     }
 
+    /// A copy of what [`Self::same_nodes`] compares, with another query side. Only for comparing.
+    pub(crate) fn nodes_and(&self, query: Serving) -> Self {
+        let (channels, drops, requests, index) = Default::default();
+        Self { query: Arc::new(query), channels, drops, requests, index, ..self.without_keys() }
+    }
+
     pub(crate) fn query(&self) -> &Serving {
         &self.query
     }

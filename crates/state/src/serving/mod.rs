@@ -2,6 +2,7 @@
 //! (groups, replicas), and where it is (assignments). Handlers and records; choices come in as
 //! decisions.
 
+mod changes;
 pub mod command;
 pub mod event;
 mod evolve;
@@ -10,9 +11,9 @@ mod read;
 pub mod reject;
 pub(crate) mod tables;
 
+pub use changes::{LoadTables, ShardViews};
 pub(crate) use evolve::Writer;
 pub(crate) use invariants::{OF_CONSEQUENCES, OF_SERVING};
-pub use read::ShardViews;
 pub(crate) use tables::{Records, Serving};
 
 use crate::catalog::{edit, publish, put};

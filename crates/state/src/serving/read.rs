@@ -1,11 +1,9 @@
 //! What may be read of the query side: records, what is derived from them, and who may get what.
 
-use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use imbl::ordmap::DiffItem;
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdSet;
 
 use crate::items::candidate::STREAMING_LABEL;
 
@@ -237,6 +235,12 @@ impl State {
         self.query().loads.len()
     }
 
+    /// How many of those are not complete yet.
+    #[must_use]
+    pub fn loading_count(&self) -> usize {
+        self.query().counts.loading.len()
+    }
+
     /// Why the last load of a collection was given up.
     #[must_use]
     pub fn failed_load(&self, collection: CollectionId) -> Option<&Arc<FailedLoad>> {
@@ -357,65 +361,4 @@ impl State {
             && a.demand_marks.ptr_eq(&b.demand_marks)
             && self.same_nodes(other)
     }
-
-    /// The collections whose load, replicas, size or holders differ between these states, at the
-    /// cost of the differences. None: what all collections depend on differs, such as the nodes.
-    #[must_use]
-    pub fn changed_loads(&self, before: &Self) -> Option<BTreeSet<CollectionId>> {
-        let (a, b) = (before.query(), self.query());
-        let is_same_around = self.same_nodes(before)
-            && self.level() == before.level()
-            && a.groups.ptr_eq(&b.groups)
-            && a.memberships.ptr_eq(&b.memberships)
-            && a.capacities.ptr_eq(&b.capacities)
-            && a.reservations.ptr_eq(&b.reservations)
-            && a.demand_marks.ptr_eq(&b.demand_marks);
-        if !is_same_around {
-            return None;
-        }
-        let held = changed_keys(&a.counts.held, &b.counts.held).map(|(replica, _)| replica);
-        let replicas = changed_keys(&a.replicas, &b.replicas).chain(held);
-        let of = |id| Some(b.replicas.get(&id).or_else(|| a.replicas.get(&id))?.collection);
-        let mut changed = BTreeSet::from_iter(replicas.filter_map(of));
-        changed.extend(changed_keys(&a.loads, &b.loads));
-        changed.extend(changed_keys(&a.counts.needs, &b.counts.needs));
-        changed.extend(changed_keys(&a.counts.wanted, &b.counts.wanted));
-        Some(changed)
-    }
-
-    /// For finding out later which shards have changed.
-    #[must_use]
-    pub fn shard_views(&self) -> ShardViews {
-        let (views, leaving) = (self.query().views.clone(), self.query().counts.leaving.clone());
-        ShardViews { views, leaving, collects_garbage: self.collects_garbage() }
-    }
-}
-
-/// What decides whether a shard's leader is told of its view, and whether its answer matters.
-#[derive(Debug, Clone)]
-pub struct ShardViews {
-    views: OrdMap<ShardKey, crate::items::ShardView>,
-    leaving: OrdMap<ShardKey, OrdSet<crate::items::CopyKey>>,
-    collects_garbage: bool,
-}
-
-impl ShardViews {
-    /// The shards for which that differs, at the cost of the differences; none: it may for all.
-    #[must_use]
-    pub fn changed_since(&self, before: &Self) -> Option<Vec<ShardKey>> {
-        let views = changed_keys(&before.views, &self.views);
-        let all = views.chain(changed_keys(&before.leaving, &self.leaving));
-        (self.collects_garbage == before.collects_garbage).then(|| all.collect())
-    }
-}
-
-fn changed_keys<'a, K: Ord + Copy, V: PartialEq>(
-    before: &'a OrdMap<K, V>,
-    after: &'a OrdMap<K, V>,
-) -> impl Iterator<Item = K> + 'a {
-    before.diff(after).map(|difference| match difference {
-        DiffItem::Add(key, _)
-        | DiffItem::Remove(key, _)
-        | DiffItem::Update { new: (key, _), .. } => *key,
-    })
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use coordinator::verdict::survey::Survey;
 use state::State;
 use state::command::{Command, Request};
 use state::decision::Cause;
@@ -41,6 +42,7 @@ pub(crate) struct Rules {
     memory_percent: u64,
     /// Revision of the last change of what belongs where: decisions made before may be of the past.
     arranged: Revision,
+    survey: Survey,
 }
 
 impl Default for Rules {
@@ -55,6 +57,7 @@ impl Default for Rules {
             moves_max: new.number(Setting::ItemMovesMax),
             memory_percent: new.number(Setting::NodeMemoryPercent),
             arranged: Revision::default(),
+            survey: Survey::default(),
         }
     }
 }
@@ -96,6 +99,13 @@ impl Judges for Queries {
 
     fn judge_entry(oracle: &mut Oracle) {
         oracle.own.dirty = true;
+        let followed = oracle.own.survey.of(&oracle.reference).clone();
+        let whole = Survey::default().of(&oracle.reference).clone();
+        oracle.demand(
+            followed == whole,
+            "health sees from the changes what a full pass sees",
+            || format!("{followed:?}, not {whole:?}"),
+        );
     }
 
     fn count(oracle: &Oracle, before: &State, _: &Request, event: &Event, seen: &mut Coverage) {
