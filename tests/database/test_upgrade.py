@@ -97,6 +97,8 @@ async def test_from_level_8(binary: Path, work: Path, old: str) -> None:
             await lead(cluster, name)
             with pytest.raises(quorate.QuorateError):
                 await cluster.operator.configure(**CONFIG.garbage_settings())
+            with pytest.raises(quorate.QuorateError):
+                await cluster.operator.set_on_demand(True, database="")
             await suffer(
                 tenant_faults.move_names,
                 tenant_faults.create_what_exists,
@@ -110,7 +112,9 @@ async def test_from_level_8(binary: Path, work: Path, old: str) -> None:
 
         await cluster.cli("member", "raise-level", "9")
         await cluster.operator.configure(**CONFIG.garbage_settings())
+        await tenants.mark()
         await suffer(
+            tenant_faults.go_cold,
             tenant_faults.compact_and_change_leader,
             tenant_faults.a_load_crashes,
             tenant_faults.drop_and_create,

@@ -51,6 +51,16 @@ fn growth_is_measured_with_a_worker_that_dies() {
     assert!(sizes.len() == 8 && sizes.iter().all(|size| size["loss_moves"] == 4), "{report}");
 }
 
+/// Also the Rust router's test against real members: every search must find all its segments.
+#[test]
+fn tenants_are_searched_on_nodes_that_hold_a_third_of_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let line = "bench query --case first-answer --collections 200 --room 68 -o json";
+    let output = Command::new(quorate()).current_dir(&folder).args(line.split(' ')).output();
+    let report = json(&output.unwrap());
+    assert!(report["median_ms_among_all"].as_f64() > Some(0.0), "{report}");
+}
+
 #[test]
 fn what_cannot_be_measured_is_refused_with_the_cause() {
     for (arguments, cause) in [

@@ -111,8 +111,8 @@ def test_a_full_store_kills_no_member(
 
 
 def quota(group: Advised) -> int:
-    settings = json.loads(group.order("settings", "get", "etcd_quota_bytes", "-o", "json"))
-    return int(settings[0]["value"])
+    setting = json.loads(group.order("settings", "get", "etcd_quota_bytes", "-o", "json"))
+    return int(setting["value"])
 
 
 def test_the_smallest_member_sets_the_limit_until_it_has_more(
