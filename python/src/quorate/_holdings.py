@@ -10,6 +10,7 @@ import functools
 import heapq
 import itertools
 import os
+from collections import Counter
 from collections.abc import Callable
 from typing import Generic
 
@@ -54,6 +55,8 @@ class Holdings(Generic[S]):
         self._wanted: dict[Key, pb.ItemDirective] = {}
         self._loading: dict[Key, tuple[Segment | None, asyncio.Task[None]]] = {}
         self._releasing: dict[Key, asyncio.Task[None]] = {}
+        # Loads whose thread runs, or whose result is unwanted and not released yet.
+        self._unfreed: Counter[Key] = Counter()
         self._following: dict[Key, asyncio.Task[None]] = {}
         self._acks: Acks[Key, pb.ItemAck] = Acks(session.hurry)
         self._views_due: dict[Key, int] = {}
@@ -213,7 +216,7 @@ class Holdings(Generic[S]):
             self._serve(key, want)
         elif key in self.held:
             self._drop(key)
-        elif want and key not in self._releasing:
+        elif want and key not in self._releasing and key not in self._unfreed:
             self._answer(key, pb.ITEM_RESULT_RELEASED)
 
     def _serve(self, key: Key, want: pb.ItemDirective) -> None:
@@ -244,7 +247,7 @@ class Holdings(Generic[S]):
             return Shard(want.collection_id, leader, functools.partial(self._view_known, key))
 
         try:
-            copy = await self._in_turn(load)
+            copy = await self._in_turn(key, load)
         except Exception as error:
             log.exception("cannot load %s", key[1])
             del self._loading[key]
@@ -258,27 +261,51 @@ class Holdings(Generic[S]):
             self._following[key] = self.tasks.start(copy.follow(self._client, key))
         self._reconcile(key)
 
-    async def _in_turn(self, load: Callable[[], Sealed[S] | Shard[S]]) -> Sealed[S] | Shard[S]:
-        def discard(late: asyncio.Future[Sealed[S] | Shard[S]]) -> None:
-            if not late.exception():
-                self.segment_bytes += _size(late.result())
-                self.tasks.start(self._release(late.result()))
-
+    async def _in_turn(
+        self, key: Key, load: Callable[[], Sealed[S] | Shard[S]]
+    ) -> Sealed[S] | Shard[S]:
         def announced() -> Sealed[S] | Shard[S]:
             with self.session.renewer.loading(self._load_timeout):
                 return load()
 
         async with self._turns:
             await self.session.catch_up()
+            self._unfreed[key] += 1
             loading = self.threads.start(announced)
+            in_time = self.tasks.start(ends_within(loading, self._load_timeout))
             try:
-                if not await ends_within(loading, self._load_timeout):
+                if not await asyncio.shield(in_time):
                     raise TimeoutError(f"the load hangs: no result in {self._load_timeout:g} s")
             except BaseException:
-                loading.add_done_callback(discard)
+                self.tasks.start(self._abandon(key, loading, in_time))
                 raise
+            self._count_freed(key)
             self.segment_bytes += _size(loading.result())
             return loading.result()
+
+    async def _abandon(
+        self, key: Key, loading: asyncio.Future[Sealed[S] | Shard[S]], in_time: asyncio.Task[bool]
+    ) -> None:
+        """A thread cannot be stopped, and the group gives its memory to others once the release is
+        acknowledged. So that waits for the thread, unless it hangs.
+        """
+
+        async def discard() -> None:
+            if not loading.exception():
+                self.segment_bytes += _size(loading.result())
+                await self._release(loading.result())
+
+        if await in_time:
+            await discard()
+        else:
+            loading.add_done_callback(lambda _: self.tasks.start(discard()))
+        self._count_freed(key)
+        self._reconcile(key)
+
+    def _count_freed(self, key: Key) -> None:
+        self._unfreed[key] -= 1
+        if not self._unfreed[key]:
+            del self._unfreed[key]
 
     def _drop(self, key: Key) -> None:
         def released(task: asyncio.Task[None]) -> None:
