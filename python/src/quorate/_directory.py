@@ -26,6 +26,8 @@ from .v1.common_pb2 import CONSISTENCY_STALE
 SILENCE_SECONDS = 8.0
 # How long the group has to answer before callers that can go without it do so.
 STALE_AFTER_SECONDS = 0.3
+# For so long after an answer behind which other reads were queued, the group is not blamed.
+CROWDED_SECONDS = 2.0
 # After this a search has its entry read again, and waits for that if the watch omits names.
 REFRESH_SECONDS = 2.0
 # With such a watch, idle names are checked after the first of these times, one in each pause. After
@@ -71,6 +73,7 @@ class Directory:
         self._reading: set[Entry] = set()
         self._turns = asyncio.Semaphore(READS_MAX)
         self._asking_since = math.inf  # since when no read at all has got an answer
+        self._crowded_at = -math.inf
         self._watched_from: float = math.inf  # a revision
         self._heard_at, self._heard_revision = -math.inf, 0
         self._hears_names = False
@@ -120,6 +123,9 @@ class Directory:
         if entry.load and (obstacle := entry.load.obstacle()):
             raise obstacle
         silent = Unavailable("no coordinator with a quorum answers", "NO_QUORUM")
+        if now() - self._crowded_at < CROWDED_SECONDS:
+            message = f"the router has too many names to look up; {entry.collection} had to wait"
+            silent = Unavailable(message, "TOO_MANY_LOOKUPS")
         error = reading.result() if reading.done() else silent
         if entry.known and not error:
             return entry.known, False
@@ -245,10 +251,15 @@ class Directory:
                 known = await self._client.call(request, pb.GetShardLeadersResponse)
             except QuorateError as error:
                 if not isinstance(error, Unavailable):
-                    entry.asking_since = self._asking_since = math.inf
+                    self._note_answer(entry)
                 raise
-        entry.asking_since = self._asking_since = math.inf
+            self._note_answer(entry)
         return known
+
+    def _note_answer(self, entry: Entry) -> None:
+        entry.asking_since = self._asking_since = math.inf
+        if self._turns.locked():
+            self._crowded_at = now()
 
     async def _catch_up(self) -> None:
         """Reads what is due before a search needs it: the group may be gone by then."""
