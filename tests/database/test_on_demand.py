@@ -105,6 +105,39 @@ async def test_a_search_says_what_it_has_waited_for(work: Path) -> None:
         await it.answers("t1")
 
 
+@pytest.mark.parametrize("end", ["gives_up", "drop", "release"])
+async def test_a_running_load_keeps_its_memory(work: Path, end: str) -> None:
+    """Each tenant fills the node, and the first load goes on after its search has ended."""
+    async with on_demand(Cluster(work), 0) as it:
+        await put_tenants(it.cluster, [1, 2], ROOM * SEGMENT_BYTES)
+        gate = it.engine.gates["load"]
+        gate.close()
+        first = it.begin("t1")
+        await gate.holds()
+        first.cancel()
+        if end != "gives_up":
+            await getattr(it.operator, end)(1)
+        gate.has_held = False
+        with pytest.raises(quorate.Unavailable):
+            await found(it.router, "t2", timeout=4)
+        assert not gate.has_held, "a second load has begun"
+        gate.open()
+        await it.answers("t2")
+        assert it.engine.most == 1
+        if end == "gives_up":
+            told = await it.cluster.cli("explain", "collection", "t1")
+            assert "released to make room" in told.stdout
+
+
+async def test_a_router_with_too_many_names_does_not_blame_the_quorum(work: Path) -> None:
+    async with on_demand(Cluster(work), 1) as it:
+        await it.answers("t1")
+        searches = [found(it.router, f"x{number}", timeout=1.5) for number in range(8000)]
+        errors = await asyncio.gather(*searches, return_exceptions=True)
+        reasons = {error.reason for error in errors if isinstance(error, quorate.QuorateError)}
+        assert "TOO_MANY_LOOKUPS" in reasons and "NO_QUORUM" not in reasons
+
+
 async def test_a_tenant_that_fits_no_node(work: Path) -> None:
     async with on_demand(Cluster(work), 2) as it:
         await put_tenants(it.cluster, [3], TOTAL_BYTES)
@@ -115,6 +148,8 @@ async def test_a_tenant_that_fits_no_node(work: Path) -> None:
             with pytest.raises(quorate.QuorateError) as refusal:
                 await it.answers(name)
             assert (type(refusal.value), refusal.value.reason) == (quorate.QuorateError, reason)
+            told = await it.cluster.cli("explain", "collection", name)
+            assert "more or larger query nodes" in told.stdout
         assert not it.engine.releases
         await it.remembers("t1")
 

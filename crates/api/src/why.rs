@@ -184,9 +184,11 @@ impl Asked<'_> {
         let Some(load) = state.load(collection) else {
             let failed = state.failed_load(collection);
             let unblocked_by = if state.is_on_demand(collection) { "search it" } else { "load it" };
+            let waits = failed.map(|failed| failed.reason.to_string()).unwrap_or_default();
+            let (waits, unblocked_by) = self.obstacle(collection).unwrap_or((waits, unblocked_by));
             return v1::ExplainResponse {
                 summary: format!("{collection} is not loaded{decided}"),
-                waits: failed.map(|failed| failed.reason.to_string()).unwrap_or_default(),
+                waits,
                 unblocked_by: unblocked_by.into(),
                 collection_id: collection.0,
                 ..Default::default()
@@ -208,6 +210,14 @@ impl Asked<'_> {
                 .collect(),
             ..Default::default()
         }
+    }
+
+    /// Only the leader knows which collections are in use.
+    fn obstacle(&self, collection: CollectionId) -> Option<(String, &'static str)> {
+        let leader = self.api.core.leading();
+        let leader = leader.filter(|_| self.present && self.state.is_on_demand(collection))?;
+        let view = planner::View { state: &self.state, term: self.term, now: self.now };
+        Some(collections::demand::explain(&leader.demands.foresee(&view, collection)?))
     }
 
     fn replica(&self, id: ReplicaId) -> Result<v1::ExplainResponse, Status> {

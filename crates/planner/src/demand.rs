@@ -2,12 +2,14 @@
 //! coldest is the one whose second to last search lies furthest back (LRU-2), so a scan, which
 //! searches each collection once, replaces only its own.
 
-use alloc::collections::BTreeMap;
+mod free;
+
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use state::command::{Command, Request};
 use state::epoch::Timestamp;
-use state::ids::{CollectionId, GroupName, Text};
+use state::ids::{CollectionId, GroupName, NodeId, Text};
 use state::loads::demand::{Decision, DemandCommand, ReleaseCause};
 use state::outcome::{Outcome, Rejection};
 use state::serving::command::QueryCommand;
@@ -15,7 +17,8 @@ use state::serving::reject::QueryRejection;
 use state::settings::Setting;
 use state::{Context, State};
 
-use crate::serving::{QueryReport, QueryStage, QueryWhy};
+use self::free::Free;
+use crate::serving::{QueryReport, QueryStage, QueryWhy, Small};
 use crate::view::View;
 
 /// While colder ones are in use, only this share of the marked memory gives way. Otherwise a fast
@@ -63,6 +66,19 @@ fn min_idle_ms(state: &State) -> u64 {
 /// The marked collections that are loaded.
 pub fn residents(state: &State) -> impl Iterator<Item = CollectionId> {
     state.loads().map(|load| load.collection).filter(|it| state.is_on_demand(*it))
+}
+
+/// The collections that nodes are loading for the first time, without a failure so far. They count
+/// as in use: otherwise searches that give up early would have them replace each other forever.
+#[must_use]
+pub fn being_loaded(state: &State) -> BTreeSet<CollectionId> {
+    if state.loading_count() == 0 {
+        return BTreeSet::new();
+    }
+    let replicas = BTreeSet::from_iter(state.pending_items().map(|(_, key)| key.replica));
+    let sound = replicas.into_iter().filter(|it| state.trouble_of(*it).is_none());
+    let loads = sound.filter_map(|it| state.load(state.replica(it)?.collection));
+    loads.filter(|it| it.is_loading()).map(|it| it.collection).collect()
 }
 
 /// Why a collection is not loaded now.
@@ -117,9 +133,42 @@ impl<'a> Round<'a> {
             collection,
             decision: Decision::Load { caller: caller.clone() },
         };
-        self.make_room(collection, &QueryCommand::OnDemand(load.clone()))?;
+        let (before, decided) = (self.state.clone(), self.commands.len());
+        self.clear_nodes(collection);
+        if let Err(obstacle) = self.make_room(collection, &QueryCommand::OnDemand(load.clone())) {
+            self.commands.truncate(decided);
+            self.state = before;
+            return Err(obstacle);
+        }
         self.commands.push(load);
         Ok(())
+    }
+
+    /// Gives each replica a node with room for all of it, or else for its largest segment, as far
+    /// as cold collections allow. Releases all over the group would leave room in small pieces.
+    fn clear_nodes(&mut self, collection: CollectionId) {
+        let present = self.state.segments_of(collection).filter(|(_, it)| it.is_present());
+        let sizes = Vec::from_iter(present.map(|(_, it)| it.bytes));
+        let all = sizes.iter().copied().fold(0, u64::saturating_add);
+        let is_small = Small::of(&self.state).would_have(all, sizes.len().saturating_add(1));
+        let piece = if is_small { all } else { largest_segment(&self.state, collection) };
+        let is_loaded = self.state.load(collection).is_some();
+        let demanded = self.state.demanded_bytes(collection).ok().filter(|_| !is_loaded);
+        for (group, bytes) in demanded.unwrap_or_default() {
+            let mut free = Free::in_group(&self.state, &group);
+            for _ in 0..bytes.checked_div(all).unwrap_or(0) {
+                let node = free.take(piece).or_else(|| {
+                    let state = self.state.clone();
+                    let cold = cold(self.ranking(&group), &state, collection);
+                    for victim in free.clear(&state, piece, cold)? {
+                        self.release(victim, ReleaseCause::RoomFor(collection));
+                    }
+                    free.take(piece)
+                });
+                let Some(node) = node else { break };
+                free.leave_out(node);
+            }
+        }
     }
 
     /// Releases what has to go for a command that needs memory for this collection. Later
@@ -133,24 +182,25 @@ impl<'a> Round<'a> {
         load: &QueryCommand,
     ) -> Result<(), Obstacle> {
         let (mut state, mut releases) = (self.state.clone(), Vec::new());
-        let (context, min_idle_ms) = (self.context, min_idle_ms(&state));
+        let context = self.context;
         while let Err(rejection) = apply(&mut state, context, load.clone()) {
-            let Rejection::Query(QueryRejection::MemoryNotEnough { group, needed, free, .. }) =
-                &rejection
+            let Rejection::Query(QueryRejection::MemoryNotEnough {
+                group,
+                needed,
+                free,
+                largest,
+                ..
+            }) = &rejection
             else {
                 return Err(Obstacle::Refused(rejection));
             };
             // If the sum suffices, what is free is in the wrong places.
-            let missing = needed.saturating_sub(*free).max(1);
+            let on_one_node = largest_segment(&state, collection).saturating_sub(*largest);
+            let missing = needed.saturating_sub(*free).max(on_one_node).max(1);
             let ranking = self.ranking(group);
-            let left = || {
-                ranking
-                    .iter()
-                    .filter(|it| it.collection != collection && state.load(it.collection).is_some())
-            };
-            let all = ranking.iter().map(|it| it.bytes).fold(0, u64::saturating_add);
-            let Some(victims) = coldest(left(), missing, all / COLD_SHARE, min_idle_ms) else {
-                let is_hopeless = left().map(|it| it.bytes).fold(0, u64::saturating_add) < missing;
+            let Some(victims) = enough(cold(ranking, &state, collection), missing) else {
+                let left = others(ranking, &state, collection).map(|it| it.bytes);
+                let is_hopeless = left.fold(0, u64::saturating_add) < missing;
                 let in_use = Obstacle::InUse { group: group.clone(), missing };
                 return Err(if is_hopeless { Obstacle::Refused(rejection) } else { in_use });
             };
@@ -191,6 +241,38 @@ impl<'a> Round<'a> {
                     missing = missing.saturating_sub(victim.bytes);
                     self.release(victim, ReleaseCause::RoomFor(needy));
                 }
+            }
+        }
+        self.relieve_unmarked(report);
+    }
+
+    /// What has no mark is meant to be served at all times, so for its items that have no node,
+    /// marked collections give way even if they are in use.
+    fn relieve_unmarked(&mut self, report: &QueryReport) {
+        let mut frees: BTreeMap<Vec<NodeId>, Free> = BTreeMap::new();
+        for waiting in &report.waiting {
+            let state = self.state.clone();
+            let replica = waiting.replica.and_then(|id| state.replica(id));
+            let (QueryWhy::NoRoom { needed, .. }, Some(replica)) = (&waiting.why, replica) else {
+                continue;
+            };
+            let has_no_node = matches!(waiting.stage, QueryStage::Channels | QueryStage::Segments);
+            if !has_no_node || state.is_on_demand(replica.collection) {
+                continue;
+            }
+            let free = frees.entry(state.usable_nodes(replica));
+            let free = free.or_insert_with_key(|nodes| Free::on(&state, nodes.clone()));
+            for _ in 0..waiting.count {
+                if free.take(*needed).is_some() {
+                    continue;
+                }
+                let state = self.state.clone();
+                let all = others(self.ranking(&replica.group), &state, replica.collection);
+                let Some(victims) = free.clear(&state, *needed, all) else { break };
+                for victim in victims {
+                    self.release(victim, ReleaseCause::RoomFor(replica.collection));
+                }
+                free.take(*needed);
             }
         }
     }
@@ -246,23 +328,43 @@ impl<'a> Round<'a> {
     }
 }
 
-/// The coldest idle ones that free so many bytes; none: too many of the cold ones are in use.
-fn coldest<'a>(
-    ranking: impl Iterator<Item = &'a Resident>,
-    mut missing: u64,
-    cold_bytes: u64,
-    min_idle_ms: u64,
-) -> Option<Vec<Resident>> {
-    let (mut victims, mut in_use) = (Vec::new(), 0_u64);
-    for resident in ranking.filter(|it| it.bytes > 0) {
-        if resident.idle_ms < min_idle_ms {
-            in_use = in_use.saturating_add(resident.bytes);
-            continue;
+fn largest_segment(state: &State, collection: CollectionId) -> u64 {
+    let present = state.segments_of(collection).filter(|(_, it)| it.is_present());
+    present.map(|(_, it)| it.bytes).max().unwrap_or(0)
+}
+
+/// Those that still take memory, beside this collection.
+fn others<'a>(
+    ranking: &'a [Resident],
+    state: &'a State,
+    collection: CollectionId,
+) -> impl Iterator<Item = Resident> + 'a {
+    let is_other = move |it: &Resident| it.collection != collection && it.bytes > 0;
+    ranking.iter().copied().filter(move |it| is_other(it) && state.load(it.collection).is_some())
+}
+
+/// The idle ones among those, up to where too many colder ones are in use.
+fn cold<'a>(
+    ranking: &'a [Resident],
+    state: &'a State,
+    collection: CollectionId,
+) -> impl Iterator<Item = Resident> + 'a {
+    let all = ranking.iter().map(|it| it.bytes).fold(0, u64::saturating_add);
+    let (min_idle_ms, mut in_use) = (min_idle_ms(state), 0_u64);
+    let coldest = others(ranking, state, collection).take_while(move |it| {
+        if it.idle_ms < min_idle_ms {
+            in_use = in_use.saturating_add(it.bytes);
         }
-        if in_use > cold_bytes {
-            return None;
-        }
-        victims.push(*resident);
+        in_use <= all / COLD_SHARE
+    });
+    coldest.filter(move |it| it.idle_ms >= min_idle_ms)
+}
+
+/// The first that free so many bytes together.
+fn enough(residents: impl Iterator<Item = Resident>, mut missing: u64) -> Option<Vec<Resident>> {
+    let mut victims = Vec::new();
+    for resident in residents {
+        victims.push(resident);
         missing = missing.saturating_sub(resident.bytes);
         if missing == 0 {
             return Some(victims);

@@ -12,7 +12,7 @@ use proto::v1;
 use state::State;
 use state::command::{Command, Request};
 use state::epoch::Timestamp;
-use state::ids::{CollectionId, Text};
+use state::ids::{CollectionId, GroupName, Text};
 use state::loads::LoadRequest;
 use state::loads::demand::{DemandCommand, Marked};
 use state::serving::command::QueryCommand;
@@ -43,6 +43,21 @@ pub(super) fn report_use_ms(state: &State, collection: CollectionId) -> u32 {
 pub fn decision(state: &State, collection: CollectionId) -> String {
     let decided = state.demand_decision(collection);
     decided.map_or_else(String::new, |it| format!("{} ({})", it.decision, it.at))
+}
+
+fn taken_room(group: &GroupName, missing: u64) -> String {
+    format!("{missing} bytes, which collections in use have in {:?}", group.as_str())
+}
+
+/// What a load on demand would wait for, and what would end that.
+pub fn explain(obstacle: &Obstacle) -> (String, &'static str) {
+    match obstacle {
+        Obstacle::InUse { group, missing } => {
+            let waits = format!("a load needs {}", taken_room(group, *missing));
+            (waits, "those become idle, or a query node joins")
+        }
+        Obstacle::Refused(rejection) => (rejection.to_string(), "more or larger query nodes"),
+    }
 }
 
 impl Collections {
@@ -185,10 +200,7 @@ fn waiting(
 ) -> v1::LoadOnDemandResponse {
     let wait = state.load(collection).and_then(|load| planner::explain_load(state, load, now));
     let (waiting_for, lacks_room) = match (obstacle, wait) {
-        (Some(Obstacle::InUse { group, missing }), _) => {
-            let group = group.as_str();
-            (format!("{missing} bytes, which collections in use have in {group:?}"), true)
-        }
+        (Some(Obstacle::InUse { group, missing }), _) => (taken_room(group, *missing), true),
         (_, Some(wait)) => (wait.what, wait.cause == planner::WaitCause::Room),
         (_, None) => (String::from("its turn to be loaded"), false),
     };

@@ -34,6 +34,8 @@ const CHARGED_MS: u64 = 30_000;
 /// While somebody waits for room, and otherwise.
 const LOOK: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(250));
 const SWEEP_MS: u64 = 2_000;
+/// A shorter wait for room is normal during a scan.
+const ROOM_AWAITED_MS: u64 = 5_000;
 
 /// What routers have told this leader.
 #[derive(Debug, Default)]
@@ -128,15 +130,21 @@ impl Demands {
         }
     }
 
-    /// How many collections have waited for room since then or longer, and the bytes they lack.
-    pub fn without_room(&self, since: Timestamp) -> (usize, u64) {
+    /// For each collection that has waited for room for a while, where and how many bytes it lacks.
+    pub fn without_room(&self, now: Timestamp) -> Vec<(GroupName, u64)> {
         let wants = self.wants.lock();
-        let missing =
-            wants.values().filter(|it| it.since <= since).filter_map(|it| match it.obstacle {
-                Some(Obstacle::InUse { missing, .. }) => Some(missing),
-                Some(Obstacle::Refused(_)) | None => None,
-            });
-        missing.fold((0, 0), |(count, bytes), missing| (count + 1, bytes.saturating_add(missing)))
+        let lasting = wants.values().filter(|it| now.since(it.since) >= ROOM_AWAITED_MS);
+        let lack = |it: &Want| match &it.obstacle {
+            Some(Obstacle::InUse { group, missing }) => Some((group.clone(), *missing)),
+            Some(Obstacle::Refused(_)) | None => None,
+        };
+        lasting.filter_map(lack).collect()
+    }
+
+    /// Why a search could not load this collection now.
+    pub fn foresee(&self, view: &View<'_>, collection: CollectionId) -> Option<Obstacle> {
+        let uses = self.uses.lock().clone();
+        Round::new(view, &uses).load(collection, &Text::default()).err()
     }
 
     /// The releases that make room for a load that a person has asked for; none: they would not.
@@ -177,12 +185,17 @@ impl Demands {
 }
 
 impl LeaderTerm {
-    /// See [`demand::spare_bytes`].
+    /// See [`demand::spare_bytes`]. While loads wait for room, memory is missing whatever the sum
+    /// says, since what is free is then in pieces that are too small.
     pub fn spare_bytes(&self, state: &State, now: Timestamp) -> BTreeMap<GroupName, i64> {
         let (uses, wants) = (self.demands.uses.lock().clone(), self.demands.wants.lock().clone());
-        demand::spare_bytes(&View { state, term: self.term, now }, &uses, |it| {
-            wants.contains_key(&it)
-        })
+        let view = View { state, term: self.term, now };
+        let mut spare = demand::spare_bytes(&view, &uses, |it| wants.contains_key(&it));
+        for (group, missing) in self.demands.without_room(now) {
+            let most = 0_i64.saturating_sub_unsigned(missing);
+            spare.entry(group).and_modify(|it| *it = if *it < 0 { *it } else { most });
+        }
+        spare
     }
 }
 
@@ -210,6 +223,7 @@ pub async fn run(parts: Parts, leader: Arc<LeaderTerm>) {
             }
             continue;
         }
+        demands.note(&state, now, &[], &Vec::from_iter(demand::being_loaded(&state)));
         let (waiting, sweeps) = (demands.waiting(&state, now), now >= sweep_at);
         if sweeps {
             sweep_at = now.plus_ms(SWEEP_MS.min(state.number(Setting::OnDemandMinIdleMs) * 2));

@@ -20,7 +20,6 @@ use crate::leader::demand::Demands;
 /// How long a dead worker is a finding. Nobody says that a worker is not meant to come back, so the
 /// warning has to end by itself.
 const DEAD_TOLD_MS: u64 = 3_600_000;
-const ROOM_AWAITED_MS: u64 = 5_000;
 
 pub(crate) fn loads(state: &State, summary: &Summary, now: Timestamp, verdict: &mut Verdict) {
     let notable = || summary.notable.iter().filter_map(|it| state.load(*it)).map(AsRef::as_ref);
@@ -46,7 +45,9 @@ fn of_load(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict) {
 }
 
 pub(super) fn demands(demands: &Demands, now: Timestamp, verdict: &mut Verdict) {
-    let (count, bytes) = demands.without_room(Timestamp(now.0.saturating_sub(ROOM_AWAITED_MS)));
+    let waiting = demands.without_room(now);
+    let (count, bytes) =
+        (waiting.len(), waiting.iter().map(|it| it.1).fold(0, u64::saturating_add));
     if count > 0 {
         let text = format!(
             "searches of {count} collections wait for {bytes} bytes of memory, which collections \

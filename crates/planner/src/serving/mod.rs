@@ -51,6 +51,7 @@ pub use remedy::group_to_join;
 pub use report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
 pub use stalls::{bytes_without_room, explain_hand_over, explain_suspect};
 pub use stops::unreadable_without;
+pub(crate) use tenants::Small;
 pub use unsettled::Unsettled;
 
 use crate::view::{Budget, View};

@@ -27,7 +27,7 @@ const MANY: usize = 8;
 
 /// Which collections are small.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Small {
+pub(crate) struct Small {
     /// None: no collection is.
     bytes_max: Option<u64>,
     /// Those without a mark are, too.
@@ -35,7 +35,7 @@ pub(super) struct Small {
 }
 
 impl Small {
-    pub(super) fn of(state: &State) -> Self {
+    pub(crate) fn of(state: &State) -> Self {
         let nodes = || state.nodes().map(|it| it.node).filter(|it| state.group_of(*it).is_some());
         // Channels have nodes of their own with streaming, and Milvus' balancers spread by design.
         let is_on = state.level() >= level::TENANTS
@@ -46,6 +46,12 @@ impl Small {
             bytes_max: is_on.then(|| smallest.map_or(u64::MAX, |bytes| bytes / NODE_SHARE)),
             are_many: state.collection_count() >= MANY.max(nodes().count().saturating_mul(2)),
         }
+    }
+
+    /// Whether a marked collection with so many bytes and items would be small.
+    pub(crate) fn would_have(self, bytes: u64, items: usize) -> bool {
+        self.bytes_max.is_some_and(|most| bytes <= most)
+            && u32::try_from(items).is_ok_and(|it| it <= ITEMS_MAX)
     }
 
     pub(super) fn has(self, state: &State, replica: &Replica) -> bool {

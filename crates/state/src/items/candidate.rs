@@ -222,6 +222,14 @@ impl State {
         Some(self.usable_bytes(node)?.saturating_sub(used))
     }
 
+    /// The same once it has released what it was told to.
+    #[must_use]
+    pub fn soon_free_bytes(&self, node: NodeId) -> Option<u64> {
+        let staying = self.node_items(node).map_or(0, |it| it.bytes.saturating_sub(it.leaving));
+        let used = staying.saturating_add(crate::overrides::usage::lasting_overhead(self, node));
+        Some(self.usable_bytes(node)?.saturating_sub(used))
+    }
+
     /// What a node said it can hold.
     #[must_use]
     pub fn capacity(&self, node: NodeId) -> Option<&Capacity> {

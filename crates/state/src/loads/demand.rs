@@ -210,7 +210,8 @@ impl State {
         let (replicas, bytes) = match self.load(collection) {
             Some(load) => (wanted::present(self, load), self.replica_bytes(collection)),
             None => {
-                let sizes = self.segments_of(collection).map(|(_, it)| it.bytes);
+                let present = self.segments_of(collection).filter(|(_, it)| it.is_present());
+                let sizes = present.map(|(_, it)| it.bytes);
                 let replicas = wanted::of_load(self, &by_default(collection), None)?;
                 (replicas, sizes.fold(0, u64::saturating_add))
             }

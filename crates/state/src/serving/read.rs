@@ -302,6 +302,12 @@ impl State {
         self.query().counts.held.get(&(replica, node)).map_or(0, |held| held.copies)
     }
 
+    /// The memory of those copies.
+    #[must_use]
+    pub fn bytes_on(&self, replica: ReplicaId, node: NodeId) -> u64 {
+        self.query().counts.held.get(&(replica, node)).map_or(0, |held| held.bytes)
+    }
+
     /// Nodes that have copies of a replica, ascending.
     pub fn holders(&self, replica: ReplicaId) -> impl Iterator<Item = NodeId> {
         let range = (replica, NodeId(0))..=(replica, NodeId(u64::MAX));

@@ -115,6 +115,7 @@ fn nothing_is_released_for_a_tenant_that_cannot_fit_and_enough_for_a_large_one()
     tenants.cluster.put(22, vec![sealed(2, "c22", 6 * GIB, SegmentLevel::L1)]);
     tenants.search(22).unwrap();
     assert!(tenants.cluster.readable(22));
+    assert_eq!(tenants.loaded().len(), 16 - 7 + 1, "no more has gone than it needs");
 }
 
 #[test]
@@ -144,4 +145,51 @@ fn idle_collections_are_released_only_by_the_setting() {
     tenants.cluster.accept(super::cluster::setting("on_demand_release_after_ms", "30000"));
     tenants.decide(|round| round.release_idle(100));
     assert_eq!(tenants.loaded(), [2]);
+}
+
+#[test]
+fn tenants_of_mixed_sizes_stay_on_one_node_each() {
+    let mut tenants = Tenants::new();
+    for id in 101..=160 {
+        let channel = format!("c{id}");
+        tenants.cluster.collection(id, &[&channel], 0);
+        let segment = |number| sealed(number, &channel, GIB / 8, SegmentLevel::L1);
+        tenants.cluster.put(id, (1..=3 + id % 6).map(segment).collect());
+    }
+    for id in 101..=160 {
+        tenants.burst([id]);
+        let state = &tenants.cluster.state;
+        assert!(state.replicas().all(|it| state.holders(it.replica).count() == 1), "after {id}");
+    }
+    assert!((20..30).contains(&tenants.loaded().len()), "{:?}", tenants.loaded());
+}
+
+#[test]
+fn free_memory_in_the_wrong_places_is_reported_as_missing() {
+    let mut tenants = Tenants::new();
+    tenants.cluster.put(20, vec![sealed(2, "c20", 5 * GIB, SegmentLevel::L1)]);
+    (1..=10).for_each(|id| tenants.search(id).unwrap());
+    let Err(Obstacle::InUse { missing, .. }) = tenants.search(20) else { panic!() };
+    assert_eq!(missing >> 20, 1_945, "5 GiB, less the 3.1 that are free on each node");
+}
+
+#[test]
+fn a_collection_without_the_mark_gets_its_room_back_from_tenants_that_are_in_use() {
+    let mut tenants = Tenants::new();
+    let mark =
+        DemandCommand::Mark { what: Marked::Collection(CollectionId(1)), on_demand: Some(false) };
+    tenants.burst(1..=16);
+    tenants.cluster.query(QueryCommand::OnDemand(mark));
+    let node = tenants.cluster.leader(1, 0, 0).unwrap();
+    (2..=16).for_each(|id| tenants.search(id).unwrap());
+    tenants.cluster.lose(node);
+    for _ in 0..4 {
+        let now = tenants.cluster.now;
+        tenants.uses =
+            tenants.uses.iter().map(|(id, it)| (*id, Use { seen: now, ..*it })).collect();
+        let report = tenants.cluster.plan().report;
+        tenants.decide(|round| round.relieve(&report));
+    }
+    assert!(tenants.cluster.readable(1));
+    assert_eq!(tenants.loaded().iter().filter(|id| tenants.cluster.readable(**id)).count(), 8);
 }
