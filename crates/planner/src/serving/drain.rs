@@ -3,10 +3,11 @@
 //! while load is not evened out.
 
 use alloc::vec::Vec;
+use core::ops::Bound;
 
 use state::State;
 use state::decision::Cause;
-use state::ids::{NodeId, SegmentId};
+use state::ids::{NodeId, ReplicaId, SegmentId};
 use state::items::counts::NodeItems;
 use state::items::decision::{ItemAction, ItemMove};
 use state::items::{Assignment, Item, ItemKey, Place};
@@ -16,7 +17,7 @@ use state::settings::Setting;
 use super::nodes::Nodes;
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
 use super::tenants;
-use super::unsettled::{self, Unsettled};
+use super::unsettled::Unsettled;
 use crate::view::View;
 
 pub(super) fn drain(
@@ -28,30 +29,27 @@ pub(super) fn drain(
     report: &mut QueryReport,
 ) -> Vec<ItemMove> {
     let state = view.state;
-    let mut strays = Vec::new();
-    for load in unsettled::loads(state, &unsettled.strayed) {
-        for replica in unsettled::replicas_of(state, load) {
-            let is_due = |node: &NodeId| {
-                (!only_leaving || state.group_of(*node).is_none())
-                    && !is_member(state, replica, *node)
-            };
-            strays
-                .extend(state.holders(replica.replica).filter(is_due).map(|node| (node, replica)));
+    let (mut moves, mut next) = (Vec::new(), Bound::Unbounded);
+    while let Some(&(node, id)) = unsettled.strays.range((next, Bound::Unbounded)).next() {
+        next = Bound::Excluded((node, id));
+        let (Some(replica), Some(items)) = (state.replica(id), state.node_items(node)) else {
+            continue;
+        };
+        if (only_leaving && state.group_of(node).is_some()) || is_member(state, replica, node) {
+            continue;
         }
-    }
-    strays.sort_unstable_by_key(|(node, replica)| (*node, replica.replica));
-    let mut moves = Vec::new();
-    for (node, replica) in strays {
-        let Some(items) = state.node_items(node) else { continue };
         match as_a_whole(state, nodes, replica, node, moves_max.saturating_sub(moves.len())) {
             Ok(Some(whole)) => moves.extend(whole),
             Ok(None) => empty(state, nodes, replica, node, items, moves_max, &mut moves, report),
-            Err(why) => report.waits(QueryWaiting {
-                collection: Some(replica.collection),
-                replica: Some(replica.replica),
-                node: Some(node),
-                ..QueryWaiting::new(QueryStage::Drain, why)
-            }),
+            Err(why) => {
+                // Thousands of tenants may be waiting behind this one, for the same reason.
+                if why == QueryWhy::MovesInFlight {
+                    next = Bound::Excluded((node, ReplicaId(u64::MAX)));
+                }
+                let (collection, replica) = (Some(replica.collection), Some(id));
+                let waiting = QueryWaiting::new(QueryStage::Drain, why);
+                report.waits(QueryWaiting { collection, replica, node: Some(node), ..waiting });
+            }
         }
     }
     moves
@@ -83,9 +81,8 @@ fn as_a_whole(
 }
 
 /// With streaming, that also depends on where its channels are, which is not kept track of.
-pub(super) fn may_have_strayed(state: &State, replica: &Replica) -> bool {
-    state.flag(Setting::Streaming)
-        || state.holders(replica.replica).any(|node| !is_member(state, replica, node))
+pub(super) fn may_have_strayed(state: &State, replica: &Replica, node: NodeId) -> bool {
+    state.flag(Setting::Streaming) || !is_member(state, replica, node)
 }
 
 /// Whether the replica may have segments on the node.

@@ -1,11 +1,12 @@
 //! The collections that the stages have to look at. Most are at rest, and stay so until their own
 //! records change, or what all of them depend on.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use state::State;
-use state::ids::CollectionId;
+use state::ids::{CollectionId, NodeId, ReplicaId};
 use state::loads::Load;
 use state::loads::replica::Replica;
 use state::serving::LoadTables;
@@ -20,8 +21,9 @@ pub struct Unsettled {
     known: Option<(LoadTables, Small)>,
     /// Their replicas may have to use other nodes.
     pub(super) sharing: BTreeSet<CollectionId>,
-    /// They have copies on nodes that they may not use.
-    pub(super) strayed: BTreeSet<CollectionId>,
+    /// Copies on nodes that their replica may not use, in the order in which they are drained.
+    pub(super) strays: BTreeSet<(NodeId, ReplicaId)>,
+    strays_of: BTreeMap<CollectionId, Vec<(NodeId, ReplicaId)>>,
     /// They are spread by their items, perhaps unevenly.
     pub(super) spread: BTreeSet<CollectionId>,
     /// They have a target that is not served yet.
@@ -35,7 +37,8 @@ impl Unsettled {
         Self {
             known: None,
             sharing: all.clone(),
-            strayed: all.clone(),
+            strays: state.replicas().flat_map(|it| copies(state, it)).collect(),
+            strays_of: BTreeMap::new(),
             spread: all.clone(),
             preparing: all,
         }
@@ -58,15 +61,31 @@ impl Unsettled {
             };
             for (set, is_in) in [
                 (&mut self.sharing, load.is_some_and(|it| !sharing.is_at_rest(it))),
-                (&mut self.strayed, any(&|it| drain::may_have_strayed(state, it))),
                 (&mut self.spread, any(&|it| !small.is_together(state, it))),
                 (&mut self.preparing, load.is_some_and(|it| it.is_loading() || it.next.is_some())),
             ] {
                 let _ = if is_in { set.insert(collection) } else { set.remove(&collection) };
             }
+            for stray in self.strays_of.remove(&collection).unwrap_or_default() {
+                self.strays.remove(&stray);
+            }
+            for replica in load.into_iter().flat_map(|load| replicas_of(state, load)) {
+                let has_strayed = |(node, _): &_| drain::may_have_strayed(state, replica, *node);
+                for stray in copies(state, replica).filter(has_strayed) {
+                    self.strays.insert(stray);
+                    self.strays_of.entry(collection).or_default().push(stray);
+                }
+            }
         }
         self.known = Some((state.load_tables(), small));
     }
+}
+
+fn copies<'a>(
+    state: &'a State,
+    replica: &'a Replica,
+) -> impl Iterator<Item = (NodeId, ReplicaId)> + 'a {
+    state.holders(replica.replica).map(|node| (node, replica.replica))
 }
 
 pub(super) fn loads<'a>(
