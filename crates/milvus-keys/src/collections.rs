@@ -10,7 +10,7 @@ use crate::values::{
     split_last,
 };
 use crate::words::shown;
-use crate::{Milvus, Placed};
+use crate::{Milvus, Placed, names};
 
 pub(crate) const IN_DATABASE: &str = "root-coord/database/collection-info/";
 /// From before Milvus had databases.
@@ -42,7 +42,7 @@ impl Milvus<'_> {
 
 impl<'a> Catalogue<'a> {
     pub(crate) fn of(milvus: &'a Milvus<'a>) -> Self {
-        let databases = milvus.under("root-coord/database/db-info/").filter_map(|(id, entry)| {
+        let databases = milvus.under(names::DATABASES).filter_map(|(id, entry)| {
             Some((number(id)?, shown(&read::<DatabaseInfo>(&entry.value)?.name)))
         });
         let keys = milvus.under(WITHOUT_DATABASE).chain(milvus.under(IN_DATABASE));

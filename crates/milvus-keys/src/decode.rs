@@ -29,7 +29,8 @@ pub fn value(key: &[u8], value: &[u8]) -> Option<DecodedValue> {
     // Up to Milvus 2.6, Woodpecker has its keys below no root.
     let begins = |at: usize| if at == 0 { key.starts_with(FOLDER) } else { key[at - 1] == b'/' };
     let paths = (0..key.len()).filter(|at| begins(*at)).map(|at| &key[at..]);
-    let mut paths = paths.take_while(|path| !path.starts_with(b"root-coord/credential/"));
+    let mut paths =
+        paths.take_while(|path| !path.starts_with(crate::names::CREDENTIALS.as_bytes()));
     let (kind, fields) = paths.find_map(|path| below_root(path, value))?;
     let filled = fields.into_iter().filter(|it| !it.1.is_empty());
     let fields = filled.map(|(name, value)| DecodedField { name: name.into(), value }).collect();

@@ -10,7 +10,7 @@ use state::keys::record::Change;
 
 pub use self::stored::StoredLoad;
 use crate::collections::{IN_DATABASE, WITHOUT_DATABASE};
-use crate::names::SEGMENTS;
+use crate::names::{DATABASES, PARTITIONS, SEGMENTS};
 use crate::values::{CollectionInfo, Segment, TOMBSTONE};
 
 /// The states of a segment whose rows may still be on their way: growing, and sealed for a flush.
@@ -54,7 +54,7 @@ impl<'a> Records<'a> {
     /// The record of a collection, and the name of its database. A collection that was made before
     /// there were databases has none.
     fn collection(self, collection: CollectionId) -> Option<(&'a [u8], String)> {
-        let databases = format!("{}/root-coord/database/db-info/", self.root);
+        let databases = format!("{}/{DATABASES}", self.root);
         let mut all = self.state.keys().with_prefix(databases.as_bytes());
         let found = all.find_map(|(key, database)| {
             let database_id = str::from_utf8(key.strip_prefix(databases.as_bytes())?).ok()?;
@@ -89,13 +89,13 @@ impl<'a> Records<'a> {
 
     /// The root coordinator writes it before it tells us of the partition.
     pub fn partition_name(self, of: CollectionId, partition: PartitionId) -> Option<String> {
-        let record = self.get(&format!("root-coord/partitions/{}/{}", of.0, partition.0))?;
+        let record = self.get(&format!("{PARTITIONS}{}/{}", of.0, partition.0))?;
         Named::decode(record).ok().map(|named| named.name).filter(|name| !name.is_empty())
     }
 
     /// The partitions of a collection, also those that are being created or dropped.
     pub fn partitions(self, of: CollectionId) -> Vec<PartitionId> {
-        let prefix = format!("{}/root-coord/partitions/{}/", self.root, of.0);
+        let prefix = format!("{}/{PARTITIONS}{}/", self.root, of.0);
         self.numbered(&prefix).map(|(id, _)| PartitionId(id)).collect()
     }
 

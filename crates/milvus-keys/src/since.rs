@@ -7,13 +7,12 @@ use state::keys::Keys;
 use state::keys::catalogue::{has_rows, living_partition, partition_key, segments_prefix};
 
 use crate::names;
+use crate::names::{DATABASES, PARTITIONS};
 use crate::values::{DatabaseInfo, TOMBSTONE, read};
 use crate::words::{listed, shown};
 
 const NAMED_MAX: usize = 20;
 const ROOTS_MAX: usize = 10;
-const DATABASES: &str = "root-coord/database/db-info/";
-const PARTITIONS: &str = "root-coord/partitions/";
 const USERS: &str = "root-coord/credential/users/";
 
 struct Record<'a> {

@@ -9,7 +9,7 @@ use state::keys::command::KeyRange;
 use state::keys::record::{Change, Entry, KeyRevision};
 use state::octets::Octets;
 
-use crate::wire::{Element, List, Pace, Record};
+use crate::wire::{Element, Event, List, Pace};
 
 /// Bytes of events after which an answer is sent; the changes of one write stay together.
 const ANSWER_BYTES_AIM: usize = 1 << 20;
@@ -111,12 +111,7 @@ impl List for Events {
                 let all = all.map(|(at, it)| ((at.revision, &it.key), it.before.as_deref()));
                 before = *earlier.get_or_insert_with(|| all.collect()).get(&(at.revision, key))?;
             }
-            let deleted = Record::deleted(key, at.revision);
-            Some(Element::Event {
-                is_delete: change.after.is_none(),
-                now: change.after.as_ref().map_or(deleted, |entry| Record::new(key, entry)),
-                before: before.map(|entry| Record::new(key, entry)),
-            })
+            Some(Element::Event(Event::new(change, at.revision, before)))
         }))
     }
 }

@@ -3,14 +3,10 @@
 
 use std::sync::{Arc, OnceLock};
 
-use prost::Message;
-use proto::etcdserverpb as pb;
-use proto::mvccpb::event::EventType;
-use proto::mvccpb::{Event, KeyValue};
-use state::keys::record::{Change, ChangeId, Entry, KeyRevision};
+use state::keys::record::{Change, ChangeId, KeyRevision};
 
 use super::events::{Wanted, size};
-use crate::wire::{Record, SMALL_BYTES};
+use crate::wire::{Event, SMALL_BYTES};
 
 /// Every change from one revision on.
 #[derive(Debug)]
@@ -49,15 +45,8 @@ impl Latest {
 impl Shared {
     fn event(&self, with_former: bool) -> &[u8] {
         self.events[usize::from(with_former)].get_or_init(|| {
-            let Change { key, before, after } = &*self.change;
-            let record = |entry: &Entry| KeyValue::from(Record::new(key, entry));
-            let (kind, now) = match after {
-                Some(entry) => (EventType::Put, record(entry)),
-                None => (EventType::Delete, Record::deleted(key, self.revision).into()),
-            };
-            let prev_kv = before.as_deref().filter(|_| with_former).map(record);
-            let events = vec![Event { r#type: kind.into(), kv: Some(now), prev_kv }];
-            pb::WatchResponse { events, ..Default::default() }.encode_to_vec()
+            let before = self.change.before.as_deref().filter(|_| with_former);
+            Event::new(&self.change, self.revision, before).to_vec()
         })
     }
 }

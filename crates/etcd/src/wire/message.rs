@@ -6,9 +6,8 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes};
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
 use proto::etcdserverpb as pb;
-use proto::mvccpb::KeyValue;
 use state::keys::command::Field;
-use state::keys::record::{Entry, KeyRevision};
+use state::keys::record::{Change, Entry, KeyRevision};
 use state::keys::{Found, Pair, Scan};
 use tonic::Status;
 
@@ -54,14 +53,18 @@ pub(crate) enum Element<'a> {
     Bytes(u32, &'a [u8]),
     /// A message whose only field is this number.
     Id(u32, i64),
-    Event {
-        is_delete: bool,
-        now: Record<'a>,
-        before: Option<Record<'a>>,
-    },
+    Event(Event<'a>),
+}
+
+/// An event of a watch, as a field of a `WatchResponse`.
+pub(crate) struct Event<'a> {
+    is_delete: bool,
+    now: Record<'a>,
+    before: Option<Record<'a>>,
 }
 
 /// A `KeyValue` that borrows its bytes.
+#[derive(Clone, Copy)]
 pub(crate) struct Record<'a> {
     pub(crate) key: &'a [u8],
     pub(crate) value: &'a [u8],
@@ -85,7 +88,7 @@ impl<'a> Record<'a> {
     }
 
     /// What the event of a delete shows.
-    pub(crate) const fn deleted(key: &'a [u8], revision: KeyRevision) -> Self {
+    const fn deleted(key: &'a [u8], revision: KeyRevision) -> Self {
         Self { key, value: &[], numbers: [0, revision.0, 0, 0] }
     }
 
@@ -94,13 +97,58 @@ impl<'a> Record<'a> {
             [self.key, self.value].map(|it| if it.is_empty() { 0 } else { delimited(it.len()) });
         bytes.into_iter().chain(self.numbers.map(number_len)).sum()
     }
+
+    /// What is encoded before the key, between key and value, and after the value.
+    fn frame(&self, field: u32) -> [Short; 3] {
+        let [created, modified, version, lease] = self.numbers;
+        let [mut head, mut middle, mut tail] = [Short::new(), Short::new(), Short::new()];
+        head.open(field, self.len()).open(1, self.key.len());
+        middle.number(2, created).number(3, modified).number(4, version);
+        if !self.value.is_empty() {
+            middle.open(5, self.value.len());
+        }
+        tail.number(6, lease);
+        [head, middle, tail]
+    }
+
+    fn parts<'b>(&'b self, [head, middle, tail]: &'b [Short; 3]) -> [&'b [u8]; 5] {
+        [head.bytes(), self.key, middle.bytes(), self.value, tail.bytes()]
+    }
 }
 
-impl From<Record<'_>> for KeyValue {
-    fn from(record: Record<'_>) -> Self {
-        let [create_revision, mod_revision, version, lease] = record.numbers;
-        let [key, value] = [record.key, record.value].map(Bytes::copy_from_slice);
-        Self { key, create_revision, mod_revision, version, value, lease }
+impl<'a> Event<'a> {
+    /// `before`: the former value, if it is to be shown.
+    pub(crate) fn new(
+        change: &'a Change,
+        revision: KeyRevision,
+        before: Option<&'a Entry>,
+    ) -> Self {
+        let (key, after) = (&change.key, change.after.as_deref());
+        Self {
+            is_delete: after.is_none(),
+            now: after.map_or(Record::deleted(key, revision), |entry| Record::new(key, entry)),
+            before: before.map(|entry| Record::new(key, entry)),
+        }
+    }
+
+    /// For an event that is small, and sent to many.
+    pub(crate) fn to_vec(&self) -> Vec<u8> {
+        let mut bytes = self.head().bytes().to_vec();
+        for (field, record) in self.records() {
+            record.parts(&record.frame(field)).iter().for_each(|it| bytes.extend_from_slice(it));
+        }
+        bytes
+    }
+
+    fn head(&self) -> Short {
+        let (mut head, kind) = (Short::new(), i64::from(self.is_delete));
+        let records: usize = self.records().map(|(_, record)| delimited(record.len())).sum();
+        head.open(EVENTS, number_len(kind) + records).number(1, kind);
+        head
+    }
+
+    fn records(&self) -> impl Iterator<Item = (u32, Record<'a>)> + Send + use<'a> {
+        [(2, self.now)].into_iter().chain(self.before.map(|record| (3, record)))
     }
 }
 
@@ -264,34 +312,22 @@ impl Walk<'_> {
             Element::Id(field, id) => {
                 self.put(Short::new().open(field, number_len(id)).number(1, id).bytes()).await
             }
-            Element::Event { is_delete, now, before } => {
-                let kind = i64::from(is_delete);
-                let records: usize =
-                    before.iter().chain([&now]).map(|it| delimited(it.len())).sum();
-                let bytes = number_len(kind) + records;
-                self.put(Short::new().open(EVENTS, bytes).number(1, kind).bytes()).await?;
-                self.record(2, now).await?;
-                match before {
-                    Some(before) => self.record(3, before).await,
-                    None => Ok(()),
+            Element::Event(event) => {
+                self.put(event.head().bytes()).await?;
+                for (field, record) in event.records() {
+                    self.record(field, record).await?;
                 }
+                Ok(())
             }
         }
     }
 
     async fn record(&mut self, field: u32, record: Record<'_>) -> Result<(), Status> {
-        let bytes = record.len();
         if !self.writes {
-            return self.count(delimited(bytes));
+            return self.count(delimited(record.len()));
         }
-        let Record { key, value, numbers: [created, modified, version, lease] } = record;
-        let [mut head, mut middle, mut tail] = [Short::new(), Short::new(), Short::new()];
-        head.open(field, bytes).open(1, key.len());
-        middle.number(2, created).number(3, modified).number(4, version);
-        if !value.is_empty() {
-            middle.open(5, value.len());
-        }
-        for part in [head.bytes(), key, middle.bytes(), value, tail.number(6, lease).bytes()] {
+        let frame = record.frame(field);
+        for part in record.parts(&frame) {
             if part.len() <= self.out.room() {
                 self.out.buffer.extend_from_slice(part);
             } else {

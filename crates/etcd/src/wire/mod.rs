@@ -20,7 +20,7 @@ use tonic::server::NamedService;
 
 pub(crate) use self::budget::{Budget, Budgets, Held};
 pub(crate) use self::incoming::{Incoming, decode, no_message, unframed};
-pub(crate) use self::message::{Element, List, Message, Piece, Record};
+pub(crate) use self::message::{Element, Event, List, Message, Piece, Record};
 pub(crate) use self::outgoing::{Answer, Outgoing, SMALL_BYTES, response};
 pub(crate) use self::pace::{Pace, SLICE, Turns};
 use crate::Etcd;

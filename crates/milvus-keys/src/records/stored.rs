@@ -9,13 +9,10 @@ use state::keys::command::{KeyRange, Operation, Put};
 use state::limits::{GROUP_NODES_MAX, REPLICAS_MAX};
 use state::loads::Load;
 
+use crate::names::{INDEXES, LOADS, PARTITION_LOADS, REPLICAS, RESOURCE_GROUPS};
 use crate::records::Records;
 
-const COLLECTIONS: &str = "querycoord-collection-loadinfo";
-const PARTITIONS: &str = "querycoord-partition-loadinfo";
-const REPLICAS: &str = "querycoord-replica";
-const GROUPS: &str = "queryCoord-ResourceGroup";
-const ALL: [&str; 4] = [COLLECTIONS, PARTITIONS, REPLICAS, GROUPS];
+const ALL: [&str; 4] = [LOADS, PARTITION_LOADS, REPLICAS, RESOURCE_GROUPS];
 /// Exists while the records count. Without it they are leftovers from before a version that did
 /// not read them took the place, and users have loaded and released since.
 const MARK: &str = "quorate/handover";
@@ -95,32 +92,32 @@ pub struct StoredLoad {
 impl Records<'_> {
     /// Whether Milvus' own query coordinator was asked to load it.
     pub fn is_loaded_by_milvus(self, collection: CollectionId) -> bool {
-        self.get(&format!("{COLLECTIONS}/{}", collection.0)).is_some()
+        self.get(&format!("{LOADS}{}", collection.0)).is_some()
     }
 
     pub fn has_stored(self) -> bool {
         let has = |prefix: String| self.state.keys().with_prefix(prefix.as_bytes()).any(|_| true);
-        ALL.iter().any(|kind| has(format!("{}/{kind}/", self.root)))
+        ALL.iter().any(|kind| has(format!("{}/{kind}", self.root)))
     }
 
     pub fn stored_collections(self) -> Vec<CollectionId> {
-        let prefix = format!("{}/{COLLECTIONS}/", self.root);
+        let prefix = format!("{}/{LOADS}", self.root);
         let numbers = self.numbered(&prefix).map(|(id, _)| CollectionId(id));
         numbers.filter(|collection| self.is_loaded_by_milvus(*collection)).collect()
     }
 
     pub fn stored_partitions(self, of: CollectionId) -> BTreeSet<PartitionId> {
-        let prefix = format!("{}/{PARTITIONS}/{}/", self.root, of.0);
+        let prefix = format!("{}/{PARTITION_LOADS}{}/", self.root, of.0);
         self.numbered(&prefix).map(|(id, _)| PartitionId(id)).collect()
     }
 
     /// The error is the key of a record that makes no sense.
     pub fn stored_load(self, collection: CollectionId) -> Result<StoredLoad, String> {
-        let path = format!("{COLLECTIONS}/{}", collection.0);
+        let path = format!("{LOADS}{}", collection.0);
         let damaged = || format!("{}/{path}", self.root);
         let info = self.get(&path).and_then(|record| CollectionLoadInfo::decode(record).ok());
         let info = info.filter(|it| it.collection == wire(collection.0)).ok_or_else(damaged)?;
-        let prefix = format!("{}/{REPLICAS}/{}/", self.root, collection.0);
+        let prefix = format!("{}/{REPLICAS}{}/", self.root, collection.0);
         let group = |(id, record)| group_of(record).ok_or_else(|| format!("{prefix}{id}"));
         let mut groups = self.numbered(&prefix).map(group).collect::<Result<Vec<_>, _>>()?;
         if groups.is_empty() {
@@ -138,7 +135,7 @@ impl Records<'_> {
 
     /// All but the default group, each with its number of nodes unless the record is damaged.
     pub fn stored_groups(self) -> Vec<(GroupName, Option<u32>)> {
-        let prefix = format!("{}/{GROUPS}/", self.root);
+        let prefix = format!("{}/{RESOURCE_GROUPS}", self.root);
         let all = self.state.keys().with_prefix(prefix.as_bytes()).filter_map(|(key, entry)| {
             let name = GroupName::new(str::from_utf8(key.get(prefix.len()..)?).ok()?).ok()?;
             let nodes = ResourceGroup::decode(&*entry.value).ok().map(|group| group.capacity);
@@ -148,7 +145,7 @@ impl Records<'_> {
     }
 
     pub fn has_stored_group(self, name: &GroupName) -> bool {
-        self.get(&format!("{GROUPS}/{}", name.as_str())).is_some()
+        self.get(&format!("{RESOURCE_GROUPS}{}", name.as_str())).is_some()
     }
 
     /// The record of the collection comes last: without it the others do not count.
@@ -158,7 +155,7 @@ impl Records<'_> {
         let replicas = self.state.staying_replicas(of).map(|it| {
             let (replica, group) = (wire(it.replica.0), it.group.as_str().to_owned());
             let record = Replica { replica, collection, group }.encode_to_vec();
-            self.put(&format!("{REPLICAS}/{collection}/{replica}"), record)
+            self.put(&format!("{REPLICAS}{collection}/{replica}"), record)
         });
         let info = CollectionLoadInfo {
             collection,
@@ -167,13 +164,13 @@ impl Records<'_> {
             index_of_field: self.index_of_field(of),
             load_type: if load.whole { WHOLE } else { BY_PARTITION },
         };
-        let last = self.put(&format!("{COLLECTIONS}/{collection}"), info.encode_to_vec());
+        let last = self.put(&format!("{LOADS}{collection}"), info.encode_to_vec());
         partitions.chain(replicas).chain([last]).collect()
     }
 
     /// Milvus refuses a repeated `load` if this differs from the indexes that there are.
     fn index_of_field(self, of: CollectionId) -> BTreeMap<i64, i64> {
-        let prefix = format!("{}/field-index/{}/", self.root, of.0);
+        let prefix = format!("{}/{INDEXES}{}/", self.root, of.0);
         let read = |(index, record)| {
             let record = FieldIndex::decode(record).ok().filter(|it| !it.is_deleted)?;
             Some((record.info?.field, wire(index)))
@@ -184,28 +181,28 @@ impl Records<'_> {
     pub fn store_partition(self, of: CollectionId, partition: PartitionId) -> Operation {
         let (collection, partition) = (wire(of.0), wire(partition.0));
         let record = PartitionLoadInfo { collection, partition, status: LOADED };
-        self.put(&format!("{PARTITIONS}/{collection}/{partition}"), record.encode_to_vec())
+        self.put(&format!("{PARTITION_LOADS}{collection}/{partition}"), record.encode_to_vec())
     }
 
     pub fn store_group(self, name: &GroupName, capacity: u32) -> Operation {
         let record = ResourceGroup { name: name.as_str().to_owned(), capacity };
-        self.put(&format!("{GROUPS}/{}", name.as_str()), record.encode_to_vec())
+        self.put(&format!("{RESOURCE_GROUPS}{}", name.as_str()), record.encode_to_vec())
     }
 
     pub fn erase_load(self, CollectionId(of): CollectionId) -> [Operation; 3] {
         [
-            self.delete(&format!("{COLLECTIONS}/{of}")),
-            self.delete_below(&format!("{PARTITIONS}/{of}")),
-            self.delete_below(&format!("{REPLICAS}/{of}")),
+            self.delete(&format!("{LOADS}{of}")),
+            self.delete_below(&format!("{PARTITION_LOADS}{of}")),
+            self.delete_below(&format!("{REPLICAS}{of}")),
         ]
     }
 
     pub fn erase_partition(self, of: CollectionId, partition: PartitionId) -> Operation {
-        self.delete(&format!("{PARTITIONS}/{}/{}", of.0, partition.0))
+        self.delete(&format!("{PARTITION_LOADS}{}/{}", of.0, partition.0))
     }
 
     pub fn erase_group(self, name: &GroupName) -> Operation {
-        self.delete(&format!("{GROUPS}/{}", name.as_str()))
+        self.delete(&format!("{RESOURCE_GROUPS}{}", name.as_str()))
     }
 
     pub fn is_marked(self) -> bool {
@@ -237,7 +234,10 @@ impl Records<'_> {
 
     /// Every record, and the mark.
     pub fn erase_all(self) -> Vec<Operation> {
-        ALL.iter().map(|kind| self.delete_below(kind)).chain([self.unmark()]).collect()
+        ALL.iter()
+            .map(|kind| self.delete_below(kind.trim_end_matches('/')))
+            .chain([self.unmark()])
+            .collect()
     }
 }
 

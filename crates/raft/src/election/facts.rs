@@ -48,12 +48,16 @@ pub(crate) enum Disk {
     Sound,
 }
 
-/// Whether these members include more than half of the voters.
-pub(crate) fn is_majority<'a>(
-    voters: impl ExactSizeIterator<Item = &'a u64>,
-    members: &[u64],
-) -> bool {
-    voters.len() / 2 < voters.filter(|voter| members.contains(voter)).count()
+/// Whether these members include more than half of each set of voters.
+pub(crate) fn is_quorum<'a, Set>(sets: &'a [Set], members: &[u64]) -> bool
+where
+    &'a Set: IntoIterator<Item = &'a u64, IntoIter: ExactSizeIterator>,
+{
+    let has_majority = |set: &'a Set| {
+        let voters = set.into_iter();
+        voters.len() / 2 < voters.filter(|voter| members.contains(voter)).count()
+    };
+    sets.iter().all(has_majority)
 }
 
 /// One set, or two while the members change.
@@ -66,8 +70,7 @@ impl Voters {
     }
 
     pub(crate) fn is_quorum(&self, members: impl IntoIterator<Item = u64>) -> bool {
-        let members = Vec::from_iter(members);
-        !self.0.is_empty() && self.0.iter().all(|set| is_majority(set.iter(), &members))
+        !self.0.is_empty() && is_quorum(&self.0, &Vec::from_iter(members))
     }
 
     /// The shortest time within which a quorum has answered.

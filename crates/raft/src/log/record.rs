@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::{Buf, BufMut, Bytes};
 use serde::{Deserialize, Serialize};
 
-use crate::election::facts::is_majority;
+use crate::election::facts::is_quorum;
 use crate::member::Member;
 use crate::membership::tenure::{self, Node};
 use crate::types::{Body, Entry, LogId, Membership, Payload, Vote, log_id, term_of, vote};
@@ -258,7 +258,7 @@ impl MembershipRecord {
 
     /// Whether these members are a majority of every set of voters.
     pub(crate) fn is_quorum(&self, members: &[u64]) -> bool {
-        self.voters.iter().all(|set| is_majority(set.iter(), members))
+        is_quorum(&self.voters, members)
     }
 
     pub(crate) fn membership(&self) -> Result<Membership, RecordError> {

@@ -10,7 +10,7 @@ use proto::raft::v1::exchange_request::Question;
 use proto::raft::v1::exchange_response::Reply;
 use tokio::sync::oneshot;
 
-use crate::election::facts::is_majority;
+use crate::election::facts::is_quorum;
 use crate::log::record::Ballot;
 use crate::replica::Replica;
 use crate::status::Leadership;
@@ -54,8 +54,7 @@ impl Claim {
 
     /// During a change of members, that takes a majority of the old voters and of the new.
     pub(super) fn is_quorum(&self, members: &[u64]) -> bool {
-        let mut sets = self.members.membership().get_joint_config().iter();
-        sets.all(|set| is_majority(set.iter(), members))
+        is_quorum(self.members.membership().get_joint_config(), members)
     }
 
     /// Asks the other voters. None: too few can be asked this way, or follow.
