@@ -54,8 +54,21 @@ def run(options: argparse.Namespace, _: Processes, data: Path, found: dict[str, 
             idle, full = (report[it][store]["peak_bytes"] for it in ("idle", "memory"))
             require(full - idle > KEYS * RECORD_BYTES, f"{store} grew from {idle} to {full} bytes")
     if options.all:
+        check_steady(program, folder)
         fails_without_a_bare_member(program, folder)
         fails_with_a_hung_member(program, folder)
+
+
+def check_steady(program: str, folder: Path) -> None:
+    flags = f"bench --spawn -o json {SMALL} --rows steady --long-rounds 2".split()
+    report = json.loads(tool(program, *flags, "--data-dir", folder, "--against-etcd", ETCD))
+    require(not folder.exists(), "its directory stays behind")
+    require(len(report["steady"]) == 2, f"the rounds are {report['steady']}")
+    for store, it in (side for pair in report["steady"] for side in pair.items()):
+        wrong = f"steady on {store}: {it}"
+        require((it["puts"]["operations"], it["puts"]["errors"]) == (1000, 0), wrong)
+        require(it["peak_bytes"] > KEYS * RECORD_BYTES, wrong)
+        require(it["written_bytes"] > 3 * 1000 * RECORD_BYTES, wrong)
 
 
 def check_bare_writes(rows: dict[str, Any], floor: dict[str, float]) -> None:

@@ -117,7 +117,7 @@ pub struct Bench {
     #[arg(long, value_enum, value_delimiter = ',', value_name = "ROW,...")]
     #[arg(requires = "against_etcd", conflicts_with_all = NOT_AGAINST_ETCD)]
     rows: Vec<compare::Row>,
-    /// Number of keys of 350 bytes with which memory is compared.
+    /// Number of keys of 350 bytes in the rows memory and steady.
     #[arg(long, default_value_t = 1_000_000, value_name = "N", requires = "against_etcd")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=4_000_000))]
     #[arg(conflicts_with_all = NOT_AGAINST_ETCD)]
@@ -139,11 +139,11 @@ pub struct Bench {
     #[arg(default_value_if("against_etcd", ArgPredicate::IsPresent, "3s"))]
     #[arg(long, default_value = "5s", value_parser = length, requires = "against")]
     round_duration: Duration,
-    /// Duration of the search for the longest write, for each server; 15s with --short.
+    /// Duration of the rows longest and steady, for each server; 15s with --short.
     #[arg(default_value_if("short", "true", "15s"))]
     #[arg(long, default_value = "10m", value_parser = length, requires = "against_etcd")]
     long_duration: Duration,
-    /// Number of rounds of the rows longest, idle and memory; the median round is shown.
+    /// Number of rounds of the rows longest, idle, memory and steady; the median round is shown.
     #[arg(long, default_value_t = 1, value_name = "N", requires = "against_etcd")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
     #[arg(conflicts_with_all = NOT_AGAINST_ETCD)]
@@ -366,7 +366,16 @@ async fn on_running(arguments: &Bench, global: &Global, output: &Output) -> Resu
 
 /// Starts a group, and waits until it serves both protocols.
 async fn spawn(directory: &Path, global: &Global) -> Result<Group, Failure> {
-    let group = Group::found_with(directory, false, &SERVE_FLAGS, &[ETCD], 0, global).await?;
+    spawn_with(directory, &[], global).await
+}
+
+async fn spawn_with(
+    directory: &Path,
+    flags: &[(&str, &str)],
+    global: &Global,
+) -> Result<Group, Failure> {
+    let flags = [&SERVE_FLAGS, flags].concat();
+    let group = Group::found_with(directory, false, &flags, &[ETCD], 0, global).await?;
     let until = tokio::time::Instant::now() + PATIENCE;
     while group.operator.get_status(GetStatusRequest::default()).await?.level < KEYS_LEVEL {
         wait(until, "the new group to raise its level").await?;

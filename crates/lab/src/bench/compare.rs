@@ -4,6 +4,7 @@
 mod floor;
 mod memory;
 mod rows;
+mod steady;
 mod store;
 mod table;
 
@@ -15,6 +16,7 @@ use console::{Code, Failure, Global, Output, Progress};
 use self::memory::Memory;
 use self::rows::Load;
 pub(super) use self::rows::Row;
+use self::steady::Steady;
 use self::store::Store;
 pub(super) use self::store::settle;
 use self::table::{Comparison, Long, Pair, Ratio, Turn};
@@ -24,7 +26,7 @@ use super::etcd::cluster::Cluster;
 use super::etcd::{self, Access, At, events, leases};
 use super::report::{Measured, Quiet, float};
 use super::usage::Meter;
-use super::{Bench, acks, load, programs, quiet, spawn};
+use super::{Bench, acks, load, programs, quiet, spawn, spawn_with};
 use crate::group::Home;
 
 const LONG_CLIENTS: u32 = 1_024;
@@ -46,6 +48,9 @@ struct Contest<'a> {
     output: &'a Output,
     etcd_program: &'a Path,
     running: Vec<Store>,
+    /// Whether Quorate is started with a continuous backup, and where that is while it runs.
+    backs_up: bool,
+    backup: Option<Home>,
 }
 
 /// Starts both, prints the table, and ends both.
@@ -56,7 +61,15 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     let (etcd_program, version) = programs::choose_etcd(&arguments.against_etcd).await?;
     let mut home = Home::take(&arguments.data_dir, false, &[])?;
-    let mut contest = Contest { arguments, global, output, etcd_program, running: Vec::new() };
+    let mut contest = Contest {
+        arguments,
+        global,
+        output,
+        etcd_program,
+        running: Vec::new(),
+        backs_up: false,
+        backup: None,
+    };
     let ended = super::until_interrupted(Box::pin(contest.run(version)), output).await;
     // A member that has exited explains whatever else failed.
     let ended = contest.stop().await.and(ended);
@@ -101,6 +114,7 @@ impl Contest<'_> {
                     let rounds = self.long_rounds(row, Self::long, |it| it.puts.max_us).await?;
                     found.note_long(rounds);
                 }
+                Row::Steady => found.note_steady(self.steady().await?),
                 Row::Idle => found.idle = found.median(row, self.memory(row, 0).await?),
                 _ => {
                     let rounds = self.memory(row, arguments.memory_keys).await?;
@@ -114,6 +128,14 @@ impl Contest<'_> {
     async fn start(&mut self, side: Side) -> Result<(), Failure> {
         let place = |name| self.arguments.data_dir.join(name);
         self.running.push(match side {
+            Side::Quorate if self.backs_up => {
+                let home = self.backup.insert(Home::take(&place("backup"), false, &[])?);
+                let to = std::path::absolute(home.reserve("continuous")?);
+                let to = to.and_then(|to| std::fs::create_dir(&to).map(|()| to));
+                let to = to.map_err(|error| Failure::failed(format!("no backup: {error}")))?;
+                let flags = [("--backup-to", &*to.to_string_lossy())];
+                Store::Quorate(spawn_with(&place("quorate"), &flags, self.global).await?.into())
+            }
             Side::Quorate => Store::Quorate(spawn(&place("quorate"), self.global).await?.into()),
             Side::Etcd => Store::Etcd(Cluster::new(self.etcd_program, &place("etcd"))?.into()),
         });
@@ -128,6 +150,7 @@ impl Contest<'_> {
         while let Some(store) = self.running.pop() {
             ended = ended.and(store.stop().await);
         }
+        self.backup = None;
         ended
     }
 
@@ -282,6 +305,15 @@ impl Contest<'_> {
         let (term, addresses) = (store.term().await?, store.addresses()?);
         let puts = etcd::run(Access::Put, self.arguments.key_space(), shape, &addresses).await?;
         Ok(Long { puts, elections: store.term().await?.saturating_sub(term) })
+    }
+
+    async fn steady(&mut self) -> Result<Vec<(f64, Pair<Steady>)>, Failure> {
+        let (keys, duration) = (self.arguments.memory_keys, self.arguments.long_duration);
+        let measure = async |_: &Self, store: &Store| steady::run(keys, duration, store).await;
+        self.backs_up = true;
+        let rounds = self.long_rounds(Row::Steady, measure, |it| it.puts.max_us).await;
+        self.backs_up = false;
+        rounds
     }
 
     async fn memory(&mut self, row: Row, keys: u32) -> Result<Vec<(f64, Pair<Memory>)>, Failure> {

@@ -54,7 +54,7 @@ pub(super) async fn with_keys(keys: u32, store: &Store) -> Result<Memory, Failur
 async fn write(mut connection: Connection, first: u32, keys: u32) -> Result<(), Failure> {
     for batch in (first..keys.div_ceil(PUTS)).step_by(WRITERS) {
         let numbers = batch * PUTS..keys.min((batch + 1) * PUTS);
-        let step = |number| pb::RequestOp { request: Some(Request::RequestPut(record(number))) };
+        let step = |number| pb::RequestOp { request: Some(Request::RequestPut(record(number, 0))) };
         let request = pb::TxnRequest { success: numbers.map(step).collect(), ..Default::default() };
         connection.call::<pb::TxnResponse>(Method::Txn, &request).await?;
     }
@@ -63,7 +63,7 @@ async fn write(mut connection: Connection, first: u32, keys: u32) -> Result<(), 
 
 /// A member answers a linearizable read once it has applied everything before it.
 async fn catch_up(mut connection: Connection, last: u32) -> Result<(), Failure> {
-    let request = pb::RangeRequest { key: record(last).key, ..Default::default() };
+    let request = pb::RangeRequest { key: record(last, 0).key, ..Default::default() };
     match connection.call::<pb::RangeResponse>(Method::Range, &request).await?.count {
         1 => Ok(()),
         _ => Err(Failure::new(Code::Integrity, "the last key that was put is not there")),
@@ -71,9 +71,13 @@ async fn catch_up(mut connection: Connection, last: u32) -> Result<(), Failure> 
 }
 
 /// No two values have anything in common that could be stored once.
-fn record(number: u32) -> pb::PutRequest {
+pub(super) fn record(number: u32, version: u32) -> pb::PutRequest {
     let key = format!("by-dev/meta/segment/{number:010}");
     let mut value = vec![0; RECORD_BYTES - key.len()];
-    blake3::Hasher::new().update(key.as_bytes()).finalize_xof().fill(&mut value);
+    blake3::Hasher::new()
+        .update(key.as_bytes())
+        .update(&version.to_le_bytes())
+        .finalize_xof()
+        .fill(&mut value);
     pb::PutRequest { key: key.into(), value: value.into(), ..Default::default() }
 }

@@ -41,6 +41,9 @@ pub(in crate::bench) enum Row {
     Idle,
     /// Memory of a member with many keys.
     Memory,
+    /// The longest put, memory and disk writes with many keys and 1,000 overwrites a second; only
+    /// if it is named.
+    Steady,
 }
 
 /// A row that is measured in every round.
@@ -65,7 +68,7 @@ impl Row {
         let is_extra =
             |row| matches!(row, Puts16 | Puts64 | Puts256 | Commits | Acks | Gets64 | Quiet);
         let is_chosen = |row: &Self| match asked {
-            [] => !(is_short && is_extra(*row)),
+            [] => *row != Self::Steady && !(is_short && is_extra(*row)),
             _ => asked.contains(row),
         };
         Self::value_variants().iter().copied().filter(is_chosen).collect()
@@ -88,7 +91,7 @@ impl Row {
             Self::Gets1Follower => (Access::Get, 1, At::Follower),
             Self::Gets64All => (Access::Get, 64, At::All),
             Self::Watch => (Access::Put, 100, At::Follower),
-            Self::Quiet | Self::Longest | Self::Idle | Self::Memory => return None,
+            Self::Quiet | Self::Longest | Self::Idle | Self::Memory | Self::Steady => return None,
         };
         Some(Load { row: self, access, clients, at })
     }

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::floor::Floor;
 use super::memory::Memory;
 use super::rows::{Load, Row};
+use super::steady::{PUTS_PER_SECOND, Steady};
 use crate::bench::etcd::At;
 use crate::bench::rates::{Rates, median};
 use crate::bench::report::{Measured, Quiet, float};
@@ -30,6 +31,8 @@ pub(super) struct Comparison {
     pub(super) quiet: Option<Pair<Quiet>>,
     pub(super) idle: Option<Pair<Memory>>,
     pub(super) memory: Option<Pair<Memory>>,
+    /// Every round.
+    pub(super) steady: Vec<Pair<Steady>>,
     /// By row, the ratio of each of `--long-rounds`; the fields above have the median round.
     pub(super) long_round_ratios: BTreeMap<String, Vec<f64>>,
     /// Of all rounds of `long` together: the median one must not hide what went wrong in another.
@@ -114,6 +117,10 @@ impl Comparison {
         self.long_errors = total(|long| float(long.puts.errors));
         self.long_elections = total(|long| float(long.elections));
         self.long = self.median(Row::Longest, rounds);
+    }
+
+    pub(super) fn note_steady(&mut self, rounds: Vec<(f64, Pair<Steady>)>) {
+        self.steady = rounds.into_iter().map(|round| round.1).collect();
     }
 
     /// Notes the ratios, and returns the median round: of two, the one that is worse for Quorate.
@@ -248,7 +255,8 @@ pub(super) fn text(comparison: &Comparison) -> String {
         parts.push(table(head).add_rows(limits).to_string());
     }
     let errors = rounds().map(|pair| pair.map(|turn| float(turn.measured.errors)));
-    let errors = errors.chain(*long_errors);
+    let steady = comparison.steady.iter().map(|pair| pair.map(|it| float(it.puts.errors)));
+    let errors = errors.chain(*long_errors).chain(steady);
     let Pair { quorate, etcd } = Pair::fold(errors, |all, one| all + one);
     parts.push(format!("failed requests: Quorate {quorate}, etcd {etcd}"));
     parts.join("\n\n")
@@ -284,7 +292,30 @@ fn measured_once(comparison: &Comparison) -> Vec<[String; 3]> {
         rows.push(memory.map(|memory| float(memory.resident_bytes) / 1e6).row(&what, 1));
         rows.push(memory.map(|memory| float(memory.peak_bytes) / 1e6).row("  peak", 1));
     }
+    rows.extend(steady_rows(&comparison.steady).unwrap_or_default());
     rows
+}
+
+/// Each figure is the median of a store's rounds.
+fn steady_rows(rounds: &[Pair<Steady>]) -> Option<Vec<[String; 3]>> {
+    let medians = |figure: fn(&Steady) -> f64| {
+        let both = rounds.iter().map(|it| [figure(&it.quorate), figure(&it.etcd)]);
+        let rates = Rates::of_figures(&Vec::from_iter(both))?;
+        Some(Pair { quorate: rates.first, etcd: rates.second })
+    };
+    let Steady { keys, puts, .. } = &rounds.first()?.quorate;
+    let what =
+        format!("longest of {PUTS_PER_SECOND} puts/s on {keys} keys in {:.0} s, ms", puts.seconds);
+    let elections = rounds.iter().map(|pair| pair.map(|it| float(it.elections)));
+    let snapshots = rounds.iter().filter_map(|it| it.quorate.snapshots).min()?;
+    Some(vec![
+        medians(|it| float(it.puts.max_us) / 1e3)?.row(&what, 1),
+        medians(|it| float(it.puts.p999_us) / 1e3)?.row("  p99.9, ms", 1),
+        medians(|it| float(it.peak_bytes) / 1e6)?.row("  peak memory of a member, MB", 0),
+        medians(|it| float(it.written_bytes) / 1e6)?.row("  written by all members, MB", 0),
+        Pair::fold(elections, |all, one| all + one).row("  elections in all rounds", 0),
+        ["  fewest snapshots in a round".into(), snapshots.to_string(), String::new()],
+    ])
 }
 
 #[cfg(test)]
