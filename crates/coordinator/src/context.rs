@@ -20,8 +20,8 @@ use crate::door::Door;
 use crate::history::files::HistoryFiles;
 use crate::history::{History, records};
 use crate::leader::{self, LeaderTerm, Parts, Phase, effects, planning};
-use crate::leases::attendance::Attendance;
 use crate::leases::memory::Memory;
+use crate::liveness::lease_connections::LeaseConnections;
 use crate::port::CallTimes;
 use crate::proposer::Proposer;
 use crate::verdict::invariants::Invariants;
@@ -89,7 +89,7 @@ pub struct Core {
     /// See [`Door`].
     pub doors: Vec<Arc<dyn Door>>,
     /// The connections that renew leases here.
-    pub attendance: Arc<Attendance>,
+    pub lease_connections: Arc<LeaseConnections>,
     pub(crate) pod: Option<Pod>,
     pub(crate) memory: Arc<Mutex<Memory>>,
     phase: watch::Receiver<Phase>,
@@ -111,7 +111,7 @@ net::shared_by_threads!(Core {
     survey,
     stop,
     doors,
-    attendance,
+    lease_connections,
     pod,
     memory,
     phase
@@ -178,7 +178,7 @@ impl Core {
             survey: Mutex::default(),
             stop: stop.clone(),
             doors,
-            attendance: Arc::default(),
+            lease_connections: Arc::default(),
             pod,
             memory: Arc::default(),
             phase,

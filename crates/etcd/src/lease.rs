@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coordinator::leases::attendance::Line;
+use coordinator::liveness::lease_connections::Line;
 use coordinator::view::View;
 use futures::FutureExt;
 use net::Remote;
@@ -171,7 +171,7 @@ impl Attended {
             self.leases.extend(&leases);
             if let Some(connection) = &self.connection {
                 let core = &self.etcd.core;
-                core.attendance.renewed(&leases, connection, core.views.now().state.keys());
+                core.lease_connections.renewed(&leases, connection, core.views.now().state.keys());
             }
             let (revision, ttls) = self.etcd.renew(&leases).await?;
             let (header, state) =

@@ -193,7 +193,7 @@ pub async fn serve(
     stop: CancellationToken,
 ) {
     let told = net::host::spawn(tell_level(Arc::clone(&core)));
-    core.attendance.count_until(stop.clone());
+    core.lease_connections.count_until(stop.clone());
     let etcd = Etcd::new(Arc::clone(&core), config, stop.clone());
     let services = Routes::new(wire::Server::<auth::Auth>::new(&etcd))
         .add_service(wire::Server::<watch::Watch>::new(&etcd))

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use crate::cluster::{Cluster, base};
+use crate::door::{PollSigns, is_gone};
 use crate::error::{Error, check, codes};
 use crate::found::Found;
 use crate::host::Host;
@@ -207,16 +208,14 @@ impl<H: Host> Watching<H> {
         Polled { asked, node, result, commands: command.into_iter().collect() }
     }
 
-    /// Two signs are needed at once: a node that is slow, or that only we can't reach, keeps all it
-    /// has until its silence is accounted.
     fn is_gone(&self, node: &Node, session: Option<&Session>, error: &Error) -> bool {
         let has_address = |other: &Session| other.address == node.registration.address.as_str();
-        let is_replaced = session.is_none() && self.sessions.values().any(has_address);
-        if is_replaced || error.code() == Some(codes::NODE_NOT_MATCH) {
-            return true;
-        }
-        let ended = |session: &Session| self.cluster.host.is_left(&session.key);
-        matches!(error, Error::Gone { .. }) && session.is_none_or(ended)
+        is_gone(PollSigns {
+            is_replaced: (session.is_none() && self.sessions.values().any(has_address))
+                || error.code() == Some(codes::NODE_NOT_MATCH),
+            refuses: matches!(error, Error::Gone { .. }),
+            has_left: session.is_none_or(|it| self.cluster.host.is_left(&it.key)),
+        })
     }
 }
 

@@ -30,8 +30,8 @@ use crate::snapshot::snapshot_store::SnapshotStore;
 use crate::space::disk::DiskWatch;
 use crate::space::throttle::Throttle;
 use crate::status::{Leadership, Place};
+use crate::succession::foreign_members::ForeignMembers;
 use crate::succession::lineage::Lineage;
-use crate::succession::visitors::Visitors;
 use crate::transport::ask::Asks;
 use crate::transport::exchange::client::Pending;
 use crate::transport::peers::Peers;
@@ -58,7 +58,7 @@ pub(crate) struct Replica {
     /// Cancelled once this member knows that its group goes on without it.
     pub(crate) removed: CancellationToken,
     pub(crate) lineage: Mutex<Option<Lineage>>,
-    pub(crate) visitors: Visitors,
+    pub(crate) foreign_members: ForeignMembers,
     pub(crate) probes: Probes,
     pub(crate) throttle: Throttle,
     pub(crate) started: Instant,

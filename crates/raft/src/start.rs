@@ -86,7 +86,7 @@ pub async fn start(
     serve(&replica, listener);
     let end = replica.log.end();
     if let Some(owed) = joined_at.filter(|it| (it.term, it.index) > (end.term, end.index)) {
-        replica.election.debt.incur(owed);
+        replica.election.lost_entries.expect_up_to(owed);
     }
     let config = config(&replica.options)?;
     let network = Network {
@@ -229,7 +229,7 @@ impl Parts {
         Replica {
             me,
             lineage: Mutex::new(Lineage::of_directory(dir.path())),
-            visitors: Mutex::default(),
+            foreign_members: Mutex::default(),
             probes: Probes::new(self.peers.fence.borrow().clone(), dir.path()),
             throttle: Throttle::default(),
             current_as_of: Mutex::default(),

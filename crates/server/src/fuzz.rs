@@ -2,8 +2,8 @@
 //! Each method says whether its input was accepted. Called by `tests/fuzz` only.
 
 use bytes::Bytes;
-use coordinator::leases::ears::{self, Ears};
 use coordinator::leases::memory::Memory;
+use coordinator::leases::renewal_tracker::{self, RenewalTracker};
 use prost::Message;
 use proto::members::asked::Call;
 use proto::members::{Answered, Asked, FromMember, answered, from_member};
@@ -74,8 +74,8 @@ impl Receiver {
     pub fn recalled(&self, bytes: Bytes) -> bool {
         let Ok(FromMember { answer }) = FromMember::decode(bytes) else { return false };
         if let Some(from_member::Answer::Recalled(recalled)) = answer {
-            let mut ears = Ears::start(&self.state, NOW_MS);
-            ears.take_over(&self.state, ears::newest(&[recalled], &[1]), NOW_MS);
+            let mut tracker = RenewalTracker::start(&self.state, NOW_MS);
+            tracker.take_over(&self.state, renewal_tracker::newest(&[recalled], &[1]), NOW_MS);
         }
         true
     }

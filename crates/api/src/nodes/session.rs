@@ -24,8 +24,8 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::timeout;
 use tonic::{Status, Streaming};
 
-use self::exits::Vigil;
-use self::hearing::{Heard, Hearing};
+use self::exits::ExitMonitor;
+use self::heartbeats::{Heard, Hearing};
 use crate::limits;
 use crate::nodes::item_outbox::ItemOutbox;
 use crate::nodes::load_window::LoadWindow;
@@ -33,12 +33,12 @@ use crate::nodes::outbox::Outbox;
 use crate::nodes::strays;
 use crate::{ApiContext, convert, status};
 
-mod belonging;
+mod address_conflicts;
 mod exits;
-mod hearing;
+mod group_identity;
+mod heartbeats;
 pub mod items;
 mod registration;
-mod rivals;
 
 /// The first message must come, and every message of ours must be taken, within this time.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -53,7 +53,7 @@ pub async fn serve(api: Arc<ApiContext>, mut inbound: Streaming<v1::SessionReque
             let ended = session.run(&mut inbound, &notify).await;
             session.leader.dispatch.leave(session.node.node, &notify);
             session.accept_capacity();
-            session.vigil.await_exit(Arc::clone(&api), session.leader);
+            session.exit_monitor.await_exit(Arc::clone(&api), session.leader);
             ended
         }
         Err(status) => Err(status),
@@ -78,7 +78,7 @@ struct Session<'a> {
     derived_at: Option<Revision>,
     items: ItemOutbox,
     loads: LoadWindow,
-    vigil: Vigil,
+    exit_monitor: ExitMonitor,
     /// Of the last report; it counts once the node says goodbye.
     restart_within_ms: u64,
     /// Told people that its figures cannot be.
@@ -96,12 +96,12 @@ impl<'a> Session<'a> {
         let (seq, register) = first_message(inbound).await?;
         let leader = api.writes.leader_term().await?;
         convert::admit(limits::WORKER_LEVEL_MIN, &register)?;
-        let cluster_id = belonging::check(api, &leader, &register)?;
+        let cluster_id = group_identity::check(api, &leader, &register)?;
         let mut registration = convert::registration(&register)?;
         api.core.gate.bind_session(&mut registration).map_err(|why| status::not_admitted(&why))?;
         let role = registration.role;
         let actor = coordinator::access::caller::program(&format!("worker:{}", registration.name));
-        rivals::check(api, &leader, &registration, &actor).await?;
+        address_conflicts::check(api, &leader, &registration, &actor).await?;
         let node = registration::record(api, &actor, registration, &register.kept).await?;
         let view = api.core.views.now();
         let (outbox, told) = (Outbox::default(), strays::Told::default());
@@ -117,7 +117,7 @@ impl<'a> Session<'a> {
             derived_at: None,
             items,
             loads: LoadWindow::default(),
-            vigil: Vigil::new(node),
+            exit_monitor: ExitMonitor::new(node),
             restart_within_ms: 0,
             impossible_capacity_reports,
             told,
@@ -176,7 +176,7 @@ impl<'a> Session<'a> {
     ) -> Result<(), Status> {
         let (api, leader, node) = (self.api, Arc::clone(&self.leader), self.node);
         let hearing = Hearing { api, leader: &leader, node, out: self.out };
-        let (queue, mut heard) = mpsc::channel(hearing::QUEUE);
+        let (queue, mut heard) = mpsc::channel(heartbeats::QUEUE);
         let hearing = hearing.run(inbound, queue);
         let work = self.work(&mut heard, notify);
         tokio::pin!(work);
@@ -222,7 +222,7 @@ impl<'a> Session<'a> {
             return Ok(false);
         }
         if self.role == Role::Query {
-            self.vigil.greet(&state);
+            self.exit_monitor.begin_probe(&state);
             self.push_items(&state).await?;
             return Ok(true);
         }

@@ -1,5 +1,5 @@
 //! What this member remembers of the renewals that a leader hears: in memory only, and on every
-//! member. No clock and no IO of its own. `telling` speaks to it, here and on the other members.
+//! member. No clock and no IO of its own. `replication` speaks to it, on every member.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -160,11 +160,12 @@ impl Memory {
 /// Answers whoever leads, on every member.
 pub(crate) fn answerer(core: &Core) -> raft::Answerer {
     let (clock, raft) = (Arc::clone(&core.clock), core.raft.clone());
-    let (memory, attendance) = (Arc::clone(&core.memory), Arc::clone(&core.attendance));
+    let (memory, lease_connections) =
+        (Arc::clone(&core.memory), Arc::clone(&core.lease_connections));
     Arc::new(move |request: Bytes| {
         // That outlives a restart, unlike what is remembered here.
         memory.lock().hear_of(raft.place().term);
-        let roll = |asked: &RollCall| attendance.roll(asked, &raft);
+        let roll = |asked: &RollCall| lease_connections.roll(asked, &raft);
         let answer = memory.lock().answer(request, local_ms(&clock), roll);
         Box::pin(std::future::ready(answer))
     })

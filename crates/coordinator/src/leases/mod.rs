@@ -1,10 +1,10 @@
 //! Keeps the leases of the key space while this member leads: hears renewals, logs silence, expires
 //! the dead. The arithmetic is in `leader::silence`; renewals are forwarded by any member.
 
-pub mod attendance;
-pub mod ears;
 pub mod memory;
-mod telling;
+pub mod renewal_tracker;
+mod replication;
+mod roll_call;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -21,8 +21,8 @@ use tokio::sync::{broadcast, mpsc, watch};
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use self::ears::Ears;
-use self::telling::Known;
+use self::renewal_tracker::RenewalTracker;
+use self::replication::Known;
 use crate::clock::Clock;
 use crate::leader::renewals::{self, Measured, Renewal};
 use crate::leader::silence::{Accounted, Observation, Renewable, SilenceMeter};
@@ -104,7 +104,7 @@ const fn accounted(lease: &Lease) -> Accounted {
 pub struct Leases {
     parts: Parts,
     term: Term,
-    ears: Mutex<Ears>,
+    tracker: Mutex<RenewalTracker>,
     /// Number of the last that members are to remember.
     number: watch::Sender<u64>,
     /// What they do remember.
@@ -131,7 +131,7 @@ impl Leases {
         let leases = Self {
             parts: parts.clone(),
             term,
-            ears: Mutex::new(Ears::start(&state, local_ms(&parts.clock))),
+            tracker: Mutex::new(RenewalTracker::start(&state, local_ms(&parts.clock))),
             number: watch::Sender::default(),
             known: watch::Sender::default(),
             renewals,
@@ -205,7 +205,7 @@ impl Leases {
         let found = state.keys().lease(lease)?;
         let name = LeaseRef { lease, granted: found.granted };
         let now_ms = local_ms(&self.parts.clock);
-        let silent_ms = self.ears.lock().meter.silence_ms(&state, name, now_ms)?;
+        let silent_ms = self.tracker.lock().meter.silence_ms(&state, name, now_ms)?;
         Some(found.ttl_ms().saturating_sub(silent_ms) / 1_000)
     }
 
@@ -245,11 +245,11 @@ impl Leases {
     /// The number that is to be remembered, and the leases that are charged with silence.
     fn touch(&self, leases: &[LeaseRef]) -> (u64, SecondsLeft) {
         let state = self.parts.views.now().state;
-        let (mut ears, now_ms) = (self.ears.lock(), local_ms(&self.parts.clock));
-        let number = leases.iter().map(|lease| ears.touch(*lease, now_ms)).last();
+        let (mut tracker, now_ms) = (self.tracker.lock(), local_ms(&self.parts.clock));
+        let number = leases.iter().map(|lease| tracker.touch(*lease, now_ms)).last();
         let number = number.unwrap_or_default();
         self.number.send_replace(number);
-        let left_s = |lease: &LeaseRef| Some((*lease, ears.shortened_ttl_s(&state, *lease)?));
+        let left_s = |lease: &LeaseRef| Some((*lease, tracker.shortened_ttl_s(&state, *lease)?));
         (number, leases.iter().filter_map(left_s).collect())
     }
 
@@ -263,14 +263,14 @@ impl Leases {
 
     /// What to say to a member that knows all up to `from`; none: there is no lease.
     fn say(&self, voters: &[u64], from: u64) -> Option<Heard> {
-        self.ears.lock().say(self.term, voters, from, local_ms(&self.parts.clock))
+        self.tracker.lock().say(self.term, voters, from, local_ms(&self.parts.clock))
     }
 
     /// Goes on where the leader before ended.
     fn take_over(&self, told: Option<(&Heard, u64)>) {
         self.outage_ms.get_or_init(|| told.map_or(self.log_gap_ms, |(_, age_ms)| age_ms));
         let state = self.parts.views.now().state;
-        self.ears.lock().take_over(&state, told, local_ms(&self.parts.clock));
+        self.tracker.lock().take_over(&state, told, local_ms(&self.parts.clock));
     }
 }
 
@@ -279,16 +279,16 @@ impl Measured for Leases {
     const DUTY: &str = "leases";
 
     fn meter(&self) -> MappedMutexGuard<'_, SilenceMeter<LeaseRef>> {
-        MutexGuard::map(self.ears.lock(), |ears| &mut ears.meter)
+        MutexGuard::map(self.tracker.lock(), |tracker| &mut tracker.meter)
     }
 
     async fn look(&self, parts: &Parts, term: Term) -> Duration {
         let found = {
             let state = parts.views.now().state;
             self.disconnected.lock().retain(|lease| state.keys().lease(*lease).is_some());
-            let (mut ears, now_ms) = (self.ears.lock(), local_ms(&parts.clock));
-            self.number.send_replace(ears.follow(&state, now_ms));
-            ears.meter.observe(&state, now_ms)
+            let (mut tracker, now_ms) = (self.tracker.lock(), local_ms(&parts.clock));
+            self.number.send_replace(tracker.follow(&state, now_ms));
+            tracker.meter.observe(&state, now_ms)
         };
         renewals::report(parts, term, self, found).await;
         let state = parts.views.now().state;
@@ -318,7 +318,7 @@ pub(crate) async fn run(
     leader: Arc<LeaderTerm>,
     queue: mpsc::Receiver<Renewal<LeaseRef>>,
 ) {
-    telling::recall(&parts, &leader).await;
+    replication::recall(&parts, &leader).await;
     let measure = renewals::run(&parts, leader.term, &leader.leases, queue);
-    tokio::join!(telling::tell_all(&parts, &leader), measure);
+    tokio::join!(replication::tell_all(&parts, &leader), measure);
 }

@@ -13,8 +13,8 @@ use state::level;
 
 use super::samples::{TERM, accept, apply_in, lead, led};
 use crate::leader::silence::Observation;
-use crate::leases::ears::{Ears, newest};
 use crate::leases::memory::Memory;
+use crate::leases::renewal_tracker::{RenewalTracker, newest};
 
 const TTL_MS: u64 = 30_000;
 /// The leader looks, and speaks to members, this often.
@@ -40,7 +40,7 @@ impl Dice {
 struct Leader {
     member: u64,
     term: Term,
-    ears: Ears,
+    tracker: RenewalTracker,
     /// What each member knows.
     from: BTreeMap<u64, u64>,
 }
@@ -60,8 +60,8 @@ impl World {
         let mut state = led();
         accept(&mut state, 1, Command::SetLevel { level: level::KEYS });
         let memories = VOTERS.iter().map(|member| (*member, Memory::default())).collect();
-        let ears = Ears::start(&state, BEGIN_MS);
-        let leader = Leader { member: 1, term: TERM, ears, from: BTreeMap::new() };
+        let tracker = RenewalTracker::start(&state, BEGIN_MS);
+        let leader = Leader { member: 1, term: TERM, tracker, from: BTreeMap::new() };
         let mut world = Self { state, now_ms: BEGIN_MS, memories, leader, reports: 0 };
         for lease in 1..=leases {
             let grant = KeysCommand::Grant { lease: LeaseId(lease), ttl_s: 30 };
@@ -86,10 +86,10 @@ impl World {
 
     fn report(&mut self, found: Observation<LeaseRef>) {
         let renewed = found.renewed.clone();
-        if let Some(report) = self.leader.ears.meter.report(self.leader.term, found) {
+        if let Some(report) = self.leader.tracker.meter.report(self.leader.term, found) {
             self.reports += 1;
             self.write(report);
-            self.leader.ears.meter.settled(&renewed);
+            self.leader.tracker.meter.settled(&renewed);
         }
     }
 
@@ -99,7 +99,7 @@ impl World {
             let memory = self.memories.get_mut(member).unwrap();
             for _ in 0..2 {
                 let from = self.leader.from.get(member).copied().unwrap_or_default();
-                let said = self.leader.ears.say(self.leader.term, &VOTERS, from, self.now_ms);
+                let said = self.leader.tracker.say(self.leader.term, &VOTERS, from, self.now_ms);
                 let Some(heard) = said else { return true };
                 match memory.note(&heard, self.now_ms) {
                     Noted::Done => self.leader.from.insert(*member, heard.to),
@@ -112,19 +112,19 @@ impl World {
 
     /// True when the renewal is acknowledged.
     fn renew(&mut self, lease: LeaseRef, heard_by: &[u64]) -> bool {
-        self.leader.ears.touch(lease, self.now_ms);
-        if self.leader.ears.meter.must_log_renewal(&self.state, lease) {
+        self.leader.tracker.touch(lease, self.now_ms);
+        if self.leader.tracker.meter.must_log_renewal(&self.state, lease) {
             self.report(Observation { silent: Vec::new(), renewed: vec![lease] });
         }
         self.tell(heard_by)
     }
 
     fn look(&mut self) {
-        self.leader.ears.follow(&self.state, self.now_ms);
-        let found = self.leader.ears.meter.observe(&self.state, self.now_ms);
+        self.leader.tracker.follow(&self.state, self.now_ms);
+        let found = self.leader.tracker.meter.observe(&self.state, self.now_ms);
         self.report(found);
         let leases: Vec<LeaseRef> =
-            self.leader.ears.meter.ended(&self.state, self.now_ms).collect();
+            self.leader.tracker.meter.ended(&self.state, self.now_ms).collect();
         if !leases.is_empty() {
             let leader_term = self.leader.term;
             self.write(Command::Keys(KeysCommand::ExpireLeases { leader_term, leases }));
@@ -145,14 +145,14 @@ impl World {
         let term = Term(self.leader.term.0 + 1);
         let member = dead % 3 + 1;
         lead(&mut self.state, self.now_ms, term.0);
-        let ears = Ears::start(&self.state, self.now_ms);
-        self.leader = Leader { member, term, ears, from: BTreeMap::new() };
+        let tracker = RenewalTracker::start(&self.state, self.now_ms);
+        self.leader = Leader { member, term, tracker, from: BTreeMap::new() };
         // The dead one answers last, if at all.
         let told: Vec<Recalled> = [member, member % 3 + 1]
             .iter()
             .map(|asked| self.memories.get_mut(asked).unwrap().recall(term.0, self.now_ms))
             .collect();
-        self.leader.ears.take_over(&self.state, newest(&told, &VOTERS), self.now_ms);
+        self.leader.tracker.take_over(&self.state, newest(&told, &VOTERS), self.now_ms);
     }
 }
 
@@ -292,8 +292,9 @@ fn a_leader_that_was_replaced_can_not_have_anything_remembered() {
     let lease = world.leases()[0];
     assert!(world.renew(lease, &[1, 2]));
     let mut memory = world.memories.remove(&2).unwrap();
-    let heard =
-        |world: &World, term| world.leader.ears.say(Term(term), &VOTERS, 0, world.now_ms).unwrap();
+    let heard = |world: &World, term| {
+        world.leader.tracker.say(Term(term), &VOTERS, 0, world.now_ms).unwrap()
+    };
     let told = memory.recall(2, world.now_ms);
     assert!(told.heard.is_some_and(|heard| heard.leases.len() == 3));
     assert_eq!(memory.note(&heard(&world, 1), world.now_ms), Noted::Superseded);
@@ -310,10 +311,10 @@ fn a_shortened_ttl_holds_though_only_the_silence_reaches_the_log() {
         let (lease, mut in_flight) = (world.leases()[0], Vec::new());
         for _ in 0..late_s {
             world.now_ms += 1_000;
-            in_flight.push(world.leader.ears.meter.observe(&world.state, world.now_ms));
+            in_flight.push(world.leader.tracker.meter.observe(&world.state, world.now_ms));
         }
-        world.leader.ears.touch(lease, world.now_ms);
-        let promised_s = world.leader.ears.shortened_ttl_s(&world.state, lease).unwrap();
+        world.leader.tracker.touch(lease, world.now_ms);
+        let promised_s = world.leader.tracker.shortened_ttl_s(&world.state, lease).unwrap();
         assert!(promised_s >= 30 - late_s && world.tell(&VOTERS));
         let until_ms = world.now_ms + promised_s * 1_000;
         in_flight.into_iter().for_each(|found| world.report(found));

@@ -4,7 +4,7 @@
 mod duty;
 mod findings;
 mod member;
-mod vigil;
+mod session_monitor;
 
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use coordinator::access::rules::{Needs, Rule, Rules};
 use coordinator::door::{Door, Loads};
 use coordinator::forward::{Failed, Forwarded, Reply};
 use coordinator::leader::LeaderTerm;
+pub(crate) use coordinator::liveness::rules::{PollSigns, is_gone};
 use coordinator::port::{self, Port};
 use coordinator::verdict::findings::Verdict;
 use coordinator::view::View;
@@ -83,12 +84,12 @@ impl Door for MilvusDoor {
     fn duty(&self, core: &Arc<Core>, term: &Arc<LeaderTerm>) -> Option<BoxFuture<'static, ()>> {
         let (DoorConfig { root, advertised, revoking }, core) =
             (self.config.clone(), Arc::clone(core));
-        let vigil = vigil::keep(Arc::clone(&core), Arc::clone(term), revoking).boxed();
+        let monitor = session_monitor::keep(Arc::clone(&core), Arc::clone(term), revoking).boxed();
         let drive = match advertised {
             Some(at) => duty::run(core, Arc::clone(term), root, at, self.seat.clone()).boxed(),
             None => duty::stay_out(core, root).boxed(),
         };
-        Some(select(vigil, drive).map(drop).boxed())
+        Some(select(monitor, drive).map(drop).boxed())
     }
 
     async fn judge(&self, core: &Core, state: &State, verdict: &mut Verdict) -> Loads {

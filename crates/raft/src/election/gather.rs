@@ -16,7 +16,7 @@ use crate::simulation::{self, Defect};
 /// None: raft does not run yet.
 pub(super) fn facts(replica: &Replica) -> Option<Facts> {
     let (election, me, end) = (&replica.election, replica.me.member, replica.log.end());
-    election.debt.repay((end.term, end.index));
+    election.lost_entries.note_log_end((end.term, end.index));
     let (leads, leader, term, voters) = {
         let metrics = replica.raft()?.metrics();
         let now = metrics.borrow_watched();
@@ -51,7 +51,7 @@ pub(super) fn facts(replica: &Replica) -> Option<Facts> {
         voters,
         role,
         vote,
-        owed: election.debt.owed(),
+        owed: election.lost_entries.owed(),
     })
 }
 

@@ -1,12 +1,12 @@
 //! Who leads. `gather` turns what a member has seen into `facts`, the pure `rules` decide by them,
 //! and the `driver` alone acts on raft. docs/design/raft.md has a table of the rules.
 
-pub(crate) mod debt;
 pub(crate) mod driver;
 pub(crate) mod evidence;
 pub(crate) mod facts;
 pub(crate) mod gather;
 pub(crate) mod leadership;
+pub(crate) mod lost_entries;
 pub(crate) mod quorum_test;
 mod recent_commit;
 pub(crate) mod rules;
@@ -25,7 +25,7 @@ pub(crate) struct Election {
     pub(crate) given_up: watch::Sender<Option<u64>>,
     pub(crate) heard: evidence::Heard,
     pub(crate) vacancy: vacancy::Vacancy,
-    pub(crate) debt: debt::Debt,
+    pub(crate) lost_entries: lost_entries::LostEntries,
     /// Of the entries of the leader, be it this member or another.
     pub(crate) commits: Mutex<waiting::Waiting>,
     recent_commit: Mutex<recent_commit::RecentCommit>,

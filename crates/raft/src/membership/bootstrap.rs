@@ -131,7 +131,7 @@ pub(crate) async fn check_founders(
         check_address(me, listed, told).map_err(BootstrapError::Members)?;
     }
     let begun = replica.dir.cluster();
-    if let Some(joins) = begun.as_ref().filter(|_| !replica.election.debt.is_none()) {
+    if let Some(joins) = begun.as_ref().filter(|_| !replica.election.lost_entries.is_none()) {
         return Err(BootstrapError::HasCluster { member: own, cluster_id: joins.to_string() });
     }
     let mut answers = Vec::new();

@@ -108,7 +108,7 @@ pub(crate) async fn watch(replica: Arc<Replica>) {
         loop {
             let next = Instant::now() + EVERY;
             // One that is joining goes through the members of the past.
-            if replica.election.debt.is_none() || replica.place().leader.is_none() {
+            if replica.election.lost_entries.is_none() || replica.place().leader.is_none() {
                 round(&replica).await;
             }
             sleep_until(next).await;

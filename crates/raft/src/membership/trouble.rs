@@ -186,7 +186,7 @@ pub(crate) async fn watch(replica: Arc<Replica>) {
     let watching = async {
         loop {
             // One that is joining goes through the members of the past.
-            if replica.dir.cluster().is_some() && replica.election.debt.is_none() {
+            if replica.dir.cluster().is_some() && replica.election.lost_entries.is_none() {
                 replica.note_trouble(find(&replica).await);
             }
             tokio::time::sleep(LOOK).await;
@@ -198,7 +198,7 @@ pub(crate) async fn watch(replica: Arc<Replica>) {
 /// See `Handle::joined`.
 pub(crate) async fn joined(replica: &Replica) {
     let mut leadership = replica.leadership.subscribe();
-    let is_new = replica.dir.cluster().is_none() || !replica.election.debt.is_none();
+    let is_new = replica.dir.cluster().is_none() || !replica.election.lost_entries.is_none();
     let is_founder =
         || replica.dir.cluster().is_some() && matches!(replica.dir.joined_at(), Ok(None));
     while is_new && !is_founder() && !replica.caught_up.load(Ordering::Relaxed) {

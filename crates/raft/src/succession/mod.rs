@@ -2,5 +2,5 @@
 //! lineage; a member of the old one that meets it at the address of a peer is fenced.
 
 pub(crate) mod fence;
+pub(crate) mod foreign_members;
 pub(crate) mod lineage;
-pub(crate) mod visitors;

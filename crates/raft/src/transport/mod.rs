@@ -3,11 +3,11 @@
 pub(crate) mod ask;
 pub(crate) mod exchange;
 pub(crate) mod faults;
-mod lent;
 pub(crate) mod network;
 mod pace;
 pub(crate) mod peers;
 pub(crate) mod piggyback;
+mod revocable_stream;
 pub(crate) mod service;
 mod spare;
 pub(crate) mod tls_report;

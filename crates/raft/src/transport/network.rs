@@ -32,7 +32,7 @@ use crate::transport::pace::{Pace, STALL};
 use crate::transport::peers::{Client, Peers, Purpose};
 use crate::transport::spare::Spare;
 use crate::transport::wire;
-use crate::transport::{lent, piggyback};
+use crate::transport::{piggyback, revocable_stream};
 use crate::types::{
     AppendRequest, AppendResult, RpcError, TransferRequest, TypeConfig, Vote, VoteRequest,
     VoteResponse, vote,
@@ -231,13 +231,13 @@ impl Link {
         let term = Ballot::of(&first.vote).term;
         let (me, to, pace) = (self.peers.me(), self.to.member, Arc::default());
         let broken = self.peers.followers.streams(to);
-        let ((input, lent), spare) = (lent::lend(input), Arc::default());
+        let ((input, revoker), spare) = (revocable_stream::wrap(input), Arc::default());
         let input = Box::pin(self.batched(input, Arc::clone(&spare)));
         let opening = client.append(self.messages(first, input, Arc::clone(&pace)));
         let opened = self.answered(self.unless_stalled(&pace, &broken, opening).await)?;
-        let open = Some((opened.into_inner(), lent, broken, pace, spare));
+        let open = Some((opened.into_inner(), revoker, broken, pace, spare));
         let responses = stream::unfold(open, move |open| async move {
-            let (mut open, lent, broken, pace, spare) = open?;
+            let (mut open, revoker, broken, pace, spare) = open?;
             let answer = self.unless_stalled(&pace, &broken, open.message()).await.transpose()?;
             let took = pace.lock().answered();
             let answer = answer.map_err(|it| rpc_error(&it)).and_then(|it| self.read(&it, term));
@@ -246,7 +246,7 @@ impl Link {
                 self.peers.followers.acknowledges(to, term, Position::of(held));
                 spare.acknowledged(held.index, self.log.committed(), took);
             }
-            let open = answer.is_ok().then_some((open, lent, broken, pace, spare));
+            let open = answer.is_ok().then_some((open, revoker, broken, pace, spare));
             Some((answer, open))
         });
         Ok(responses.take_until(self.peers.faults.cut_of(to, me)).boxed())

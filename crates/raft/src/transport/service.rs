@@ -14,7 +14,7 @@ use proto::raft::v1 as pb;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::election::driver::voting;
-use crate::election::{debt, quorum_test};
+use crate::election::{lost_entries, quorum_test};
 use crate::error::AnswerError;
 use crate::log::data_dir::Admission;
 use crate::log::record::{Ballot, Position, RecordError};
@@ -164,7 +164,7 @@ impl pb::raft_service_server::RaftService for Service {
         let result = self.raft()?.append_entries(request).await.map_err(|it| stopped(&it))?;
         if let (Err(AppendError::Conflict { .. }), Some(acknowledged)) = (&result, &prev) {
             // A heartbeat names what the leader knows this member to hold.
-            debt::found(&self.replica, Position::of(acknowledged)).await;
+            lost_entries::found(&self.replica, Position::of(acknowledged)).await;
         }
         Ok(Response::new(piggyback::response(&self.replica, &result)))
     }
@@ -429,7 +429,7 @@ impl Service {
             .map_err(|error| Status::internal(error.to_string()))?
             .map_err(|error| Status::failed_precondition(error.to_string()))?;
         if let Some(owed) = joins_at {
-            self.replica.election.debt.incur(owed);
+            self.replica.election.lost_entries.expect_up_to(owed);
         }
         Ok(())
     }

@@ -3,22 +3,27 @@
 
 /// A path in a released version, and where some of its lines come from.
 const MOVED: &[(&str, &str)] = &[
+    ("api::nodes::session::belonging", "api::nodes::session::group_identity"),
+    ("coordinator::leases::telling", "coordinator::leases::replication"),
+    ("milvus::door::vigil", "milvus::door::session_monitor"),
     ("server", "coordinator"),
     ("server::api", "api"),
     ("server::etcd", "etcd"),
     ("server::history_files", "coordinator::history::files"),
     ("server::leader::leases", "coordinator::leases"),
     ("server::leader::milvus", "milvus::door"),
-    ("server::leader::telling", "coordinator::leases::telling"),
+    ("server::leader::telling", "coordinator::leases::replication"),
     ("server::records", "coordinator::history::records"),
     ("server::standalone", "restore::target::volume"),
+    ("server::standalone::seat", "server::standalone::membership"),
     ("server::standalone::take_over", "restore::target::volume::assessment"),
     ("server::standalone::volume", "restore::target::volume"),
     ("raft::arrivals", "net::arrivals"),
     ("raft::background", "net::background"),
     ("raft::compare", "raft::divergence::compare"),
     ("raft::connection_limit", "net::connection_limit"),
-    ("raft::debt", "raft::election::debt"),
+    ("raft::debt", "raft::election::lost_entries"),
+    ("raft::election::debt", "raft::election::lost_entries"),
     ("raft::diverge", "raft::divergence::diverge"),
     ("raft::failover", "raft::election::failover"),
     ("raft::leadership", "raft::election::leadership"),
@@ -73,6 +78,18 @@ mod tests {
                 "milvus::driver" "net::arrivals" "raft::election::failover" "server::node")
         });
         all.into_iter().flatten().collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn a_renamed_module_is_selected_by_its_old_name() {
+        for (old, new) in [
+            ("milvus::door::vigil", "milvus::door::session_monitor"),
+            ("raft::election::debt", "raft::election::lost_entries"),
+            ("server::standalone::seat", "server::standalone::membership"),
+        ] {
+            let directives = super::directives(&format!("warn,{old}=debug"));
+            assert!(directives.split(',').any(|it| it == format!("{new}=debug")), "{directives}");
+        }
     }
 
     #[test]

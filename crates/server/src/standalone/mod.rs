@@ -2,8 +2,8 @@
 //! saves backups. Otherwise it is an ordinary member, so its group can grow.
 
 mod backups;
+mod membership;
 mod nearby;
-mod seat;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,8 +21,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use self::backups::Backups;
+pub(crate) use self::membership::first_leader;
 use self::nearby::EtcdNearby;
-pub(crate) use self::seat::first_leader;
 use crate::config::{AccessConfig, Backend, Config};
 use crate::{Bound, Error};
 
@@ -99,7 +99,7 @@ pub fn setup(config: &Config, request: Request) -> Result<Setup, Refusal> {
         (_, true) => Access::Login,
         (_, false) => Access::Open,
     };
-    let me = seat::advertised(config, config.peer_listen, config.client_listen);
+    let me = membership::advertised(config, config.peer_listen, config.client_listen);
     let (root, backup_to) = (config.data_dir.clone(), config.backup.to.clone());
     Ok(Setup { root, me, backup_to, access, request })
 }
@@ -131,10 +131,11 @@ impl Duties {
         core: Arc<Core>,
         tasks: &mut JoinSet<()>,
     ) {
-        let (me, stop) = (seat::advertised(config, at.peer, at.client), core.stop.clone());
+        let (me, stop) = (membership::advertised(config, at.peer, at.client), core.stop.clone());
         let both = async move {
-            let seated = seat::take(&core, me, self.may_bootstrap).map(|()| self.warn(&core));
-            tokio::join!(seated, self.backups.run(&core));
+            let established =
+                membership::establish(&core, me, self.may_bootstrap).map(|()| self.warn(&core));
+            tokio::join!(established, self.backups.run(&core));
         };
         tasks.spawn(stop.run_until_cancelled_owned(both).map(drop).boxed());
     }

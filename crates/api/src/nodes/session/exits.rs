@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use coordinator::greeting::Greeting;
 use coordinator::leader::LeaderTerm;
+use coordinator::liveness::port_probe::PortProbe;
 use state::State;
 use state::command::{Command, Request};
 use state::ids::Text;
@@ -21,26 +21,26 @@ use crate::ApiContext;
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 
 /// Watches over the worker of one stream.
-pub(super) struct Vigil {
+pub(super) struct ExitMonitor {
     node: NodeRef,
-    greeting: Option<Greeting>,
+    probe: Option<PortProbe>,
 }
 
-impl Vigil {
+impl ExitMonitor {
     pub(super) const fn new(node: NodeRef) -> Self {
-        Self { node, greeting: None }
+        Self { node, probe: None }
     }
 
-    pub(super) fn greet(&mut self, state: &State) {
-        let (address, begun) = (self.address(state), self.greeting.take());
-        self.greeting = address.map(|it| begun.unwrap_or_else(|| Greeting::begin(it.to_owned())));
+    pub(super) fn begin_probe(&mut self, state: &State) {
+        let (address, begun) = (self.address(state), self.probe.take());
+        self.probe = address.map(|it| begun.unwrap_or_else(|| PortProbe::begin(it.to_owned())));
     }
 
     /// The stream has ended. Goes on by itself until the worker is back or its session is over.
     pub(super) fn await_exit(self, api: Arc<ApiContext>, leader: Arc<LeaderTerm>) {
-        if self.greeting.is_some() {
+        if self.probe.is_some() {
             net::host::spawn(async move {
-                leader.over.run_until_cancelled(self.knock(&api, &leader)).await
+                leader.over.run_until_cancelled(self.probe_until_back(&api, &leader)).await
             });
         }
     }
@@ -52,15 +52,15 @@ impl Vigil {
         is_watched.then_some(worker.address.as_str())
     }
 
-    async fn knock(&self, api: &ApiContext, leader: &LeaderTerm) {
+    async fn probe_until_back(&self, api: &ApiContext, leader: &LeaderTerm) {
         let (node, mut pause) = (self.node, FIRST_PAUSE);
-        let Some(greeting) = &self.greeting else { return };
+        let Some(probe) = &self.probe else { return };
         let is_away = || {
             !leader.dispatch.is_open(node.node)
                 && self.address(&api.core.views.now().state).is_some()
         };
         while is_away() {
-            if greeting.is_refused_now().await && is_away() {
+            if probe.has_exited(is_away).await {
                 info!(%node, "a query worker has exited; ending its session");
                 let actor = Text::cut(&format!("sessions:{}", api.core.raft.place().member));
                 let request = Request { actor, retry: None, command: Command::NodeExited { node } };

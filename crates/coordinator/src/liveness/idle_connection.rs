@@ -5,17 +5,18 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use coordinator::greeting::connect;
 use net::host::Connection;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::port_probe::connect;
+
 /// Go's listeners probe a connection that has been idle for 15 s.
 const HOLD: Duration = Duration::from_secs(10);
 /// A server that does not speak first expects TLS, and its shutdown waits for that handshake.
-const HOLD_UNGREETED: Duration = Duration::from_secs(2);
+const HOLD_SILENT: Duration = Duration::from_secs(2);
 /// An exit closes the connections and the listener one after the other, in no certain order.
 const EXIT: Duration = Duration::from_millis(100);
 /// Milvus' servers then ping, and close a connection that does not answer.
@@ -31,38 +32,41 @@ const FRAMES_MAX: usize = 16;
 
 /// What this leader has seen of an address.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Port {
+pub struct Port {
     /// None: the first attempt is under way.
-    pub(super) was_reached: Option<bool>,
-    pub(super) is_held: bool,
+    pub was_reached: Option<bool>,
+    pub is_held: bool,
     /// The last time.
-    pub(super) closed: Option<Closed>,
-    pub(super) has_spoken: bool,
+    pub closed: Option<Closed>,
+    pub has_spoken: bool,
 }
 
 /// The other side has ended the connection.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Closed {
-    pub(super) at: Instant,
+pub struct Closed {
+    pub at: Instant,
     /// Its server said that it shuts down, which is some time before the process exits.
-    pub(super) was_announced: bool,
-    pub(super) then_refused: bool,
+    pub was_announced: bool,
+    pub then_refused: bool,
 }
 
 /// Goes on in the background until it is dropped.
-pub(super) struct Tether {
+#[derive(Debug)]
+pub struct IdleConnection {
     port: Arc<Mutex<Port>>,
     _task: AbortOnDropHandle<()>,
 }
 
-impl Tether {
-    pub(super) fn begin(address: String) -> Self {
+impl IdleConnection {
+    #[must_use]
+    pub fn begin(address: String) -> Self {
         let port = Arc::<Mutex<Port>>::default();
         let task = net::host::spawn(keep(address, Arc::clone(&port)));
         Self { port, _task: AbortOnDropHandle::new(task) }
     }
 
-    pub(super) fn port(&self) -> Port {
+    #[must_use]
+    pub fn port(&self) -> Port {
         *self.port.lock()
     }
 }
@@ -87,9 +91,9 @@ async fn keep(address: String, port: Arc<Mutex<Port>>) {
 async fn hold(mut link: Link, address: &str, port: &Mutex<Port>) -> Option<Link> {
     let began = Instant::now();
     let replace = async {
-        sleep(HOLD_UNGREETED).await;
+        sleep(HOLD_SILENT).await;
         if port.lock().has_spoken {
-            sleep(HOLD - HOLD_UNGREETED).await;
+            sleep(HOLD - HOLD_SILENT).await;
         }
         let mut next = Link::open(address).await;
         // A stopped process accepts nothing, and only the old connection would show its exit.
@@ -166,7 +170,7 @@ mod tests {
     #[tokio::test]
     async fn the_exit_of_a_process_that_has_stopped_answering_is_seen() {
         let listener = TcpListener::bind("127.32.0.1:0").await.unwrap();
-        let tether = Tether::begin(listener.local_addr().unwrap().to_string());
+        let connection = IdleConnection::begin(listener.local_addr().unwrap().to_string());
         let (mut first, _) = listener.accept().await.unwrap();
         first.write_all(&[0, 0, 0, SETTINGS, 0, 0, 0, 0, 0]).await.unwrap();
         first.read_exact(&mut [0; HANDSHAKE.len()]).await.unwrap();
@@ -174,9 +178,9 @@ mod tests {
         let left = tokio::time::timeout(5 * EXIT, first.read_u8()).await;
         assert!(left.is_err(), "the connection that was answered stays");
         drop((listener, first));
-        while tether.port().is_held {
+        while connection.port().is_held {
             sleep(EXIT).await;
         }
-        assert!(tether.port().closed.unwrap().then_refused);
+        assert!(connection.port().closed.unwrap().then_refused);
     }
 }

@@ -1,27 +1,19 @@
-//! The connections by which each lease was last renewed at this member, and the leader's roll call
-//! over all members.
+//! The connections by which each lease was last renewed at this member, and what the leader learns
+//! from all members about them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures::future::join_all;
 use net::Ending;
 use parking_lot::Mutex;
-use proto::members::from_member::Answer;
-use proto::members::to_member::Call;
 use proto::members::{Roll, RollCall};
 use state::keys::Keys;
-use state::keys::record::{LeaseId, LeaseRef};
-use state::level;
-use tokio::time::{Instant, timeout};
+use state::keys::record::LeaseId;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{Leases, local_ms, telling};
-
-/// A member that is slower has not answered.
-const ROLL_WAIT: Duration = Duration::from_millis(500);
 /// Leases that have ended are dropped once there are so many more than twice the living.
 const SLACK: usize = 1_024;
 /// For one lease. A client may renew by a new one before it closes the old one.
@@ -30,14 +22,14 @@ const CONNECTIONS_MAX: usize = 4;
 /// A connection, and where it comes from.
 pub type Line = (Arc<Ending>, IpAddr);
 
-/// See the head of the file.
+/// Kept at every member, since a client may renew at any.
 #[derive(Debug, Default)]
-pub struct Attendance {
+pub struct LeaseConnections {
     connections: Mutex<BTreeMap<LeaseId, Vec<Line>>>,
     closing: OnceLock<CancellationToken>,
 }
 
-impl Attendance {
+impl LeaseConnections {
     /// Before renewals are passed on, so that no leader is needed for them to count here.
     pub fn renewed(&self, leases: &[i64], by: &Line, keys: &Keys) {
         let mut all = self.connections.lock();
@@ -57,7 +49,7 @@ impl Attendance {
         self.closing.get_or_init(|| closing);
     }
 
-    pub(super) fn roll(&self, asked: &RollCall, raft: &raft::Handle) -> Roll {
+    pub(crate) fn roll(&self, asked: &RollCall, raft: &raft::Handle) -> Roll {
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let mut roll = Roll::default();
         if let Some((lasted, ended_ago)) = raft.last_disk_stall() {
@@ -101,33 +93,5 @@ impl Census {
     pub fn came_from(&self, lease: LeaseId, address: IpAddr) -> bool {
         let mut all = self.rolls.iter().filter_map(|it| it.1.addresses.get(&lease.0)).peekable();
         all.peek().is_some() && all.all(|it| it.parse() == Ok(address))
-    }
-}
-
-impl Leases {
-    /// Asks every member. Needs level 7.
-    pub async fn roll_call(&self, leases: &[LeaseRef]) -> Census {
-        let with_addresses = self.parts.views.now().state.level() >= level::HEARING;
-        let ask = |member: u64| async move {
-            let asked =
-                RollCall { leases: leases.iter().map(|it| it.lease.0).collect(), with_addresses };
-            let answer = telling::call(&self.parts, member, Call::RollCall(asked));
-            let Answer::Roll(roll) = timeout(ROLL_WAIT, answer).await.ok()?? else { return None };
-            Some((member, roll))
-        };
-        let members = self.parts.raft.status().members;
-        let answers = join_all(members.iter().map(|seat| ask(seat.member.member))).await;
-        let rolls = Vec::from_iter(answers.into_iter().flatten());
-        let connected = rolls.iter().flat_map(|(_, roll)| &roll.connected);
-        let connected: BTreeSet<_> = connected.copied().map(LeaseId).collect();
-        let (ears, now_ms) = (self.ears.lock(), local_ms(&self.parts.clock));
-        let hung_up = leases.iter().filter(|it| !connected.contains(&it.lease)).filter_map(|it| {
-            let ago_ms =
-                *rolls.iter().filter_map(|(_, roll)| roll.hung_up.get(&it.lease.0)).min()?;
-            // The member at which it renewed afterwards may have restarted, and forgotten.
-            (ears.meter.since_heard_ms(*it, now_ms)? >= ago_ms).then_some((it.lease, ago_ms))
-        });
-        let (hung_up, is_complete) = (hung_up.collect(), rolls.len() == members.len());
-        Census { at: Instant::now(), connected, hung_up, rolls, is_complete }
     }
 }

@@ -10,20 +10,22 @@ use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 
 /// Dropping this drops the stream at once, and ends it for its reader.
-pub(super) struct Lent<S>(Arc<(Mutex<Option<S>>, AtomicWaker)>);
+pub(super) struct Revoker<S>(Arc<(Mutex<Option<S>>, AtomicWaker)>);
 
-pub(super) fn lend<S: Stream + Unpin>(inner: S) -> (impl Stream<Item = S::Item> + Unpin, Lent<S>) {
+pub(super) fn wrap<S: Stream + Unpin>(
+    inner: S,
+) -> (impl Stream<Item = S::Item> + Unpin, Revoker<S>) {
     let shared = Arc::new((Mutex::new(Some(inner)), AtomicWaker::new()));
-    let lent = Lent(Arc::clone(&shared));
-    let borrowed = stream::poll_fn(move |cx| {
+    let revoker = Revoker(Arc::clone(&shared));
+    let wrapped = stream::poll_fn(move |cx| {
         let (inner, reader) = &*shared;
         reader.register(cx.waker());
         inner.lock().as_mut().map_or(Poll::Ready(None), |inner| inner.poll_next_unpin(cx))
     });
-    (borrowed, lent)
+    (wrapped, revoker)
 }
 
-impl<S> Drop for Lent<S> {
+impl<S> Drop for Revoker<S> {
     fn drop(&mut self) {
         let (inner, reader) = &*self.0;
         *inner.lock() = None;

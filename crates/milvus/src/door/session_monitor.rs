@@ -3,8 +3,6 @@
 
 mod processes;
 mod query_nodes;
-mod signs;
-mod tether;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +10,7 @@ use std::time::Duration;
 
 use coordinator::Core;
 use coordinator::leader::LeaderTerm;
-use coordinator::leases::attendance::Census;
+use coordinator::liveness::lease_connections::Census;
 use milvus_keys::session::{Leased, Session, leased};
 use milvus_keys::shown;
 use state::command::{Command, Request};
@@ -58,49 +56,49 @@ impl Registered {
     }
 }
 
-struct Vigil {
+struct Monitor {
     core: Arc<Core>,
     term: Arc<LeaderTerm>,
 }
 
 /// Never returns.
 pub(super) async fn keep(core: Arc<Core>, term: Arc<LeaderTerm>, revoking: Revoking) {
-    let (vigil, mut sessions) = (Vigil { core, term }, Sessions::new());
+    let (monitor, mut sessions) = (Monitor { core, term }, Sessions::new());
     let (mut query_nodes, mut processes) = (QueryNodes::default(), Processes::default());
-    let mut elected_at = Some(vigil.now());
+    let mut elected_at = Some(monitor.now());
     loop {
-        sessions = read_sessions(&vigil.core.views.now().state, sessions);
+        sessions = read_sessions(&monitor.core.views.now().state, sessions);
         match revoking {
             Revoking::Nothing => {}
             Revoking::QueryNodes => query_nodes.follow(&sessions),
             Revoking::Processes => processes.follow(&sessions),
         }
-        let leases = leases_to_call(&vigil.core.views.now().state, &sessions);
+        let leases = leases_to_call(&monitor.core.views.now().state, &sessions);
         if leases.is_empty() {
             elected_at = None;
         } else {
-            let census = vigil.term.leases.roll_call(&leases).await;
-            let (view, now) = (vigil.core.views.now(), vigil.now());
+            let census = monitor.term.leases.roll_call(&leases).await;
+            let (view, now) = (monitor.core.views.now(), monitor.now());
             let mut found = connections(view.state.keys(), &leases, &census, now);
             found.extend(stalls(view.state.keys(), &census, now).map(Observation::Trouble));
             drop(view);
-            if let Some(lasted_ms) = vigil.term.leases.outage_ms()
+            if let Some(lasted_ms) = monitor.term.leases.outage_ms()
                 && let Some(until) = elected_at.take()
             {
-                let (kind, member) = (TroubleKind::LeaderChange, vigil.core.raft.place().member);
+                let (kind, member) = (TroubleKind::LeaderChange, monitor.core.raft.place().member);
                 found.push(Observation::Trouble(Trouble { kind, member, until, lasted_ms }));
             }
-            vigil.record(found).await;
+            monitor.record(found).await;
             let dead = match revoking {
                 Revoking::Nothing => Vec::new(),
                 Revoking::QueryNodes if !census.is_complete => Vec::new(),
                 Revoking::QueryNodes => query_nodes.dead(&census).await,
                 Revoking::Processes => {
-                    processes.dead(vigil.core.views.now().state.keys(), &sessions, &census)
+                    processes.dead(monitor.core.views.now().state.keys(), &sessions, &census)
                 }
             };
             if census.is_complete && !dead.is_empty() {
-                vigil.revoke(dead, &sessions).await;
+                monitor.revoke(dead, &sessions).await;
             }
         }
         sleep(EVERY).await;
@@ -171,7 +169,7 @@ fn stalls(keys: &Keys, census: &Census, now: Timestamp) -> impl Iterator<Item = 
     })
 }
 
-impl Vigil {
+impl Monitor {
     fn now(&self) -> Timestamp {
         self.core.time(&self.core.views.now())
     }

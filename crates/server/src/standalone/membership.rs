@@ -34,7 +34,7 @@ pub(crate) async fn first_leader(core: &Core) {
     core.stop.run_until_cancelled(timeout(LEADER_WAIT, led)).await;
 }
 
-pub(super) async fn take(core: &Core, me: Member, may_bootstrap: bool) {
+pub(super) async fn establish(core: &Core, me: Member, may_bootstrap: bool) {
     if may_bootstrap {
         bootstrap(core, &me).await;
     }

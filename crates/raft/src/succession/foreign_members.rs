@@ -12,13 +12,13 @@ use crate::member::{ClusterId, Member};
 use crate::replica::Replica;
 use crate::succession::lineage::Lineage;
 
-const VISITORS_MAX: usize = 64;
+const FOREIGN_MEMBERS_MAX: usize = 64;
 const ADDRESS_CHARS_MAX: usize = 300;
 
 /// By their group and their number.
-pub(crate) type Visitors = Mutex<BTreeMap<(ClusterId, u64), Visitor>>;
+pub(crate) type ForeignMembers = Mutex<BTreeMap<(ClusterId, u64), ForeignMember>>;
 
-pub(crate) struct Visitor {
+pub(crate) struct ForeignMember {
     seen: Instant,
     /// Empty until it has told it.
     address: String,
@@ -47,42 +47,43 @@ impl Replica {
         let is_successor = its
             .zip(self.dir.cluster())
             .is_some_and(|(its, ours)| its.replaces(ours.as_str(), self.lineage().as_ref()));
-        let (key, seen, mut visitors) = ((cluster, member), Instant::now(), self.visitors());
-        if visitors.len() >= VISITORS_MAX && !visitors.contains_key(&key) {
+        let (key, seen, mut foreign_members) =
+            ((cluster, member), Instant::now(), self.foreign_members());
+        if foreign_members.len() >= FOREIGN_MEMBERS_MAX && !foreign_members.contains_key(&key) {
             return;
         }
-        let new = Visitor {
+        let new = ForeignMember {
             seen,
             address: String::new(),
             has_leader: true,
             is_replaced,
             is_successor: false,
         };
-        let visitor = visitors.entry(key).or_insert(new);
-        visitor.seen = seen;
-        visitor.is_replaced |= is_replaced;
+        let foreign = foreign_members.entry(key).or_insert(new);
+        foreign.seen = seen;
+        foreign.is_replaced |= is_replaced;
         if let Some(prober) = prober {
             let plain = prober.peer_address.chars().filter(char::is_ascii_graphic);
-            visitor.address = plain.take(ADDRESS_CHARS_MAX).collect();
-            visitor.is_successor = is_successor;
-            visitor.has_leader = prober.has_leader;
+            foreign.address = plain.take(ADDRESS_CHARS_MAX).collect();
+            foreign.is_successor = is_successor;
+            foreign.has_leader = prober.has_leader;
         }
     }
 
     /// A group with a leader that has a member at this address, of whatever number; empty: none.
     pub(crate) fn claimed_by(&self) -> String {
-        let visitors = self.visitors();
-        let led = visitors.iter().find(|(_, visitor)| visitor.has_leader);
+        let foreign_members = self.foreign_members();
+        let led = foreign_members.iter().find(|(_, foreign)| foreign.has_leader);
         led.map(|((cluster, _), _)| cluster.to_string()).unwrap_or_default()
     }
 
     /// Those who say that they have replaced this group, and look for a member at this address.
     pub(crate) fn visiting_successors(&self) -> Vec<Member> {
-        let visitors = self.visitors();
-        let successors = visitors.iter().filter(|(_, visitor)| visitor.is_successor);
-        let member = |((_, member), visitor): (&(_, u64), &Visitor)| Member {
+        let foreign_members = self.foreign_members();
+        let successors = foreign_members.iter().filter(|(_, foreign)| foreign.is_successor);
+        let member = |((_, member), foreign): (&(_, u64), &ForeignMember)| Member {
             member: *member,
-            peer_address: visitor.address.clone(),
+            peer_address: foreign.address.clone(),
             client_address: String::new(),
         };
         successors.map(member).collect()
@@ -90,19 +91,19 @@ impl Replica {
 
     /// Those of groups that this one has replaced.
     pub(crate) fn old_members(&self) -> Vec<OldMember> {
-        let visitors = self.visitors();
-        let old = visitors.iter().filter(|(_, visitor)| visitor.is_replaced);
-        old.map(|((cluster, member), visitor)| OldMember {
+        let foreign_members = self.foreign_members();
+        let old = foreign_members.iter().filter(|(_, foreign)| foreign.is_replaced);
+        old.map(|((cluster, member), foreign)| OldMember {
             cluster_id: cluster.to_string(),
             member: *member,
-            peer_address: visitor.address.clone(),
+            peer_address: foreign.address.clone(),
         })
         .collect()
     }
 
-    fn visitors(&self) -> MutexGuard<'_, BTreeMap<(ClusterId, u64), Visitor>> {
-        let mut visitors = self.visitors.lock();
-        visitors.retain(|_, visitor| visitor.seen.elapsed() <= self.visit_lasts());
-        visitors
+    fn foreign_members(&self) -> MutexGuard<'_, BTreeMap<(ClusterId, u64), ForeignMember>> {
+        let mut foreign_members = self.foreign_members.lock();
+        foreign_members.retain(|_, foreign| foreign.seen.elapsed() <= self.visit_lasts());
+        foreign_members
     }
 }

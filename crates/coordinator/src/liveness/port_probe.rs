@@ -7,25 +7,27 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::rules::{self, QueryNodeSigns};
+
 const CONNECT_WAIT: Duration = Duration::from_millis(500);
-const GREET_AGAIN: Duration = Duration::from_secs(5);
+const PROBE_AGAIN: Duration = Duration::from_secs(5);
 
 /// Connects to an address until it accepts once, and sends nothing.
 #[derive(Debug)]
-pub struct Greeting {
+pub struct PortProbe {
     /// As the process has registered it.
     pub address: String,
     task: AbortOnDropHandle<()>,
 }
 
-impl Greeting {
+impl PortProbe {
     /// Goes on in the background until it is answered or dropped.
     #[must_use]
     pub fn begin(address: String) -> Self {
-        let greeted = address.clone();
+        let probed = address.clone();
         let task = AbortOnDropHandle::new(net::host::spawn(async move {
-            while connect(&greeted).await.is_err() {
-                sleep(GREET_AGAIN).await;
+            while connect(&probed).await.is_err() {
+                sleep(PROBE_AGAIN).await;
             }
         }));
         Self { address, task }
@@ -37,10 +39,14 @@ impl Greeting {
         self.task.is_finished()
     }
 
-    /// Whether it has accepted one before, and refuses one now.
-    pub async fn is_refused_now(&self) -> bool {
-        self.was_answered()
-            && connect(&self.address).await.err() == Some(ErrorKind::ConnectionRefused)
+    /// Tries the address if the verdict depends on it. `has_hung_up` is asked again afterwards,
+    /// since the process may have come back meanwhile.
+    pub async fn has_exited(&self, has_hung_up: impl Fn() -> bool) -> bool {
+        let has_answered = self.was_answered();
+        let refuses_now = has_answered
+            && has_hung_up()
+            && connect(&self.address).await.err() == Some(ErrorKind::ConnectionRefused);
+        rules::has_exited(QueryNodeSigns { has_hung_up: has_hung_up(), has_answered, refuses_now })
     }
 }
 

@@ -1,5 +1,5 @@
 //! What this leader hears of leases, and what of it each member must still be told. Pure: `leases`
-//! drives it, `telling` carries what it says, `memory` is what takes it in.
+//! drives it, `replication` carries what it says, `memory` is what takes it in.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -53,7 +53,7 @@ impl Book {
 
 /// See the head of the file.
 #[derive(Debug)]
-pub struct Ears {
+pub struct RenewalTracker {
     /// Who was silent for how long.
     pub meter: SilenceMeter<LeaseRef>,
     book: Book,
@@ -62,7 +62,7 @@ pub struct Ears {
     level: u32,
 }
 
-impl Ears {
+impl RenewalTracker {
     /// Measures every lease from `now_ms` on, on top of its accounted silence.
     #[must_use]
     pub fn start(state: &State, now_ms: u64) -> Self {

@@ -14,7 +14,7 @@ use proto::members::{FromMember, Noted, Recall, Recalled, ToMember};
 use tokio::time::{sleep, timeout};
 use tracing::info;
 
-use super::ears;
+use super::renewal_tracker;
 use crate::leader::{LeaderTerm, Parts};
 
 /// Members hear from a leader at least this often while there are leases: what it does not say when
@@ -131,7 +131,7 @@ pub(super) async fn recall(parts: &Parts, leader: &LeaderTerm) {
     };
     let mut asked: FuturesUnordered<_> = voters.iter().map(|member| ask(*member)).collect();
     let mut told: Vec<Recalled> = Vec::new();
-    while ears::newest(&told, &voters).is_none() {
+    while renewal_tracker::newest(&told, &voters).is_none() {
         // The leader before is gone, most likely: without it, one that forgot decides.
         let enough = told.len() > voters.len() / 2;
         let next = if enough { timeout(LATE, asked.next()).await } else { Ok(asked.next().await) };
@@ -140,7 +140,7 @@ pub(super) async fn recall(parts: &Parts, leader: &LeaderTerm) {
             Ok(None) | Err(_) => break,
         }
     }
-    let newest = ears::newest(&told, &voters);
+    let newest = renewal_tracker::newest(&told, &voters);
     if let Some((heard, age_ms)) = newest.filter(|(heard, _)| !heard.leases.is_empty()) {
         let leases = heard.leases.len();
         info!(leases, age_ms, "took over what the previous leader heard of leases");

@@ -14,11 +14,11 @@ use crate::simulation::{self, Defect};
 /// The leader says that this member had acknowledged this entry, which is not in its log. Returns
 /// once a restart would not make it forget that.
 pub(crate) async fn found(replica: &Replica, owed: Position) {
-    let (debt, dir) = (&replica.election.debt, Arc::clone(&replica.dir));
-    if debt.owed() >= Some((owed.term, owed.index)) {
+    let (lost_entries, dir) = (&replica.election.lost_entries, Arc::clone(&replica.dir));
+    if lost_entries.owed() >= Some((owed.term, owed.index)) {
         return;
     }
-    if debt.is_none() {
+    if lost_entries.is_none() {
         tracing::error!(
             acknowledged = owed.index,
             log_end = replica.log.end().index,
@@ -26,7 +26,7 @@ pub(crate) async fn found(replica: &Replica, owed: Position) {
              copy. It does not vote before it has them again"
         );
     }
-    debt.incur(owed);
+    lost_entries.expect_up_to(owed);
     if !simulation::has(Defect::ForgetsLostEntries)
         && let Ok(Err(error)) = net::host::spawn_blocking(move || dir.owe(owed)).await
     {
@@ -36,9 +36,9 @@ pub(crate) async fn found(replica: &Replica, owed: Position) {
 
 /// What this member acknowledged and does not hold, as far as a leader has told it.
 #[derive(Default)]
-pub(crate) struct Debt(Mutex<Option<LastEntry>>);
+pub(crate) struct LostEntries(Mutex<Option<LastEntry>>);
 
-impl Debt {
+impl LostEntries {
     pub(super) fn owed(&self) -> Option<LastEntry> {
         *self.0.lock()
     }
@@ -52,13 +52,13 @@ impl Debt {
     /// 1. Member 1 founds a group alone, which grows. It loses its disk and joins again.
     /// 2. It has only the first entries, in which it is the only voter, when its link breaks.
     /// 3. If it elected itself, the group would have two leaders and two histories.
-    pub(crate) fn incur(&self, owed: Position) {
+    pub(crate) fn expect_up_to(&self, owed: Position) {
         let mut known = self.0.lock();
         *known = (*known).max(Some((owed.term, owed.index)));
     }
 
     /// Its log ends here now.
-    pub(super) fn repay(&self, end: LastEntry) {
+    pub(super) fn note_log_end(&self, end: LastEntry) {
         if self.0.lock().take_if(|owed| *owed <= end).is_some() {
             tracing::info!(index = end.1, "this member takes part in elections");
         }

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use coordinator::greeting::Greeting;
-use coordinator::leases::attendance::Census;
+use coordinator::liveness::lease_connections::Census;
+use coordinator::liveness::port_probe::PortProbe;
 use futures::future::join_all;
 use state::keys::record::LeaseRef;
 
@@ -14,7 +14,7 @@ use super::Sessions;
 const CONNECTS_MAX: usize = 128;
 
 #[derive(Default)]
-pub(super) struct QueryNodes(BTreeMap<LeaseRef, Greeting>);
+pub(super) struct QueryNodes(BTreeMap<LeaseRef, PortProbe>);
 
 impl QueryNodes {
     pub(super) fn follow(&mut self, sessions: &Sessions) {
@@ -26,19 +26,22 @@ impl QueryNodes {
                 self.0.insert(node.lease, known);
             } else if waiting < CONNECTS_MAX && !node.address().is_empty() {
                 waiting += 1;
-                self.0.insert(node.lease, Greeting::begin(node.address().into()));
+                self.0.insert(node.lease, PortProbe::begin(node.address().into()));
             }
         }
     }
 
     pub(super) async fn dead(&self, census: &Census) -> Vec<Vec<LeaseRef>> {
-        let mut knocks = Vec::new();
+        let mut probes = Vec::new();
         for (lease, node) in &self.0 {
-            if census.hung_up.contains_key(&lease.lease) && node.was_answered() {
-                knocks.push(async move { node.is_refused_now().await.then(|| vec![*lease]) });
+            let has_hung_up = || census.hung_up.contains_key(&lease.lease);
+            // The others would take the places of those that can have exited.
+            if has_hung_up() && node.was_answered() {
+                probes
+                    .push(async move { node.has_exited(has_hung_up).await.then(|| vec![*lease]) });
             }
         }
-        knocks.truncate(CONNECTS_MAX);
-        join_all(knocks).await.into_iter().flatten().collect()
+        probes.truncate(CONNECTS_MAX);
+        join_all(probes).await.into_iter().flatten().collect()
     }
 }

@@ -4,24 +4,22 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use coordinator::leases::attendance::Census;
+use coordinator::liveness::idle_connection::IdleConnection;
+use coordinator::liveness::lease_connections::Census;
+use coordinator::liveness::rules::{Signs, is_dead, may_have_overlapped};
 use state::keys::Keys;
 use state::keys::diary::{Happening, Topic};
 use state::keys::record::{LeaseId, LeaseRef};
 use tokio::time::Instant;
 
-use super::signs::{Signs, is_dead};
-use super::tether::Tether;
 use super::{Registered, Sessions};
 
 /// Each takes a file descriptor. Further sessions only have their leases.
-const TETHERS_MAX: usize = 512;
-/// A hang-up is dated only as exactly as the members answer.
-const DATING_MS: u64 = 250;
+const CONNECTIONS_MAX: usize = 512;
 
 #[derive(Default)]
 pub(super) struct Processes {
-    tethers: BTreeMap<(LeaseRef, String), Tether>,
+    connections: BTreeMap<(LeaseRef, String), IdleConnection>,
     /// By address. A new leader needs none of this: it counts only connections that it has held.
     shared_at: BTreeMap<String, Instant>,
 }
@@ -30,11 +28,11 @@ impl Processes {
     pub(super) fn follow(&mut self, sessions: &Sessions) {
         let announces =
             |lease: &_, at: &str| sessions.get(lease).is_some_and(|it| it.address() == at);
-        self.tethers.retain(|(lease, address), _| announces(lease, address));
+        self.connections.retain(|(lease, address), _| announces(lease, address));
         for (lease, role) in sessions.iter().filter(|(_, it)| !it.address().is_empty()) {
-            if self.tethers.len() < TETHERS_MAX {
-                let tether = self.tethers.entry((*lease, role.address().into()));
-                tether.or_insert_with(|| Tether::begin(role.address().into()));
+            if self.connections.len() < CONNECTIONS_MAX {
+                let connection = self.connections.entry((*lease, role.address().into()));
+                connection.or_insert_with(|| IdleConnection::begin(role.address().into()));
             }
         }
     }
@@ -62,8 +60,6 @@ impl Processes {
         dead.collect()
     }
 
-    /// Unless one process had hung up when the next came, two hosts may have the same address, and
-    /// what happens there says nothing about either.
     fn note_shared(&mut self, keys: &Keys, by_address: &mut BTreeMap<&str, Vec<&Registered>>) {
         self.shared_at.retain(|address, _| by_address.contains_key(address.as_str()));
         let mut starts = None;
@@ -73,8 +69,8 @@ impl Processes {
             for (older, newer) in pairs.filter(|(one, next)| one.process() != next.process()) {
                 let start_ms =
                     starts.get_or_insert_with(|| starts_ms(keys)).get(&newer.lease.lease);
-                let times = keys.disconnected_at(older.lease.lease).zip(start_ms);
-                if times.is_none_or(|(end, start_ms)| end.0.saturating_sub(*start_ms) > DATING_MS) {
+                let end_ms = keys.disconnected_at(older.lease.lease).map(|at| at.0);
+                if may_have_overlapped(end_ms, start_ms.copied()) {
                     self.shared_at.insert((*address).into(), Instant::now());
                 }
             }
@@ -83,7 +79,7 @@ impl Processes {
 
     fn signs(&self, role: &Registered, at_address: &[&Registered], census: &Census) -> Signs {
         let (lease, address) = (role.lease.lease, role.address());
-        let tether = self.tethers.get(&(role.lease, address.into()));
+        let connection = self.connections.get(&(role.lease, address.into()));
         let own = address.parse().ok().map(|it: SocketAddr| it.ip().to_canonical());
         let ago = census.hung_up.get(&lease).copied().map(Duration::from_millis);
         let succeeds = |next: &&&Registered| {
@@ -93,14 +89,14 @@ impl Processes {
                 && next.process() != role.process()
                 && next.created > role.created
         };
-        let successor = tether.and_then(|_| at_address.iter().rfind(succeeds));
+        let successor = connection.and_then(|_| at_address.iter().rfind(succeeds));
         let is_direct =
             |it: &Registered| own.is_some_and(|own| census.came_from(it.lease.lease, own));
         Signs {
             is_connected: census.connected.contains(&lease),
             hung_up_at: ago.and_then(|ago| census.at.checked_sub(ago)),
             was_direct: is_direct(role) && successor.is_some_and(|it| is_direct(it)),
-            port: tether.map(Tether::port).unwrap_or_default(),
+            port: connection.map(IdleConnection::port).unwrap_or_default(),
             has_successor: successor.is_some(),
             shared_at: self.shared_at.get(address).copied(),
         }
