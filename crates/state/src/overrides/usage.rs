@@ -94,8 +94,23 @@ pub fn is_worth_logging(state: &State, node: NodeId, used: u64, now: Timestamp) 
     let is_in_flux = state.node_items(node).is_some_and(|it| it.loading > 0 || it.leaving > 0);
     is_news(state, node, used, now)
         && has_changed(state, node, used)
-        && !(is_in_flux && used < known.map_or(held, |known| known.expected(held)))
+        && !(is_in_flux
+            && used < known.map_or(held, |known| known.expected(held))
+            && !has_fallen(state, node, used))
         && state.reservation_of(node).is_none_or(|it| !it.is_kept)
+}
+
+/// Whether the overhead has fallen, even if nothing that is being loaded or released is in memory.
+/// A node that always has such items would otherwise count as full forever.
+fn has_fallen(state: &State, node: NodeId, used: u64) -> bool {
+    let noise = state.capacity(node).map_or(u64::MAX, |it| noise(it.bytes));
+    let known = state.usage(node).filter(|it| it.overhead() > noise);
+    let Some((known, items)) = known.zip(state.node_items(node)) else { return false };
+    let is_loading =
+        |key: &&_| state.item(**key).is_some_and(|it| it.place.loading() == Some(node));
+    let loading = items.items.keys().filter(is_loading).map(|key| state.item_bytes(*key));
+    let most = loading.fold(used.saturating_add(items.leaving), u64::saturating_add);
+    most.saturating_add(noise) < known.expected(items.bytes)
 }
 
 /// What a node uses beside its items and will go on using. After a release its figure is out of
