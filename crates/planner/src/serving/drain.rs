@@ -11,6 +11,7 @@ use state::ids::{NodeId, ReplicaId, SegmentId};
 use state::items::counts::NodeItems;
 use state::items::decision::{ItemAction, ItemMove};
 use state::items::{Assignment, Item, ItemKey, Place};
+use state::loads::Load;
 use state::loads::replica::{Members, Replica};
 use state::settings::Setting;
 
@@ -50,6 +51,45 @@ pub(super) fn drain(
                 let waiting = QueryWaiting::new(QueryStage::Drain, why);
                 report.waits(QueryWaiting { collection, replica, node: Some(node), ..waiting });
             }
+        }
+    }
+    moves
+}
+
+/// Whether a drain stands still because these loads take every slot that comes free. A steady
+/// stream of new segments would keep it so forever. A collection that is down still goes first.
+pub(super) fn is_starved(state: &State, moves: &[ItemMove], report: &QueryReport) -> bool {
+    let is_busy = |it: &QueryWaiting| it.stage == QueryStage::Drain && it.why == QueryWhy::Busy;
+    let is_down = |it: &Load| it.current.is_some() && !state.is_readable(it);
+    let mut lacking = state.lacking().filter_map(|it| state.load(state.replica(it)?.collection));
+    state.items_moving() == 0
+        && !moves.is_empty()
+        && moves.iter().all(|it| it.cause != Cause::Drain)
+        && report.waiting.iter().any(is_busy)
+        && !lacking.any(|it| is_down(it))
+}
+
+/// Moves of the first replica that can leave its node, item by item if it cannot go as a whole.
+pub(super) fn one_replica(
+    view: &View<'_>,
+    unsettled: &Unsettled,
+    nodes: &mut Nodes<'_>,
+    moves_max: usize,
+) -> Vec<ItemMove> {
+    let (state, mut moves) = (view.state, Vec::new());
+    let mut unheeded = QueryReport::new(state.revision(), view.time());
+    for &(node, id) in &unsettled.strays {
+        let replica = state.replica(id).filter(|it| !is_member(state, it, node));
+        let (Some(replica), Some(items)) = (replica, state.node_items(node)) else { continue };
+        match as_a_whole(state, nodes, replica, node, moves_max) {
+            Ok(Some(whole)) => moves = whole,
+            Ok(None) | Err(QueryWhy::Busy) => {
+                empty(state, nodes, replica, node, items, moves_max, &mut moves, &mut unheeded);
+            }
+            Err(_) => {}
+        }
+        if !moves.is_empty() {
+            break;
         }
     }
     moves

@@ -37,6 +37,7 @@ use alloc::vec::Vec;
 
 use state::State;
 use state::decision::Basis;
+use state::decision::Cause;
 use state::epoch::Timestamp;
 use state::items::decision::{Arrangement, ItemDecision, ItemMove};
 use state::limits;
@@ -102,7 +103,14 @@ fn plan(view: &View<'_>, budget: &Budget, unsettled: &Unsettled) -> QueryPlan {
         let arrangement = Some(Arrangement { basis, steps });
         return QueryPlan { arrangement, decision: None, report, wake_at: None };
     }
-    let moves = items(view, unsettled, moves_max, &mut report);
+    let mut second_report = report.clone();
+    let mut moves = items(view, unsettled, moves_max, false, &mut report);
+    if drain::is_starved(view.state, &moves, &report) {
+        let second = items(view, unsettled, moves_max, true, &mut second_report);
+        if second.iter().any(|it| it.cause == Cause::Drain) {
+            moves = second;
+        }
+    }
     let decision = (!moves.is_empty()).then_some(ItemDecision { basis, moves });
     let wake_at = report.wake_at();
     QueryPlan { arrangement: None, decision, report, wake_at }
@@ -126,6 +134,7 @@ fn items(
     view: &View<'_>,
     unsettled: &Unsettled,
     moves_max: usize,
+    drains_first: bool,
     report: &mut QueryReport,
 ) -> Vec<ItemMove> {
     let mut nodes = Nodes::new(view);
@@ -137,11 +146,18 @@ fn items(
     let room = moves_max.saturating_sub(moves.len());
     moves.extend(channels::channels(view, &mut nodes, room, report));
     let room = moves_max.saturating_sub(moves.len());
+    if drains_first {
+        moves.extend(drain::one_replica(view, unsettled, &mut nodes, room.min(moves_left(view))));
+    }
+    let room = moves_max.saturating_sub(moves.len());
     moves.extend(segments::segments(view, &mut nodes, room, report));
     channels::leaders(view, unsettled, report);
     let room = moves_max.saturating_sub(moves.len());
     moves.extend(index::index(view, &mut nodes, room, report));
     nodes.report_exhausted(report);
+    if drains_first {
+        return moves;
+    }
     let room = moves_max.saturating_sub(moves.len()).min(moves_left(view));
     moves.extend(pins::pins(view, &mut nodes, room, report));
     let room = moves_max.saturating_sub(moves.len()).min(moves_left(view));

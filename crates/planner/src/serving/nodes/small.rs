@@ -30,11 +30,18 @@ impl Nodes<'_> {
         for (.., node) in ranked {
             match self.take_all(keys, replica, node) {
                 Ok(()) => return Ok(Some(node)),
-                Err(why @ (QueryWhy::Busy | QueryWhy::Leaving)) => wait = wait.or(Some(why)),
+                Err(why @ (QueryWhy::Busy | QueryWhy::Leaving)) => {
+                    wait = wait.or(Some((node, why)))
+                }
                 Err(_) => {}
             }
         }
-        wait.map_or(Ok(None), Err)
+        let Some((node, why)) = wait else { return Ok(None) };
+        // Single segments would take each slot that comes free, while this is not served at all.
+        if why == QueryWhy::Busy && self.state.item(*first).is_none() {
+            self.reserve(node);
+        }
+        Err(why)
     }
 
     /// Gives the node all of a small replica, or nothing.

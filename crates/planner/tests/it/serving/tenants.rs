@@ -8,6 +8,8 @@ use state::command::Command;
 use state::ids::{CollectionId, NodeId};
 use state::level;
 use state::loads::demand::{DemandCommand, Marked};
+use state::overrides::command::BalanceCommand;
+use state::overrides::usage::is_worth_logging;
 use state::serving::command::QueryCommand;
 
 use super::cluster::{Cluster, sealed, setting};
@@ -146,4 +148,54 @@ proptest! {
         }
         cluster.pass_ms(60_000);
     }
+}
+
+/// Collection 1 gets segments faster than its node loads them: one ends in each round.
+fn under_a_stream(cluster: &mut Cluster, is_done: impl Fn(&Cluster) -> bool) {
+    for round in 0..300 {
+        if is_done(cluster) {
+            return;
+        }
+        while cluster.step() {}
+        let mut pending = cluster.state.pending_items().map(|(_, key)| key);
+        let stream = cluster.state.load(CollectionId(1)).unwrap().replicas[0];
+        let oldest = pending.find(|key| key.replica == stream);
+        drop(pending);
+        for mut answer in cluster.answers() {
+            let Command::Query(QueryCommand::Report { acks, .. }) = &mut answer else { panic!() };
+            acks.retain(|it| it.key.replica != stream || Some(it.key) == oldest);
+            cluster.apply(answer);
+        }
+        assert!(cluster.state.lacking().any(|it| it == stream), "the stream ended in {round}");
+        cluster.now = cluster.now.plus_ms(10);
+    }
+    panic!("starved: {:?}", cluster.plan().report.waiting);
+}
+
+#[test]
+fn a_stream_of_new_segments_starves_neither_a_drain_nor_a_new_tenant() {
+    let (mut cluster, nodes) = tenants(level::TENANTS, &["a", "b"], 8, 1);
+    cluster.accept(setting("item_loads_per_node_max", "6"));
+    let leaving = *nodes.iter().find(|it| Some(**it) != cluster.leader(1, 0, 0)).unwrap();
+    let node = cluster.state.node_ref(leaving).unwrap();
+    cluster.put(1, (10..700).map(|id| sealed(id, "c1", 1 << 10, SegmentLevel::L1)).collect());
+    cluster.accept(Command::SetStopping { node });
+    under_a_stream(&mut cluster, |it| it.segments_on(leaving) == 0);
+    cluster.collection(9, &["c9"], 3);
+    cluster.load(9, 1, &[]);
+    under_a_stream(&mut cluster, |it| it.readable(9));
+}
+
+#[test]
+fn a_node_that_is_always_loading_can_report_that_its_overhead_has_gone() {
+    let (mut cluster, nodes) = tenants(level::TENANTS, &["a"], 1, 1);
+    let loads = vec![(cluster.state.node_ref(nodes[0]).unwrap(), 33 << 30)];
+    cluster.accept(Command::Balance(BalanceCommand::LoadsObserved { loads }));
+    cluster.collection(2, &["c2"], 6);
+    cluster.load(2, 1, &[]);
+    while cluster.step() {}
+    let later = cluster.now.plus_ms(60_000);
+    let is_logged = |gib: u64| is_worth_logging(&cluster.state, nodes[0], gib << 30, later);
+    assert!(!is_logged(33), "the new segments are not in memory yet");
+    assert!(is_logged(9));
 }
