@@ -123,7 +123,10 @@ class Directory:
         if entry.load and (obstacle := entry.load.obstacle()):
             raise obstacle
         silent = Unavailable("no coordinator with a quorum answers", "NO_QUORUM")
-        if now() - self._crowded_at < CROWDED_SECONDS:
+        # A flood also holds up the event loop, which then reads no answers and wakes up late.
+        if self._turns.locked() and now() - deadline > STALE_AFTER_SECONDS:
+            self._crowded_at = now()
+        if deadline - self._crowded_at < CROWDED_SECONDS:
             message = f"the router has too many names to look up; {entry.collection} had to wait"
             silent = Unavailable(message, "TOO_MANY_LOOKUPS")
         error = reading.result() if reading.done() else silent
