@@ -198,7 +198,12 @@ impl<'a> Round<'a> {
             let on_one_node = largest_segment(&state, collection).saturating_sub(*largest);
             let missing = needed.saturating_sub(*free).max(on_one_node).max(1);
             let ranking = self.ranking(group);
-            let Some(victims) = enough(cold(ranking, &state, collection), missing) else {
+            let victims = if state.is_on_demand(collection) {
+                enough(cold(ranking, &state, collection), missing)
+            } else {
+                enough(others(ranking, &state, collection), missing)
+            };
+            let Some(victims) = victims else {
                 let left = others(ranking, &state, collection).map(|it| it.bytes);
                 let is_hopeless = left.fold(0, u64::saturating_add) < missing;
                 let in_use = Obstacle::InUse { group: group.clone(), missing };

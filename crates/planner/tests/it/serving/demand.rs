@@ -193,3 +193,16 @@ fn a_collection_without_the_mark_gets_its_room_back_from_tenants_that_are_in_use
     assert!(tenants.cluster.readable(1));
     assert_eq!(tenants.loaded().iter().filter(|id| tenants.cluster.readable(**id)).count(), 8);
 }
+
+#[test]
+fn tenants_that_are_in_use_give_way_to_the_load_of_a_collection_without_the_mark() {
+    let (mut tenants, id) = (Tenants::new(), CollectionId(17));
+    let mark = DemandCommand::Mark { what: Marked::Collection(id), on_demand: Some(false) };
+    tenants.cluster.query(QueryCommand::OnDemand(mark));
+    (1..=16).for_each(|id| tenants.search(id).unwrap());
+    let load = QueryCommand::Load(tenants.cluster.request(17, 1));
+    tenants.decide(|round| round.make_room(id, &load)).unwrap();
+    tenants.cluster.query(load);
+    tenants.cluster.rest();
+    assert!(tenants.cluster.readable(17) && tenants.loaded().len() == 16);
+}
