@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use prost::Message;
 use proto::v1::{MilvusContents, MilvusReplica, MilvusShard, MilvusTotals};
 use state::epoch::Revision;
 use state::ids::CollectionId;
@@ -17,7 +16,7 @@ use crate::Milvus;
 use crate::collections::Catalogue;
 use crate::names::{LOADS, QUERY_COORDINATOR, REPLICAS, SEGMENTS};
 use crate::notes::UNREADABLE;
-use crate::values::{Segment, read};
+use crate::values::{CollectionLoadInfo, Replica, STATUS_LOADED, STATUS_LOADING, Segment, read};
 use crate::words::{counted, shown};
 
 const LISTED_MAX: usize = 100;
@@ -53,20 +52,6 @@ struct Tally {
     segments: u64,
     growing: u64,
     rows: u64,
-}
-
-#[derive(Message)]
-struct Load {
-    #[prost(uint64, tag = "4")]
-    status: u64,
-}
-
-#[derive(Message)]
-struct Replica {
-    #[prost(int64, tag = "1")]
-    id: i64,
-    #[prost(int64, repeated, tag = "3")]
-    nodes: Vec<i64>,
 }
 
 impl Census {
@@ -165,8 +150,8 @@ impl Counted<'_> {
         let key = self.milvus.key(&format!("{LOADS}{id}"));
         match self.milvus.keys.get(&key).map(|it| read(&it.value)) {
             None => "released",
-            Some(Some(Load { status: 1 })) => "loading",
-            Some(Some(Load { status: 2 })) => LOADED,
+            Some(Some(CollectionLoadInfo { status: STATUS_LOADING, .. })) => "loading",
+            Some(Some(CollectionLoadInfo { status: STATUS_LOADED, .. })) => LOADED,
             Some(_) => UNREADABLE,
         }
     }
@@ -183,7 +168,7 @@ impl Counted<'_> {
             return ours.take(LISTED_MAX).map(|it| row(it.0.cast_signed())).collect();
         }
         let keys = self.milvus.under(&format!("{REPLICAS}{id}/")).take(LISTED_MAX);
-        let row = |Replica { id, mut nodes }| {
+        let row = |Replica { replica: id, mut nodes, .. }| {
             nodes.sort_unstable();
             MilvusReplica { replica_id: id, nodes: nodes.iter().copied().take(NODES_MAX).collect() }
         };

@@ -1,9 +1,14 @@
 //! The few fields of Milvus' values that are read, and the numbers in its keys.
 
+use std::collections::BTreeMap;
+
 use prost::Message;
 
 /// What the root coordinator writes in place of deleting a key.
 pub(crate) const TOMBSTONE: &[u8] = b"\xe2\x9b\xbc";
+/// Milvus' `LoadStatus`.
+pub(crate) const STATUS_LOADING: i32 = 1;
+pub(crate) const STATUS_LOADED: i32 = 2;
 /// Below them, a timestamp of Milvus has a counter; above, milliseconds.
 const LOGICAL_BITS: u32 = 18;
 
@@ -82,6 +87,32 @@ pub(crate) struct Segment {
     pub(crate) level: u64,
     #[prost(bool, tag = "28")]
     pub(crate) is_invisible: bool,
+}
+
+#[derive(Message)]
+pub(crate) struct CollectionLoadInfo {
+    #[prost(int64, tag = "1")]
+    pub(crate) collection: i64,
+    #[prost(uint32, tag = "3")]
+    pub(crate) replicas: u32,
+    #[prost(int32, tag = "4")]
+    pub(crate) status: i32,
+    #[prost(btree_map = "int64, int64", tag = "5")]
+    pub(crate) index_of_field: BTreeMap<i64, i64>,
+    #[prost(int32, tag = "6")]
+    pub(crate) load_type: i32,
+}
+
+#[derive(Message)]
+pub(crate) struct Replica {
+    #[prost(int64, tag = "1")]
+    pub(crate) replica: i64,
+    #[prost(int64, tag = "2")]
+    pub(crate) collection: i64,
+    #[prost(int64, repeated, tag = "3")]
+    pub(crate) nodes: Vec<i64>,
+    #[prost(string, tag = "4")]
+    pub(crate) group: String,
 }
 
 /// Any message that begins with an id.

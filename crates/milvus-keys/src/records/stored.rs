@@ -11,30 +11,16 @@ use state::loads::Load;
 
 use crate::names::{INDEXES, LOADS, PARTITION_LOADS, REPLICAS, RESOURCE_GROUPS};
 use crate::records::Records;
+use crate::values::{CollectionLoadInfo, Replica, STATUS_LOADED};
 
 const ALL: [&str; 4] = [LOADS, PARTITION_LOADS, REPLICAS, RESOURCE_GROUPS];
 /// Exists while the records count. Without it they are leftovers from before a version that did
 /// not read them took the place, and users have loaded and released since.
 const MARK: &str = "quorate/handover";
 
-/// Milvus' `LoadStatus` and `LoadType`.
-const LOADED: i32 = 2;
+/// Milvus' `LoadType`.
 const BY_PARTITION: i32 = 1;
 const WHOLE: i32 = 2;
-
-#[derive(Message)]
-struct CollectionLoadInfo {
-    #[prost(int64, tag = "1")]
-    collection: i64,
-    #[prost(uint32, tag = "3")]
-    replicas: u32,
-    #[prost(int32, tag = "4")]
-    status: i32,
-    #[prost(btree_map = "int64, int64", tag = "5")]
-    index_of_field: BTreeMap<i64, i64>,
-    #[prost(int32, tag = "6")]
-    load_type: i32,
-}
 
 #[derive(Message)]
 struct PartitionLoadInfo {
@@ -44,16 +30,6 @@ struct PartitionLoadInfo {
     partition: i64,
     #[prost(int32, tag = "4")]
     status: i32,
-}
-
-#[derive(Message)]
-struct Replica {
-    #[prost(int64, tag = "1")]
-    replica: i64,
-    #[prost(int64, tag = "2")]
-    collection: i64,
-    #[prost(string, tag = "4")]
-    group: String,
 }
 
 #[derive(Message)]
@@ -154,13 +130,13 @@ impl Records<'_> {
         let partitions = load.partitions.keys().map(|it| self.store_partition(of, *it));
         let replicas = self.state.staying_replicas(of).map(|it| {
             let (replica, group) = (wire(it.replica.0), it.group.as_str().to_owned());
-            let record = Replica { replica, collection, group }.encode_to_vec();
+            let record = Replica { replica, collection, nodes: Vec::new(), group }.encode_to_vec();
             self.put(&format!("{REPLICAS}{collection}/{replica}"), record)
         });
         let info = CollectionLoadInfo {
             collection,
             replicas: load.replica_number,
-            status: LOADED,
+            status: STATUS_LOADED,
             index_of_field: self.index_of_field(of),
             load_type: if load.whole { WHOLE } else { BY_PARTITION },
         };
@@ -180,7 +156,7 @@ impl Records<'_> {
 
     pub fn store_partition(self, of: CollectionId, partition: PartitionId) -> Operation {
         let (collection, partition) = (wire(of.0), wire(partition.0));
-        let record = PartitionLoadInfo { collection, partition, status: LOADED };
+        let record = PartitionLoadInfo { collection, partition, status: STATUS_LOADED };
         self.put(&format!("{PARTITION_LOADS}{collection}/{partition}"), record.encode_to_vec())
     }
 
