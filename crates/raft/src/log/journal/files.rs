@@ -34,6 +34,10 @@ pub trait Blocks: Send + Sync + 'static {
     /// Fills `into`, or fails.
     fn read(&self, at: u64, into: &mut [u8]) -> io::Result<()>;
     fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()>;
+    /// Zeros that many small writes are going to replace.
+    fn write_zeros(&self, at: u64, bytes: usize) -> io::Result<()> {
+        self.write(at, &vec![0; bytes])
+    }
     fn set_length(&self, length: u64) -> io::Result<()>;
     fn sync(&self) -> io::Result<()>;
     /// A hint that the first bytes are durable, and need not stay in the page cache.
@@ -100,6 +104,14 @@ impl Blocks for File {
 
     fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()> {
         self.write_all_at(bytes, at)
+    }
+
+    /// Linux caches a large write in large folios. Each later write into one would make all of it
+    /// dirty, and count as that many bytes written: 16 times what reaches the disk.
+    fn write_zeros(&self, at: u64, bytes: usize) -> io::Result<()> {
+        const PAGE: [u8; 4096] = [0; 4096];
+        let mut pages = (at..).step_by(PAGE.len()).zip((0..bytes).step_by(PAGE.len()));
+        pages.try_for_each(|(at, done)| self.write(at, &PAGE[..PAGE.len().min(bytes - done)]))
     }
 
     fn set_length(&self, length: u64) -> io::Result<()> {

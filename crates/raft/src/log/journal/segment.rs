@@ -195,7 +195,7 @@ impl Segment {
         if end > self.length {
             let length = if bytes < LARGE_FRAME { end.next_multiple_of(GROW) } else { end };
             let zeros = usize::try_from(length - end).unwrap_or(usize::MAX);
-            self.file.write(end, &vec![0_u8; zeros])?;
+            self.file.write_zeros(end, zeros)?;
             self.length = length;
         }
         self.file.sync()?;
