@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use client::proto::GetStatusRequest;
+use client::proto::{GetStatusRequest, ListFindingsRequest};
 use console::Failure;
 use proto::etcdserverpb as pb;
 use serde::Serialize;
@@ -50,6 +50,7 @@ pub(super) async fn run(keys: u32, duration: Duration, store: &Store) -> Result<
     let (term, written) = (store.term().await?, each(usage::written_bytes)?);
     let (puts, snapshots) =
         tokio::try_join!(overwrite(keys, duration, store), count_snapshots(duration, store))?;
+    confirm_backup(store).await?;
     let sum = |all: Vec<u64>| all.into_iter().sum::<u64>();
     Ok(Steady {
         keys,
@@ -94,6 +95,20 @@ async fn overwrite(keys: u32, duration: Duration, store: &Store) -> Result<Measu
     let (connections, warm_up) = (connections.len(), Duration::ZERO);
     let shape = Shape { clients: 1, connections, batch: 1, warm_up, duration };
     Ok(tally.measured("puts", shape, duration))
+}
+
+/// A backup that fails costs nothing, and would flatter the figures.
+async fn confirm_backup(store: &Store) -> Result<(), Failure> {
+    let Store::Quorate(group) = store else { return Ok(()) };
+    let Some(member) = group.coordinators.first() else { return Ok(()) };
+    let backup = member.operator.list_findings(ListFindingsRequest::default()).await?.backup;
+    let problem = match &backup {
+        None => "the members report none",
+        Some(it) if !it.error.is_empty() => &it.error,
+        Some(it) if it.timeline.is_empty() => "nothing was uploaded",
+        Some(_) => return Ok(()),
+    };
+    Err(Failure::failed(format!("the continuous backup did not work: {problem}")))
 }
 
 async fn count_snapshots(duration: Duration, store: &Store) -> Result<Option<usize>, Failure> {
