@@ -2,7 +2,7 @@
 //! commit: what comes while an entry is in flight goes into the next one.
 //! It is the only way into the log, so the level is checked here; fences are in the commands.
 
-mod crowd;
+mod batch_delay;
 mod growth;
 
 use std::ops::Range;
@@ -20,7 +20,7 @@ use state::outcome::Outcome;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use self::crowd::{Answered, Crowd};
+use self::batch_delay::{Answered, BatchDelay};
 use crate::clock::Clock;
 use crate::limits;
 use crate::machine::Outcomes;
@@ -236,13 +236,13 @@ async fn run(
     counters: Arc<Counters>,
 ) {
     let (mut in_flight, mut batching) = (FuturesUnordered::new(), net::Batching::default());
-    let mut crowd = None;
+    let mut batch_delay = None;
     loop {
         let mut batch = Batch::default();
         tokio::select! {
             biased;
             Some(answered) = in_flight.next(), if !in_flight.is_empty() => {
-                crowd = Crowd::after(answered, waiting.len());
+                batch_delay = BatchDelay::after(answered, waiting.len());
                 continue;
             }
             next = waiting.recv(), if in_flight.len() < limits::ENTRIES_IN_FLIGHT_MAX => {
@@ -258,11 +258,12 @@ async fn run(
         if batch.bytes < LARGE_BYTES && !in_flight.is_empty() {
             let answered = tokio::time::timeout(FOLLOW_AFTER, in_flight.next()).await;
             batch.fill(&mut waiting);
-            crowd = answered.ok().flatten().and_then(|it| Crowd::after(it, batch.waiters.len()));
+            batch_delay =
+                answered.ok().flatten().and_then(|it| BatchDelay::after(it, batch.waiters.len()));
         }
-        if let Some(crowd) = crowd.take().filter(|_| in_flight.is_empty()) {
+        if let Some(batch_delay) = batch_delay.take().filter(|_| in_flight.is_empty()) {
             while batch.bytes < LARGE_BYTES
-                && let Some(next) = crowd.next(batch.waiters.len(), &mut waiting).await
+                && let Some(next) = batch_delay.next(batch.waiters.len(), &mut waiting).await
             {
                 batch.add(next);
                 batch.fill(&mut waiting);

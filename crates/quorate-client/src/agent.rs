@@ -3,7 +3,6 @@
 //! `Worker`'s business. Called by programs that are workers, and by the command line's demo worker.
 
 pub(crate) mod acks;
-mod belonging;
 pub(crate) mod clock;
 mod data;
 mod desired;
@@ -12,6 +11,7 @@ pub(crate) mod duties;
 pub(crate) mod engine;
 mod event;
 pub(crate) mod fence;
+mod group_identity;
 mod handle;
 mod incoming;
 mod ledger;

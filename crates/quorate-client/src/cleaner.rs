@@ -1,8 +1,8 @@
 //! The cleaner agent: registers a cleaner, is told by the leader what former owners left behind,
 //! has it cleaned, and says so until it is recorded. The loop is in cleaner/engine.rs, what waits
-//! in cleaner/book.rs. Called by programs that are cleaners, and by `quorate worker`.
+//! in cleaner/backlog.rs. Called by programs that are cleaners, and by `quorate worker`.
 
-mod book;
+mod backlog;
 mod engine;
 mod event;
 

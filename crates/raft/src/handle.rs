@@ -108,7 +108,7 @@ impl Handle {
     /// Who leads; just after the leader has exited, the election is waited for.
     pub async fn who_leads_after_failover(&self) -> Leadership {
         let replica = &self.replica;
-        replica.election.vacancy.wait(&replica.leadership, &replica.options.timers).await;
+        replica.election.leader_exit.wait(&replica.leadership, &replica.options.timers).await;
         self.who_leads()
     }
 

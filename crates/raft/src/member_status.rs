@@ -11,7 +11,7 @@ use crate::divergence::witness::Ring;
 use crate::error::Fault;
 use crate::log::record::Position;
 use crate::member::Member;
-use crate::membership::tenure::{Node, Tenure};
+use crate::membership::incarnation::{Node, Tenure};
 use crate::types::{Membership, StoredMembership};
 
 /// A member of the group and whether it votes.

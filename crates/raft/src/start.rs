@@ -85,8 +85,8 @@ pub async fn start(
     let replica = Arc::new(parts.replica(options, dir, address));
     serve(&replica, listener);
     let end = replica.log.end();
-    if let Some(owed) = joined_at.filter(|it| (it.term, it.index) > (end.term, end.index)) {
-        replica.election.lost_entries.expect_up_to(owed);
+    if let Some(required) = joined_at.filter(|it| (it.term, it.index) > (end.term, end.index)) {
+        replica.election.lost_entries.expect_up_to(required);
     }
     let config = config(&replica.options)?;
     let network = Network {

@@ -6,7 +6,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use crate::machine::Reply;
-use crate::membership::tenure::Node;
+use crate::membership::incarnation::Node;
 use crate::state_machine::StateMachine;
 
 /// An encoded proposal: what a normal entry holds. See `proposal.rs`.

@@ -1,10 +1,10 @@
 //! The data directory of a stopped etcd. Its database has no checksums and is synced only now and
-//! then; its log has both, but not all of the past. `weigh` makes the best store out of the two.
+//! then; its log has both, but not all of the past. `reconstruct` combines the two.
 
 mod anchors;
 mod lock;
 mod members;
-mod weigh;
+mod reconstruct;
 mod witness;
 
 use std::path::{Path, PathBuf};

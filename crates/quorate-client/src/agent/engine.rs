@@ -10,12 +10,12 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::agent::AgentOptions;
-use crate::agent::belonging::Belonging;
 use crate::agent::clock::Clock;
 use crate::agent::dialer::Dialer;
 use crate::agent::duties::Duties;
 use crate::agent::event::{AgentEvent, FenceCause};
 use crate::agent::fence::{Guard, Lease};
+use crate::agent::group_identity::GroupIdentity;
 use crate::agent::session::Link;
 use crate::channel::ChannelPool;
 use crate::error::{Error, ErrorKind};
@@ -46,7 +46,7 @@ pub(crate) struct Engine<D: Duties> {
     pub(crate) ttl: Duration,
     pub(crate) leader_term: u64,
     incarnation: String,
-    pub(crate) belonging: Belonging,
+    pub(crate) group_identity: GroupIdentity,
 
     pub(crate) dialer: Dialer,
     dial: Option<BoxFuture<'static, Dialed>>,
@@ -95,7 +95,7 @@ impl<D: Duties> Engine<D> {
             ttl: Duration::ZERO,
             leader_term: 0,
             incarnation: incarnation()?,
-            belonging: Belonging::default(),
+            group_identity: GroupIdentity::default(),
             dialer: Dialer::new(&options.endpoints, options.calls.pause_min),
             dial: None,
             link: None,
@@ -131,8 +131,8 @@ impl<D: Duties> Engine<D> {
                 self.leave(drained).await;
                 return Ok(());
             }
-            if !self.belonging.is_settled {
-                stop.run_until_cancelled(self.belonging.settle(&self.options)).await;
+            if !self.group_identity.is_settled {
+                stop.run_until_cancelled(self.group_identity.settle(&self.options)).await;
             }
             self.report_if_due().await?;
             self.dial_if_needed();
@@ -197,7 +197,7 @@ impl<D: Duties> Engine<D> {
         self.is_lapsed = true;
         // A registration that is under way does not name what is kept.
         self.hang_up();
-        self.belonging.session_ended();
+        self.group_identity.session_ended();
         let coordinator = self.options.endpoints.addresses().join(",");
         let error = format!("{}; keeping what is loaded", FenceCause::Silence);
         self.tell(&AgentEvent::Disconnected { coordinator, error });
@@ -211,7 +211,7 @@ impl<D: Duties> Engine<D> {
         // Only a leader that commits can answer a new registration: its term is the one to trust.
         self.leader_term = 0;
         self.incarnation = incarnation()?;
-        self.belonging.session_ended();
+        self.group_identity.session_ended();
         self.dialer.session_ended(self.now().duration_since(self.born_at) < self.ttl);
         Ok(())
     }
@@ -245,7 +245,7 @@ impl<D: Duties> Engine<D> {
         let was_registered = self.is_registered;
         self.hang_up();
         self.pool.failed(address, &error);
-        self.belonging.refused(&self.options, address, &error);
+        self.group_identity.refused(&self.options, address, &error);
         match error.kind() {
             ErrorKind::Invalid => return Err(error),
             ErrorKind::Precondition if self.node.is_some() => {
@@ -285,7 +285,7 @@ impl<D: Duties> Engine<D> {
             level: PROTOCOL_LEVEL,
             ..Register::default()
         };
-        self.belonging.show(&mut register);
+        self.group_identity.show(&mut register);
         self.duties.register(&mut register, self.is_lapsed);
         let channel = self.pool.channel(&address);
         // A coordinator that hangs must not cost the time in which the others could be asked.

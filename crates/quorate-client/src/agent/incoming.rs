@@ -28,7 +28,8 @@ impl<D: Duties> Engine<D> {
         self.leader_term = message.leader_term;
         match message.body {
             Some(Body::Registered(registered)) => {
-                let is_other = self.belonging.registered(&message.cluster_id, message.revision);
+                let is_other =
+                    self.group_identity.registered(&message.cluster_id, message.revision);
                 if is_other && self.duties.outlives_lease() {
                     self.end_session(FenceCause::Told("this is another group".to_owned())).await;
                     self.duties.end().await;

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tonic::codec::Streaming;
 
 use crate::channel::DECODE_BYTES_MAX;
-use crate::cleaner::book::{Book, Job};
+use crate::cleaner::backlog::{Backlog, Job};
 use crate::cleaner::{Cleaner, CleanerEvent, CleanerOptions, Cleanup};
 use crate::error::Error;
 use crate::operator::Operator;
@@ -37,7 +37,7 @@ pub(super) struct Engine<C> {
     options: CleanerOptions,
     operator: Operator,
     cleaner: Arc<C>,
-    book: Book,
+    backlog: Backlog,
     running: JoinSet<Ended>,
     jobs: HashMap<Id, Job>,
 }
@@ -46,7 +46,7 @@ impl<C: Cleaner> Engine<C> {
     pub(super) fn new(options: CleanerOptions, cleaner: C) -> Self {
         Self {
             operator: Operator::connect(&options.endpoints, options.calls.clone()),
-            book: Book::new(options.retry_min, options.retry_max),
+            backlog: Backlog::new(options.retry_min, options.retry_max),
             options,
             cleaner: Arc::new(cleaner),
             running: JoinSet::new(),
@@ -123,17 +123,17 @@ impl<C: Cleaner> Engine<C> {
 
     /// Cleans what the stream tells; gives why it ended.
     async fn follow(&mut self, address: &str, mut stream: Messages) -> Error {
-        self.book.begin();
+        self.backlog.begin();
         let mut silent_at = Instant::now() + self.options.idle_timeout;
         loop {
             self.start();
             let free = self.running.len() < self.options.parallel.max(1);
-            let due = self.book.due().filter(|_| free);
+            let due = self.backlog.due().filter(|_| free);
             let wake_at = due.unwrap_or(silent_at).min(silent_at);
             tokio::select! {
                 message = stream.message() => match message {
                     Ok(Some(message)) => {
-                        self.book.take(message, Instant::now());
+                        self.backlog.take(message, Instant::now());
                         silent_at = Instant::now() + self.options.idle_timeout;
                     }
                     Ok(None) => return Error::unreachable(address, "the stream ended"),
@@ -149,7 +149,7 @@ impl<C: Cleaner> Engine<C> {
 
     fn start(&mut self) {
         while self.running.len() < self.options.parallel.max(1) {
-            let Some(job) = self.book.next(Instant::now()) else { return };
+            let Some(job) = self.backlog.next(Instant::now()) else { return };
             if !job.cleaned {
                 self.tell(&CleanerEvent::Cleaning(job.cleanup.clone()));
             }
@@ -178,8 +178,8 @@ impl<C: Cleaner> Engine<C> {
             }
         };
         match event {
-            CleanerEvent::Failed { .. } => self.book.put_back(job, Instant::now()),
-            _ => self.book.finished(&job.cleanup.key()),
+            CleanerEvent::Failed { .. } => self.backlog.put_back(job, Instant::now()),
+            _ => self.backlog.finished(&job.cleanup.key()),
         }
         self.tell(&event);
     }

@@ -17,7 +17,7 @@ pub(crate) struct Facts {
     pub(crate) role: Role,
     pub(crate) vote: LastVote,
     /// What it has acknowledged and no longer holds.
-    pub(crate) owed: Option<LastEntry>,
+    pub(crate) required: Option<LastEntry>,
     /// Within this time a quorum has lately answered it; zero if none has.
     pub(crate) round_trip: Duration,
 }

@@ -51,7 +51,7 @@ pub(super) fn facts(replica: &Replica) -> Option<Facts> {
         voters,
         role,
         vote,
-        owed: election.lost_entries.owed(),
+        required: election.lost_entries.required(),
     })
 }
 

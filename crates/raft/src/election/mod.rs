@@ -5,13 +5,13 @@ pub(crate) mod driver;
 pub(crate) mod evidence;
 pub(crate) mod facts;
 pub(crate) mod gather;
+mod leader_exit;
 pub(crate) mod leadership;
 pub(crate) mod lost_entries;
 pub(crate) mod quorum_test;
 mod recent_commit;
 pub(crate) mod rules;
 mod sensors;
-mod vacancy;
 pub(crate) mod waiting;
 
 use parking_lot::Mutex;
@@ -24,7 +24,7 @@ pub(crate) struct Election {
     /// The term in which this member neither leads nor follows any more, whatever raft says.
     pub(crate) given_up: watch::Sender<Option<u64>>,
     pub(crate) heard: evidence::Heard,
-    pub(crate) vacancy: vacancy::Vacancy,
+    pub(crate) leader_exit: leader_exit::LeaderExit,
     pub(crate) lost_entries: lost_entries::LostEntries,
     /// Of the entries of the leader, be it this member or another.
     pub(crate) commits: Mutex<waiting::Waiting>,

@@ -17,7 +17,7 @@ use crate::replica::Replica;
 
 /// How long this member takes. None: it fails.
 pub(crate) async fn own(replica: &Replica) -> Option<Duration> {
-    let facts = gather::facts(replica).filter(|it| it.me.takes_part() && it.owed.is_none())?;
+    let facts = gather::facts(replica).filter(|it| it.me.takes_part() && it.required.is_none())?;
     let begun = Instant::now();
     let both = async { tokio::join!(replica.log.sync(), synced_quorum(replica, &facts)) };
     let (here, others) = timeout(STALL_AFTER, both).await.ok()?;

@@ -39,7 +39,7 @@ async fn watch_connection(replica: &Replica, term: u64, leader: &Member) {
         pause = match look(replica, leader, CONNECT_DEADLINE).await {
             Look::Reached(stream) => {
                 replica.election.heard.reached(term);
-                replica.election.vacancy.end();
+                replica.election.leader_exit.end();
                 refused = None;
                 let reached = Instant::now();
                 tokio::select! {
@@ -50,7 +50,7 @@ async fn watch_connection(replica: &Replica, term: u64, leader: &Member) {
                 let is_news = broke.is_none() || reached.elapsed() >= CLOSE_LOOKS_FOR;
                 let at = broke.filter(|_| !is_news).unwrap_or_else(Instant::now);
                 broke = Some(at);
-                replica.election.vacancy.begin(term, at);
+                replica.election.leader_exit.begin(term, at);
                 // Not at once: Linux can leave a connection half-open, or lose its SYN, if it is
                 // made just as the listener closes. This member would then miss its turn.
                 look_again(broke)

@@ -165,17 +165,17 @@ impl DataDir {
     }
 
     /// Raises [`JOINED`] to this entry; durable when it returns.
-    pub(crate) fn owe(&self, owed: Position) -> io::Result<()> {
+    pub(crate) fn require_up_to(&self, required: Position) -> io::Result<()> {
         let _one_writer = self.format.upgradable_read();
-        self.raise_joined(owed)
+        self.raise_joined(required)
     }
 
-    fn raise_joined(&self, owed: Position) -> io::Result<()> {
+    fn raise_joined(&self, required: Position) -> io::Result<()> {
         let stored = read_small::<Position>(&self.path, JOINED, Kind::POSITION).ok().flatten();
-        if stored.is_some_and(|it| (it.term, it.index) >= (owed.term, owed.index)) {
+        if stored.is_some_and(|it| (it.term, it.index) >= (required.term, required.index)) {
             return Ok(());
         }
-        write_whole(&self.path, JOINED, &encode_small(Kind::POSITION, &owed))
+        write_whole(&self.path, JOINED, &encode_small(Kind::POSITION, &required))
     }
 
     /// Makes this a member of a group; durable when it returns. The same group twice is fine.

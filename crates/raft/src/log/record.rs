@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::election::facts::is_quorum;
 use crate::member::Member;
-use crate::membership::tenure::{self, Node};
+use crate::membership::incarnation::{self, Node};
 use crate::types::{Body, Entry, LogId, Membership, Payload, Vote, log_id, term_of, vote};
 
 /// Bytes in front of every payload: magic 4, kind 1, version 2, flags 1, length 4, checksum 4.
@@ -264,7 +264,7 @@ impl MembershipRecord {
     pub(crate) fn membership(&self) -> Result<Membership, RecordError> {
         let voters = self.voters.iter().map(|set| set.iter().copied().collect()).collect();
         let node = |(record, member): (&SeatRecord, Member)| {
-            Ok((record.seat, Node { member, tenure: tenure::of(&record.client_address)? }))
+            Ok((record.seat, Node { member, tenure: incarnation::of(&record.client_address)? }))
         };
         let nodes = self.seats.iter().zip(self.members()).map(node);
         let nodes = nodes.collect::<Result<BTreeMap<u64, Node>, RecordError>>()?;
@@ -278,7 +278,7 @@ impl MembershipRecord {
         let member = |record: &SeatRecord| Member {
             member: record.member,
             peer_address: record.peer_address.clone(),
-            client_address: tenure::client_address(&record.client_address).to_owned(),
+            client_address: incarnation::client_address(&record.client_address).to_owned(),
         };
         self.seats.iter().map(member).collect()
     }

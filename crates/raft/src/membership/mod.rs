@@ -4,10 +4,10 @@
 pub(crate) mod addresses;
 pub(crate) mod bootstrap;
 mod checks;
+pub(crate) mod incarnation;
 pub(crate) mod probing;
 pub(crate) mod recovery;
 pub(crate) mod rejoin;
-pub(crate) mod tenure;
 pub(crate) mod trouble;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,8 +19,8 @@ use openraft::error::{ClientWriteError, RaftError};
 use proto::raft::v1::LogEnd;
 use tokio::time::{Instant, timeout};
 
+use self::incarnation::{Node, Stage, Tenure};
 use self::rejoin::{has_tenures, set_node};
-use self::tenure::{Node, Stage, Tenure};
 use crate::error::MembershipError;
 use crate::member::Member;
 use crate::member_status::Seat;

@@ -10,8 +10,8 @@ use openraft::ChangeMembers;
 use proto::raft::v1::ProbeResponse;
 use tokio::time::sleep;
 
+use super::incarnation::{Node, Stage, TENURE_LEVEL, Tenure};
 use super::probing::EVERY;
-use super::tenure::{Node, Stage, TENURE_LEVEL, Tenure};
 use super::{Leader, Requirements};
 use crate::error::MembershipError;
 use crate::member::Member;

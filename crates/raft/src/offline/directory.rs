@@ -12,7 +12,7 @@ use crate::log::backend::{LogBackend, LogError, MetaKey};
 use crate::log::data_dir;
 use crate::log::high_water::HighWater;
 use crate::log::journal;
-use crate::log::journal::remains::Remains;
+use crate::log::journal::salvage::Salvage;
 use crate::log::record::{Kind, MembershipRecord, Position, decode_small};
 use crate::log::rules::{self, Notes};
 use crate::log::stores::Store;
@@ -214,9 +214,9 @@ impl LogReport {
     fn read_log(&mut self, data: &Path, store: Store) -> Result<(), OfflineError> {
         let dir = store.dir(data);
         let (mut remains, in_sled) = match store {
-            Store::Sled => (Remains::default(), dir.clone()),
+            Store::Sled => (Salvage::default(), dir.clone()),
             Store::Journal => {
-                let remains = Remains::of_journal(&dir).map_err(|error| match error {
+                let remains = Salvage::of_journal(&dir).map_err(|error| match error {
                     LogError::Io(source) => OfflineError::Io { file: dir.clone(), source },
                     other => damaged(&dir, words(other)),
                 })?;
@@ -236,7 +236,7 @@ impl LogReport {
         Ok(())
     }
 
-    fn take(&mut self, remains: &Remains, store: Store) {
+    fn take(&mut self, remains: &Salvage, store: Store) {
         let committed = remains.committed.iter().filter_map(|(stretch, record)| {
             Some((*stretch, decode_small::<Position>(Kind::POSITION, record).ok()?))
         });
@@ -269,7 +269,7 @@ impl LogReport {
 fn read_sled(
     sled: &dyn LogBackend,
     notes: &mut Notes,
-    remains: &mut Remains,
+    remains: &mut Salvage,
 ) -> Result<(), LogError> {
     *notes = Notes::read(sled, notes.mark)?;
     if let Some(record) = sled.read_meta(MetaKey::Committed)? {

@@ -428,8 +428,8 @@ impl Service {
             .await
             .map_err(|error| Status::internal(error.to_string()))?
             .map_err(|error| Status::failed_precondition(error.to_string()))?;
-        if let Some(owed) = joins_at {
-            self.replica.election.lost_entries.expect_up_to(owed);
+        if let Some(required) = joins_at {
+            self.replica.election.lost_entries.expect_up_to(required);
         }
         Ok(())
     }

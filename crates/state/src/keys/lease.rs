@@ -5,8 +5,8 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::answer::KeysAnswer;
+use super::diary_writer;
 use super::events::{KeysEvent, LeaseEnd};
-use super::noting;
 use super::record::{Lease, LeaseId, LeaseRef};
 use super::reject::KeysRejection;
 use super::tables::Keys;
@@ -71,10 +71,10 @@ pub(super) fn revoke(tx: &mut Tx<'_>, lease: LeaseId) -> Handled {
 pub(super) fn end(tx: &mut Tx<'_>, lease: LeaseRef, cause: LeaseEnd) {
     let keys = tx.state().keys();
     let (mut at, leased) = (next_change(keys), Vec::from_iter(keys.keys_of(lease.lease).cloned()));
-    let noted = noting::deleted(tx, &leased, Some(cause));
+    let noted = diary_writer::deleted(tx, &leased, Some(cause));
     delete(tx, &mut at, leased);
     tx.emit(Event::Keys(KeysEvent::LeaseEnded { lease, cause }));
-    noted.into_iter().for_each(|what| noting::note(tx, what));
+    noted.into_iter().for_each(|what| diary_writer::note(tx, what));
 }
 
 pub(super) fn observed(

@@ -5,10 +5,10 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::catalogue::Path;
+use super::diary_writer::split;
 use super::events::KeysEvent;
 use super::loss::{KEY_BYTES_MAX, Loss};
 use super::milvus::root_path;
-use super::noting::split;
 use super::protobuf::{message, number};
 use super::tables::Keys;
 use crate::event::Event;

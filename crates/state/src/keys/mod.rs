@@ -9,6 +9,7 @@ mod changes;
 pub mod command;
 mod compare;
 pub mod diary;
+mod diary_writer;
 mod drops;
 mod events;
 mod evolve;
@@ -23,7 +24,6 @@ pub mod loss;
 pub mod lost_logs;
 pub mod memory;
 pub mod milvus;
-mod noting;
 mod past;
 mod protobuf;
 mod quota;
@@ -42,12 +42,12 @@ pub mod woodpecker;
 pub use alarm::{Alarm, AlarmKind};
 pub use answer::{Answer, KeysAnswer, Pair, RangeAnswer, TransactionAnswer};
 pub use changes::ChangeLog;
+pub use diary_writer::Observation;
 pub use events::{KeysEvent, LeaseEnd};
 pub(crate) use evolve::Writer;
 pub use fingerprint::Fingerprint;
 pub(crate) use history::INDEXED_BYTES;
 pub(crate) use invariants::OF_KEYS;
-pub use noting::Observation;
 pub use range::{Found, Scan};
 pub(crate) use retention::Retention;
 pub(crate) use stored::Records;
@@ -84,7 +84,7 @@ pub(crate) fn handle(tx: &mut Tx<'_>, command: &KeysCommand) -> Handled {
         KeysCommand::Undo { run, step } => undo::handle(tx, *run, step),
         KeysCommand::AcceptLoss { prefix } => loss::accept(tx, prefix),
         KeysCommand::MilvusObserved { leader_term, observation } => {
-            noting::observed(tx, *leader_term, *observation)
+            diary_writer::observed(tx, *leader_term, *observation)
         }
     }
 }

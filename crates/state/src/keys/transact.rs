@@ -12,7 +12,7 @@ use super::events::KeysEvent;
 use super::record::{ChangeId, LeaseId};
 use super::reject::KeysRejection;
 use super::tables::{Keys, size};
-use super::{noting, quota};
+use super::{diary_writer, quota};
 use crate::event::Event;
 use crate::level;
 use crate::octets::Octets;
@@ -149,9 +149,9 @@ impl Run<'_, '_> {
                 let free = found.filter(|(_, entry)| !entry.is_held());
                 let pairs: Arc<[Pair]> = free.map(Pair::from).collect();
                 let gone: Vec<_> = pairs.iter().map(|pair| pair.key.clone()).collect();
-                let noted = noting::deleted(self.tx, &gone, None);
+                let noted = diary_writer::deleted(self.tx, &gone, None);
                 delete(self.tx, &mut self.at, gone);
-                noted.into_iter().for_each(|what| noting::note(self.tx, what));
+                noted.into_iter().for_each(|what| diary_writer::note(self.tx, what));
                 Answer::Deleted(pairs)
             }
             Operation::Part(inner) => Answer::Part(self.part(usize::from(*inner))),
@@ -173,7 +173,7 @@ impl Run<'_, '_> {
         if before.is_none() {
             super::milvus::note_created(self.tx, &put.key);
         }
-        noting::put(self.tx, &put.key, before.as_deref());
+        diary_writer::put(self.tx, &put.key, before.as_deref());
         before.map(|entry| Pair { key: put.key.clone(), entry })
     }
 }

@@ -7,13 +7,13 @@ pub mod balance;
 mod by_count;
 pub mod deregister;
 pub mod layout;
+mod node_costs;
 pub mod op;
 pub mod pchannel_count_fair;
 pub mod reassign;
 pub mod register;
 pub mod ring;
 pub mod score;
-mod seats;
 pub mod vchannel_fair;
 
 pub use assign::Assign;

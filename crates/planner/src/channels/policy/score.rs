@@ -1,5 +1,5 @@
 //! Exact scores: ratios of integers, and the scale on which scores of one plan are integers.
-//! What is scored is in `seats`.
+//! What is scored is in `node_costs`.
 
 use core::fmt;
 

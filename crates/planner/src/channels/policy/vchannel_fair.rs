@@ -1,5 +1,5 @@
 //! Fair placement of channels by count, by virtual channels, and by collections that should be
-//! apart, in exact integers. `balance` calls it; costs are in `seats`.
+//! apart, in exact integers. `balance` calls it; costs are in `node_costs`.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -9,8 +9,8 @@ use state::ids::{CollectionId, NodeId};
 
 use crate::channels::policy::affinity::Profile;
 use crate::channels::policy::layout::{Name, set};
+use crate::channels::policy::node_costs::{Item, NodeCosts, Passenger, Position, Rules};
 use crate::channels::policy::score::{MILLION, Ratio, Scale};
-use crate::channels::policy::seats::{Item, Passenger, Position, Rules, Seats};
 
 /// Channels taken up again in one plan, whatever the terms say: the search grows with the power.
 const STEPS_MAX: usize = 5;
@@ -89,7 +89,7 @@ pub fn plan<C: Name>(
     let distinct = passengers.iter().map(|one| one.profile.distinct()).max().unwrap_or(0);
     let scale = Scale::new(units.len(), vchannels, distinct.saturating_mul(2));
     let rules = Rules { terms, scale, nodes: nodes.len(), channels: units.len(), vchannels };
-    let mut seats = Seats::new(&nodes, passengers, rules);
+    let mut seats = NodeCosts::new(&nodes, passengers, rules);
     let mut places = place(&nodes, &units, &mut seats);
     let before = seats.total();
     if let Some(moves) = improve(&units, &places, &mut seats, terms, scale) {
@@ -111,7 +111,7 @@ fn passenger<C>(unit: &Unit<C>) -> Passenger {
 }
 
 /// Steps 1 and 2: keep, then place those with most virtual channels first.
-fn place<C: Name>(nodes: &[NodeId], units: &[Unit<C>], seats: &mut Seats<'_>) -> Vec<Position> {
+fn place<C: Name>(nodes: &[NodeId], units: &[Unit<C>], seats: &mut NodeCosts<'_>) -> Vec<Position> {
     let mut places: Vec<Position> = Vec::with_capacity(units.len());
     let mut open: Vec<Item> = Vec::new();
     for (item, unit) in units.iter().enumerate() {
@@ -138,7 +138,7 @@ fn place<C: Name>(nodes: &[NodeId], units: &[Unit<C>], seats: &mut Seats<'_>) ->
 fn improve<C: Name>(
     units: &[Unit<C>],
     places: &[Position],
-    seats: &mut Seats<'_>,
+    seats: &mut NodeCosts<'_>,
     terms: &Terms,
     scale: Scale,
 ) -> Option<Vec<(Item, Position)>> {
@@ -182,7 +182,7 @@ fn improve<C: Name>(
 /// channels cost on one node is at least the sum of what each costs there alone, so a channel that
 /// sits elsewhere can change to that one of its `k` cheapest nodes that no other one has.
 struct Search<'a, 't> {
-    seats: &'a mut Seats<'t>,
+    seats: &'a mut NodeCosts<'t>,
     /// Each with the places to try, ascending.
     items: Vec<(Item, Vec<Position>)>,
     chosen: Vec<Position>,
@@ -190,7 +190,7 @@ struct Search<'a, 't> {
 }
 
 impl<'a, 't> Search<'a, 't> {
-    fn new(seats: &'a mut Seats<'t>, items: &[Item]) -> Self {
+    fn new(seats: &'a mut NodeCosts<'t>, items: &[Item]) -> Self {
         let places = |item: &Item| {
             let cheapest = seats.cheapest(*item).into_iter().take(items.len());
             (*item, set(cheapest.map(|(_, at)| at).collect()))

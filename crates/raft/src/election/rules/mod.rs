@@ -1,6 +1,6 @@
 //! Whether to vote, stand, stay or hand over, and to whom: pure functions of the facts. Most only
-//! withhold or time what Raft allows anyway, so a mistake costs availability. The checks of `owed`
-//! guard data: without them a member that lost entries could help elect a leader that lacks them.
+//! withhold or time what Raft allows anyway, so a mistake costs availability. Only `required`
+//! guards data: without it a member that lost entries could help elect a leader that lacks them.
 
 pub(crate) mod stand;
 pub(crate) mod stay;

@@ -21,7 +21,7 @@ pub(crate) enum Stand {
 }
 
 pub(crate) fn is_eligible(facts: &Facts) -> bool {
-    facts.me.takes_part() && facts.owed.is_none() && facts.vote.age.is_some()
+    facts.me.takes_part() && facts.required.is_none() && facts.vote.age.is_some()
 }
 
 /// For a follower that takes its leader for gone, and has asked the other voters. `waited`: since

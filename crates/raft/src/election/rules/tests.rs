@@ -25,7 +25,7 @@ fn facts(me: Peer, voters: u64, role: Role) -> Facts {
         voters: Voters(vec![(1..=voters).collect()]),
         role,
         vote: LastVote { term: 1, age: Some(ms(60_000)), ..LastVote::default() },
-        owed: None,
+        required: None,
         round_trip: Duration::ZERO,
     }
 }
@@ -121,7 +121,7 @@ fn a_member_that_could_not_lead_does_not_stand_even_alone() {
     let alone = facts(peer(1), 1, Role::Leaderless);
     assert_eq!(stand::by_timeout(&alone, None), Stand::Now);
     let flaws: [fn(&mut Facts); 4] = [
-        |it| it.owed = Some((1, 11)),
+        |it| it.required = Some((1, 11)),
         |it| it.me.disk = Disk::Stalled,
         |it| it.me.is_fenced = true,
         |it| it.vote.age = None,
@@ -145,7 +145,7 @@ fn a_voter_leaves_its_election_alone_and_minds_what_it_has_lost() {
         assert_eq!(granted, [is_over, true, is_over]);
         assert!(vote::votes_early(&facts, impatient) && !vote::votes_early(&facts, asks));
     }
-    facts.owed = Some((1, 11));
+    facts.required = Some((1, 11));
     assert_eq!(vote::may_vote(&facts, asks), Err(Refusal::LacksEntries));
     assert_eq!(vote::may_vote(&facts, Candidate { log: Some((2, 1)), ..asks }), Ok(()));
 }

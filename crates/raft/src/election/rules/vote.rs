@@ -23,7 +23,7 @@ pub(crate) enum Refusal {
 
 /// Raft compares with the log that this member has, and does not know what it has lost.
 pub(crate) fn may_vote(facts: &Facts, candidate: Candidate) -> Result<(), Refusal> {
-    if candidate.log < facts.owed { Err(Refusal::LacksEntries) } else { Ok(()) }
+    if candidate.log < facts.required { Err(Refusal::LacksEntries) } else { Ok(()) }
 }
 
 /// An election that waits for stalled disks only deposes a leader that may come back.

@@ -4,7 +4,7 @@
 pub(crate) mod files;
 mod frame;
 mod places;
-pub(crate) mod remains;
+pub(crate) mod salvage;
 mod segment;
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,5 @@
 //! Goes through the files of a journal, write after write, and names what is missing between them.
-//! A start ends at the first damage; `remains.rs` reads on behind it.
+//! A start ends at the first damage; `salvage.rs` reads on behind it.
 
 use super::files::Folder;
 use super::frame::{self, Write};

@@ -19,12 +19,12 @@ pub(super) struct Answered {
 }
 
 /// Who is expected in the next entry.
-pub(super) struct Crowd {
+pub(super) struct BatchDelay {
     writers: usize,
     until: Instant,
 }
 
-impl Crowd {
+impl BatchDelay {
     /// `queued` others wait already. None: waiting would cost more than it saves.
     pub(super) fn after(Answered { writers, took }: Answered, queued: usize) -> Option<Self> {
         (writers >= WRITERS_MIN && took >= LINGER)
@@ -46,14 +46,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_crowd_behind_a_slow_commit_is_waited_for_and_only_briefly() {
-        let after = |writers, took| Crowd::after(Answered { writers, took }, 2);
+        let after = |writers, took| BatchDelay::after(Answered { writers, took }, 2);
         assert!(after(1, LINGER * 100).is_none() && after(100, LINGER / 2).is_none());
-        let (crowd, begun) = (after(8, LINGER * 100).unwrap(), Instant::now());
+        let (batch_delay, begun) = (after(8, LINGER * 100).unwrap(), Instant::now());
         let (writer, mut queue) = mpsc::channel(1);
         writer.send(()).await.unwrap();
-        assert_eq!(crowd.next(10, &mut queue).await, None);
-        assert_eq!(crowd.next(8, &mut queue).await, Some(()));
-        assert_eq!(crowd.next(9, &mut queue).await, None);
+        assert_eq!(batch_delay.next(10, &mut queue).await, None);
+        assert_eq!(batch_delay.next(8, &mut queue).await, Some(()));
+        assert_eq!(batch_delay.next(9, &mut queue).await, None);
         assert_eq!(begun.elapsed(), LINGER);
     }
 }

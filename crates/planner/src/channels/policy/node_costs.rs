@@ -48,13 +48,13 @@ struct Seat {
 
 /// All nodes.
 #[derive(Debug)]
-pub(crate) struct Seats<'t> {
+pub(crate) struct NodeCosts<'t> {
     rules: Rules<'t>,
     passengers: Vec<Passenger>,
     seats: Vec<Seat>,
 }
 
-impl<'t> Seats<'t> {
+impl<'t> NodeCosts<'t> {
     pub(crate) fn new(nodes: &[NodeId], passengers: Vec<Passenger>, rules: Rules<'t>) -> Self {
         let empty = |node: &NodeId| Seat {
             node: *node,

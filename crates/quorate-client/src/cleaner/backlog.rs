@@ -25,7 +25,7 @@ pub(super) struct Job {
 }
 
 /// What waits, and what is under way.
-pub(super) struct Book {
+pub(super) struct Backlog {
     retry: (Duration, Duration),
     waiting: BTreeMap<Key, Job>,
     under_way: BTreeSet<Key>,
@@ -39,7 +39,7 @@ impl Cleanup {
     }
 }
 
-impl Book {
+impl Backlog {
     pub(super) fn new(retry_min: Duration, retry_max: Duration) -> Self {
         Self {
             retry: (retry_min, retry_max),
@@ -126,8 +126,8 @@ mod tests {
         proto::WatchCleanupsResponse { full, last_chunk, added, gone, ..Default::default() }
     }
 
-    fn book() -> (Book, Instant) {
-        (Book::new(Duration::from_millis(10), Duration::from_secs(1)), Instant::now())
+    fn backlog() -> (Backlog, Instant) {
+        (Backlog::new(Duration::from_millis(10), Duration::from_secs(1)), Instant::now())
     }
 
     fn channel(job: Option<Job>) -> Option<String> {
@@ -136,46 +136,50 @@ mod tests {
 
     #[tokio::test]
     async fn each_is_given_out_once() {
-        let (mut book, now) = book();
-        book.take(told(true, true, &["a", "b"], &[]), now);
-        book.take(told(false, true, &["b"], &[]), now);
-        let first = book.next(now).unwrap();
-        assert_eq!(channel(book.next(now)), Some("b".to_owned()));
-        assert_eq!(channel(book.next(now)), None);
-        book.take(told(true, true, &["a", "b"], &[]), now);
-        assert_eq!(channel(book.next(now)), None, "under way");
-        book.finished(&first.cleanup.key());
-        book.take(told(true, true, &["a"], &[]), now);
-        assert_eq!(channel(book.next(now)), Some("a".to_owned()), "the coordinator knows better");
+        let (mut backlog, now) = backlog();
+        backlog.take(told(true, true, &["a", "b"], &[]), now);
+        backlog.take(told(false, true, &["b"], &[]), now);
+        let first = backlog.next(now).unwrap();
+        assert_eq!(channel(backlog.next(now)), Some("b".to_owned()));
+        assert_eq!(channel(backlog.next(now)), None);
+        backlog.take(told(true, true, &["a", "b"], &[]), now);
+        assert_eq!(channel(backlog.next(now)), None, "under way");
+        backlog.finished(&first.cleanup.key());
+        backlog.take(told(true, true, &["a"], &[]), now);
+        assert_eq!(
+            channel(backlog.next(now)),
+            Some("a".to_owned()),
+            "the coordinator knows better"
+        );
     }
 
     #[tokio::test]
     async fn what_is_gone_or_not_in_the_full_set_is_dropped() {
-        let (mut book, now) = book();
-        book.take(told(true, true, &["a", "b", "c"], &[]), now);
-        book.take(told(false, true, &[], &["a"]), now);
-        book.begin();
-        book.take(told(true, false, &["c"], &[]), now);
-        book.take(told(true, true, &["d"], &[]), now);
-        assert_eq!(channel(book.next(now)), Some("c".to_owned()));
-        assert_eq!(channel(book.next(now)), Some("d".to_owned()));
-        assert_eq!(channel(book.next(now)), None);
+        let (mut backlog, now) = backlog();
+        backlog.take(told(true, true, &["a", "b", "c"], &[]), now);
+        backlog.take(told(false, true, &[], &["a"]), now);
+        backlog.begin();
+        backlog.take(told(true, false, &["c"], &[]), now);
+        backlog.take(told(true, true, &["d"], &[]), now);
+        assert_eq!(channel(backlog.next(now)), Some("c".to_owned()));
+        assert_eq!(channel(backlog.next(now)), Some("d".to_owned()));
+        assert_eq!(channel(backlog.next(now)), None);
     }
 
     #[tokio::test]
     async fn a_failure_waits_and_lets_others_go_first() {
-        let (mut book, now) = book();
-        book.take(told(true, true, &["a", "b"], &[]), now);
-        let mut failed = book.next(now).unwrap();
+        let (mut backlog, now) = backlog();
+        backlog.take(told(true, true, &["a", "b"], &[]), now);
+        let mut failed = backlog.next(now).unwrap();
         failed.cleaned = true;
-        book.put_back(failed, now);
-        assert_eq!(channel(book.next(now)), Some("b".to_owned()));
-        assert_eq!(channel(book.next(now)), None);
-        let due = book.due().unwrap();
+        backlog.put_back(failed, now);
+        assert_eq!(channel(backlog.next(now)), Some("b".to_owned()));
+        assert_eq!(channel(backlog.next(now)), None);
+        let due = backlog.due().unwrap();
         assert!(due > now);
-        let again = book.next(due).unwrap();
+        let again = backlog.next(due).unwrap();
         assert!(again.cleaned, "what was done is not done again");
-        book.put_back(again, due);
-        assert!(book.due().unwrap() >= due + Duration::from_millis(20), "longer each time");
+        backlog.put_back(again, due);
+        assert!(backlog.due().unwrap() >= due + Duration::from_millis(20), "longer each time");
     }
 }

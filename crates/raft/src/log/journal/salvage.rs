@@ -13,7 +13,7 @@ use crate::log::backend::LogError;
 
 /// What is left of a log.
 #[derive(Default)]
-pub(crate) struct Remains {
+pub(crate) struct Salvage {
     /// In ascending order of index.
     pub(crate) records: Vec<Record>,
     /// The last record of the committed position in each stretch that has one.
@@ -30,7 +30,7 @@ pub(crate) struct Record {
     pub(crate) bytes: Bytes,
 }
 
-impl Remains {
+impl Salvage {
     /// Reads the journal in this directory.
     pub(crate) fn of_journal(dir: &Path) -> Result<Self, LogError> {
         let mut remains = Self::default();
@@ -56,7 +56,7 @@ impl Remains {
     }
 }
 
-impl Reader for Remains {
+impl Reader for Salvage {
     fn file(&mut self, segment: &Segment) {
         if let Some(record) = segment.committed() {
             self.commit(record);

@@ -11,9 +11,9 @@ use crate::status::Leadership;
 
 /// The term whose leader this member has lost, and when.
 #[derive(Default)]
-pub(crate) struct Vacancy(watch::Sender<Option<(u64, Instant)>>);
+pub(crate) struct LeaderExit(watch::Sender<Option<(u64, Instant)>>);
 
-impl Vacancy {
+impl LeaderExit {
     /// The connection to the leader of this term broke.
     pub(crate) fn begin(&self, term: u64, at: Instant) {
         self.0.send_replace(Some((term, at)));
@@ -49,7 +49,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn callers_wait_until_there_is_a_leader_and_only_just_after_its_loss() {
-        let (vacancy, timers) = (Vacancy::default(), Timers::default());
+        let (vacancy, timers) = (LeaderExit::default(), Timers::default());
         let leadership = watch::Sender::new(Leadership::Unknown { term: 4 });
         let waited_ms = async |after_10_ms: &dyn Fn()| {
             let begun = Instant::now();

@@ -18,7 +18,7 @@ const SURVEY_AGAIN: Duration = Duration::from_secs(1);
 const REMIND_EVERY: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
-pub(crate) struct Belonging {
+pub(crate) struct GroupIdentity {
     cluster_id: String,
     generation: u32,
     /// The group that took the worker last, with its generation.
@@ -33,7 +33,7 @@ pub(crate) struct Belonging {
     obstacle: Option<(String, Error)>,
 }
 
-impl Belonging {
+impl GroupIdentity {
     /// Waits for as long as the addresses lead to groups between which nothing decides.
     pub(crate) async fn settle(&mut self, options: &AgentOptions) {
         let operator = Operator::connect(&options.endpoints, options.calls.clone());
