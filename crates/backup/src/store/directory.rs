@@ -119,6 +119,10 @@ impl Store for Directory {
                 let chunk = sent.blocking_recv().ok_or(ErrorKind::UnexpectedEof)?;
                 file.as_file_mut().write_all(&chunk)?;
                 written += wide(chunk.len());
+                // The log may be on this disk, and its syncs would wait behind the whole snapshot.
+                if written < bytes && can_sync_in_steps(file.as_file()) {
+                    file.as_file().sync_data()?;
+                }
             }
             file.as_file().sync_all()?;
             file.persist(folder.join(name))?;
@@ -161,6 +165,18 @@ impl Store for Directory {
     }
 }
 
+/// A bucket that is mounted with FUSE may upload the whole file again for each sync.
+#[cfg(target_os = "linux")]
+fn can_sync_in_steps(file: &File) -> bool {
+    const FUSE_SUPER_MAGIC: rustix::fs::FsWord = 0x6573_5546;
+    rustix::fs::fstatfs(file).is_ok_and(|it| it.f_type != FUSE_SUPER_MAGIC)
+}
+
+#[cfg(not(target_os = "linux"))]
+const fn can_sync_in_steps(_: &File) -> bool {
+    false
+}
+
 fn explain(key: &str, error: &io::Error) -> Error {
     let remedy = match error.kind() {
         ErrorKind::NotFound => return Error::Missing(key.to_owned()),
@@ -181,7 +197,8 @@ fn explain(key: &str, error: &io::Error) -> Error {
 
 /// Shorter than [`CHUNK_BYTES`] only at the end, and then without the file.
 fn read_chunk(file: File) -> io::Result<(Bytes, Option<File>)> {
-    let mut chunk = Vec::new();
+    let bytes = file.metadata()?.len().min(CHUNK_BYTES);
+    let mut chunk = Vec::with_capacity(usize::try_from(bytes).unwrap_or(0));
     let count = (&file).take(CHUNK_BYTES).read_to_end(&mut chunk)?;
     Ok((chunk.into(), Some(file).filter(|_| wide(count) == CHUNK_BYTES)))
 }
