@@ -140,8 +140,10 @@ impl History {
 
     /// All changes by key, and then in order.
     pub(super) fn by_key(&self) -> impl Iterator<Item = (ChangeId, &Change)> {
-        let others = self.log.iter().filter(|(at, change)| !is_indexed(**at, change));
-        let mut others = Vec::from_iter(others.map(|(at, it)| (&*it.key, at.revision, &**it)));
+        let unindexed = self.log.iter().filter(|(at, change)| !is_indexed(**at, change));
+        // A vector that grows by doubling would leave as much again behind.
+        let mut others = Vec::with_capacity(self.log.0.len());
+        others.extend(unindexed.map(|(at, it)| (&*it.key, at.revision, &**it)));
         others.sort_by_key(|(key, ..)| *key);
         let others =
             others.into_iter().map(|(_, revision, it)| (ChangeId { revision, order: 0 }, it));
