@@ -54,8 +54,8 @@ pub(crate) enum Command {
     Diff(past::diff::Diff),
     /// Put deleted keys back, or revert other changes of keys.
     ///
-    /// Do not use it on the keys of Milvus 2.6 or later, which can then lose rows: docs/undo.md
-    /// says how to restore instead.
+    /// For the keys of a Milvus, run the command that `quorate health` prints: from 2.6 on, an undo
+    /// of only some of them can lose rows. See docs/undo.md.
     Undo(past::undo::Undo),
     /// Save, check and restore backups.
     #[command(subcommand)]

@@ -26,7 +26,7 @@ async fn it_is_less_than_a_second_behind_and_an_empty_or_idle_group_uploads_noth
     assert_eq!(*bucket.requests.lock(), [("get", 75), ("list", 75)].into());
 }
 
-/// docs/continuous-backup.md has these figures.
+/// docs/backup-stores.md has these figures.
 #[tokio::test(start_paused = true)]
 async fn the_requests_of_a_day() {
     for (every_ms, most) in

@@ -216,7 +216,8 @@ settings! {
             "First pause of a quarantined item; each further one is 8 times as long, up to 6 h.";
 
         OnDemandMinIdleMs "on_demand_min_idle_ms" = "1000", number(200, HOUR), ON_DEMAND, DEMAND,
-            "A collection that was in use within this time is never released.";
+            "A collection that was in use within this time is released only to make room for one \
+            without the mark.";
         OnDemandReleaseAfterMs "on_demand_release_after_ms" = "0", number(0, 365 * DAY),
             ON_DEMAND, DEMAND,
             "A collection is released after this time without a search; 0: only for room.";

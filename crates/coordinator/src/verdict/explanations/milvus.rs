@@ -43,8 +43,8 @@ pub(crate) const MILVUS_CONNECTION_STUCK: Explanation = Explanation {
     meaning: "Sessions of Milvus fell silent at the same time as a member, whose machine has \
         probably lost power. Before 2.6.6, Milvus' etcd client has no keepalive, and waits on such \
         a connection for up to 15 minutes. Only the members that saw the silence report this.",
-    advice: "Restart Milvus. On Kubernetes, [our values for Milvus](kubernetes.md#connect-milvus) \
-        make it give up on a dead connection sooner.",
+    advice: "Restart Milvus. On Kubernetes, [two sysctls](kubernetes.md#a-node-loses-power) make \
+        it give up on a dead connection sooner.",
 };
 
 pub(crate) const MILVUS_PROCESS_DOWN: Explanation = Explanation {

@@ -17,7 +17,8 @@ metrics! {
          [`quota_low`](health-reasons.md#quota_low).";
 
     KEY_QUOTA_BYTES = Gauge "quorate_key_quota_bytes":
-        "The quota for keys and values, which is the setting `etcd_quota_bytes`.",
+        "The quota for keys and values, which is the setting `etcd_quota_bytes`, or less if the \
+         smallest member's memory has no room for that.",
         "Raise that setting before `quorate_key_bytes` reaches it, if all members have the \
          memory.";
 

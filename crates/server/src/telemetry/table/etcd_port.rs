@@ -50,7 +50,8 @@ metrics! {
          writes to it.";
 
     SERVER_QUOTA_BACKEND_BYTES = Gauge "etcd_server_quota_backend_bytes":
-        "The quota for keys and values, which is the setting `etcd_quota_bytes`.",
+        "The quota for keys and values, which is the setting `etcd_quota_bytes`, or less if the \
+         smallest member's memory has no room for that.",
         "Raise that setting before the keys reach it, if all members have the memory.";
 
     MVCC_DB_TOTAL_SIZE_IN_BYTES = Gauge "etcd_mvcc_db_total_size_in_bytes":

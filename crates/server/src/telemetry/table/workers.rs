@@ -102,7 +102,7 @@ metrics! {
         "Let an autoscaler follow it: add nodes while it is negative, and remove one while it \
          exceeds the memory of a node.";
 
-    ON_DEMAND = Counter "quorate_on_demand" ["event"]:
+    ON_DEMAND = Counter "quorate_on_demand_total" ["event"]:
         "How many collections this member has `loaded` on demand and `released` as the leader, and \
          how many such loads it has `refused`.",
         "If the same collections are loaded again and again, add query nodes or raise the setting \
