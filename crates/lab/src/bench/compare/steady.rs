@@ -101,12 +101,13 @@ async fn overwrite(keys: u32, duration: Duration, store: &Store) -> Result<Measu
 async fn confirm_backup(store: &Store) -> Result<(), Failure> {
     let Store::Quorate(group) = store else { return Ok(()) };
     let Some(member) = group.coordinators.first() else { return Ok(()) };
-    let backup = member.operator.list_findings(ListFindingsRequest::default()).await?.backup;
-    let problem = match &backup {
-        None => "the members report none",
-        Some(it) if !it.error.is_empty() => &it.error,
-        Some(it) if it.timeline.is_empty() => "nothing was uploaded",
-        Some(_) => return Ok(()),
+    let health = member.operator.list_findings(ListFindingsRequest::default()).await?;
+    let finding = health.findings.iter().find(|it| it.reason.starts_with("backup_"));
+    let problem = match (&health.backup, finding) {
+        (_, Some(it)) => &it.text,
+        (Some(it), None) if !it.error.is_empty() => &it.error,
+        (Some(it), None) if !it.timeline.is_empty() => return Ok(()),
+        (_, None) => "nothing was uploaded",
     };
     Err(Failure::failed(format!("the continuous backup did not work: {problem}")))
 }
