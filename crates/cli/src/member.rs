@@ -63,7 +63,7 @@ pub(crate) enum Member {
     RaiseLevel {
         /// New level; without it the levels are shown and nothing changes.
         level: Option<u32>,
-        /// Do not check first that all members know the level.
+        /// Do not check first that all members know the level, and have the memory for the keys.
         #[arg(long, requires = "level")]
         unchecked: bool,
     },

@@ -386,9 +386,12 @@ impl AdminService for Admin {
         &self,
         _request: Request<v1::GetVersionRequest>,
     ) -> Result<Response<v1::GetVersionResponse>, Status> {
+        let (state, raft) = (self.0.core.views.now().state, &self.0.core.raft);
+        let shortage = |bytes| levels::memory_shortage(&state, raft.place().member, bytes);
         Ok(Response::new(v1::GetVersionResponse {
             version: self.0.version.clone(),
-            level: self.0.core.views.now().state.level(),
+            level: state.level(),
+            memory_shortage: raft.memory_bytes().and_then(shortage).unwrap_or_default(),
             log_format: u32::from(state::codec::FORMAT),
             snapshot_format: u32::from(state::codec::FORMAT),
             known_level: state::level::KNOWN,

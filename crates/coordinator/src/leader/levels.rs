@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use state::command::Command;
-use state::level;
+use state::keys::memory::Memory;
+use state::{State, level};
 use tracing::warn;
 
 use super::Parts;
@@ -28,6 +29,22 @@ pub async fn known(raft: &raft::Handle) -> BTreeMap<u64, Option<u32>> {
 pub fn common(known: &BTreeMap<u64, Option<u32>>) -> u32 {
     let least = known.values().map(|known| known.unwrap_or(UNTOLD)).min();
     least.unwrap_or(UNTOLD).min(level::KNOWN)
+}
+
+/// Why new keys would be refused once the level lets a member's memory limit the quota. Below that
+/// level members do not tell each other their memory, so each has to be asked.
+pub fn memory_shortage(state: &State, member: u64, memory_bytes: u64) -> Option<String> {
+    let room = Memory(memory_bytes).key_bytes();
+    let is_short =
+        state.level() < level::MEMORY && room < state.key_quota() && state.keys_use_up(room);
+    is_short.then(|| {
+        let [keys, memory, room] = [state.keys().bytes(), memory_bytes, room].map(|it| it >> 20);
+        format!(
+            "from level {}, new keys would be refused with NOSPACE: the keys take {keys} MiB, and \
+             the {memory} MiB of memory of member {member} have room for {room} MiB",
+            level::MEMORY
+        )
+    })
 }
 
 /// Raises a group in which nothing happened yet to the newest level that all members know. A leader

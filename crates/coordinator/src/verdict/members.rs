@@ -9,6 +9,7 @@ use state::State;
 
 use super::findings::{Reason, Verdict};
 use super::pods::Pod;
+use crate::leader::levels::memory_shortage;
 
 /// Entries that a member may be behind. The answers are not of one moment, so under load there is
 /// always some distance.
@@ -197,9 +198,13 @@ pub(super) fn level(state: &State, answers: &Answers, verdict: &mut Verdict) {
         answers.probed.known_level.filter(|it| *it > level && !state.is_untouched())
     {
         let text = format!("the group is at level {level}, and all members know level {known}");
-        let remedy = format!(
-            "once you will not roll back any more, run `quorate member raise-level {known}`"
-        );
+        let mut memories = answers.probed.memory_bytes.iter();
+        let remedy = match memories.find_map(|(id, bytes)| memory_shortage(state, *id, *bytes)) {
+            Some(why) => format!("first delete keys or give the members more memory; {why}"),
+            None => format!(
+                "once you will not roll back any more, run `quorate member raise-level {known}`"
+            ),
+        };
         verdict.add(Reason::LevelCanRise, || (text, remedy));
     }
 }

@@ -457,6 +457,9 @@ pub struct GetVersionResponse {
     /// The highest level this member knows. A group may be raised to the lowest one of its members.
     #[prost(uint32, tag = "5")]
     pub known_level: u32,
+    /// Below level 9, if the keys would use up what fits into this member's memory from then on: a sentence that says so.
+    #[prost(string, tag = "6")]
+    pub memory_shortage: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

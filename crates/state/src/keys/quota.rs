@@ -22,8 +22,14 @@ impl State {
     /// Whether new keys are refused, or at least the large ones.
     #[must_use]
     pub fn is_key_quota_used_up(&self) -> bool {
-        let large = self.number(Setting::EtcdRequestMaxBytes).min(self.key_quota() / 8);
-        self.keys().bytes().saturating_add(large) > self.key_quota()
+        self.keys_use_up(self.key_quota())
+    }
+
+    /// The same under another quota.
+    #[must_use]
+    pub fn keys_use_up(&self, quota: u64) -> bool {
+        let large = self.number(Setting::EtcdRequestMaxBytes).min(quota / 8);
+        self.keys().bytes().saturating_add(large) > quota
     }
 }
 
