@@ -65,15 +65,21 @@ use lab::{bench, dev, query_bench};
 use args::{Arguments, Command};
 
 fn main() -> ExitCode {
+    #[cfg(target_os = "linux")]
+    let huge_pages = server::huge_pages::defer();
     let arguments = match args::parse() {
         Ok(arguments) => arguments,
         Err(error) => return finish(args::refuse(&error)),
     };
-    let result =
-        match runtimes::start(&arguments.command).and_then(|it| it.block_on(run(arguments))) {
-            Ok(result) => result,
-            Err(error) => Err(Failure::failed(format!("cannot start the async runtime: {error}"))),
-        };
+    let ran = runtimes::start(&arguments.command).and_then(|runtimes| {
+        #[cfg(target_os = "linux")]
+        runtimes.allow_huge_pages(huge_pages);
+        runtimes.block_on(run(arguments))
+    });
+    let result = match ran {
+        Ok(result) => result,
+        Err(error) => Err(Failure::failed(format!("cannot start the async runtime: {error}"))),
+    };
     finish(result)
 }
 

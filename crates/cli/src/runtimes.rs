@@ -17,6 +17,15 @@ pub(crate) struct Runtimes {
 }
 
 impl Runtimes {
+    /// Only a member goes on without huge pages while it is small.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn allow_huge_pages(&self, deferred: server::huge_pages::Deferred) {
+        match &self.aside {
+            Some(callers) => drop(callers.spawn(deferred.end_when_grown())),
+            None => deferred.end(),
+        }
+    }
+
     /// Runs the command on this thread, and its tasks on others, so that it may block.
     pub(crate) fn block_on<T>(self, command: impl Future<Output = T>) -> io::Result<T> {
         thread::scope(|scope| {
@@ -53,8 +62,6 @@ pub(crate) fn start(command: &Command) -> io::Result<Runtimes> {
             several => _ = main.worker_threads(several),
         }
         main.on_thread_park(heap::on_idle);
-        #[cfg(target_os = "linux")]
-        let huge_pages = server::huge_pages::defer();
         let callers = Builder::new_multi_thread()
             .worker_threads(all)
             .thread_name("callers")
@@ -62,8 +69,6 @@ pub(crate) fn start(command: &Command) -> io::Result<Runtimes> {
             .enable_all()
             .build()?;
         (0..callers.metrics().num_workers()).for_each(|_| drop(callers.spawn(heap::follow())));
-        #[cfg(target_os = "linux")]
-        callers.spawn(huge_pages);
         net::aside::set(callers.handle().clone());
         aside = Some(callers);
     }
