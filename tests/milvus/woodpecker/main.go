@@ -128,6 +128,15 @@ func truncate(opened openLog, asked request) (any, error) {
 	return nil, opened.handle.Truncate(context.Background(), last)
 }
 
+// As the keys have it, whatever this process remembers of the segment.
+func state(opened openLog, asked request) (any, error) {
+	segments, err := opened.handle.GetSegments(context.Background())
+	if segment, ok := segments[asked.Segment]; ok {
+		return segment.Metadata.State.String(), nil
+	}
+	return nil, errors.Join(errors.New("no such segment"), err)
+}
+
 func main() {
 	if len(os.Args) != 3 {
 		log.Fatal("usage: woodpecker CONFIG ADDRESS")
@@ -145,5 +154,6 @@ func main() {
 	s.route("/write", s.write)
 	s.route("/read", read)
 	s.route("/truncate", truncate)
+	s.route("/state", state)
 	log.Fatal(http.ListenAndServe(os.Args[2], nil))
 }

@@ -217,7 +217,11 @@ def truncated(scene: Scene) -> object:
     scene.write_up_to(4)
     needed = replayed()
     scene.call("truncate", segment=3)
-    wait_for("Woodpecker to skip truncated segments", 60, lambda: len(replayed()) < len(needed))
+    wait_for("the truncation", 60, lambda: scene.call("state", segment=1) == "Truncated")
+    # Until it restarts, Woodpecker goes on reading the segments that it has open.
+    scene.process.kill()
+    scene.start()
+    require(len(replayed()) < len(needed), "Woodpecker replays truncated segments")
     Typed(scene.group, *undo).fails("has truncated its log")
     restore_as_printed(scene)
     require(replayed() == needed, "it still skips messages")
