@@ -76,8 +76,9 @@ async def test_collection_unreadable_by_a_paused_checker(processes: Processes, w
         await add_node(cluster, "a1", Words())
         await add_tenant(cluster, 1, "books", "old")
         await cluster.cli("checker", "deactivate", "channel")
-        await add_node(cluster, "b1", Words())
         await cluster.cli("node", "revoke", "a1")
+        # Only now, or the balancer could move the shard leader to it before a1 is gone.
+        await add_node(cluster, "b1", Words())
         said = await remedy(cluster, "collection_unreadable")
         explained = await follow(cluster, processes, said, "quorate explain")
         await follow(cluster, processes, explained, "quorate checker activate")
