@@ -34,8 +34,8 @@ const FAULTS: [&str; 23] = [
     "stale_wish",
 ];
 
-/// Everything that can happen on the query side without streaming nodes.
-const TRANSITIONS: [&str; 33] = [
+/// What the simulated people and workers bring about on the query side.
+const TRANSITIONS: [&str; 34] = [
     "CapacityChanged",
     "CatalogChanged",
     "CollectionLoaded",
@@ -54,6 +54,7 @@ const TRANSITIONS: [&str; 33] = [
     "ItemsPlaced: reload",
     "ItemsReleased",
     "ItemsServed",
+    "ItemsSuspected",
     "LoadChanged",
     "LoadFailed",
     "MembersSet",
@@ -149,10 +150,48 @@ pub(super) fn count(event: &QueryEvent, seen: &mut Coverage) {
             let case = if *active { "SwitchSet: on" } else { "SwitchSet: off" };
             seen.hit(Kind::Transition, case);
         }
-        QueryEvent::ItemsStaged { .. } | QueryEvent::ItemDeadlineExtended { .. } => {
-            seen.hit(Kind::Note, event.kind());
-        }
-        other => seen.hit(Kind::Transition, other.kind()),
+        // These need a rare coincidence, such as two deaths while the same item is being loaded.
+        QueryEvent::ItemsStaged { .. }
+        | QueryEvent::ItemDeadlineExtended { .. }
+        | QueryEvent::ItemQuarantined { .. }
+        | QueryEvent::ItemExcused { .. }
+        | QueryEvent::ItemAcquitted { .. } => seen.hit(Kind::Note, event.kind()),
+        // Those that `TRANSITIONS` lacks are of features that no run uses, and fail the test.
+        QueryEvent::CatalogChanged { .. }
+        | QueryEvent::GroupPut { .. }
+        | QueryEvent::GroupDropped { .. }
+        | QueryEvent::NodeJoinedGroup { .. }
+        | QueryEvent::NodeLeftGroup { .. }
+        | QueryEvent::LoadChanged { .. }
+        | QueryEvent::ReplicaPut { .. }
+        | QueryEvent::ReplicaRemoved { .. }
+        | QueryEvent::ReplicaServes { .. }
+        | QueryEvent::TargetPromoted { .. }
+        | QueryEvent::CollectionLoaded { .. }
+        | QueryEvent::LoadFailed { .. }
+        | QueryEvent::CollectionReleased { .. }
+        | QueryEvent::ItemsServed { .. }
+        | QueryEvent::ItemsReleased { .. }
+        | QueryEvent::ItemsLost { .. }
+        | QueryEvent::ViewAcked { .. }
+        | QueryEvent::NodeExhausted { .. }
+        | QueryEvent::CapacityChanged { .. }
+        | QueryEvent::MembersSet { .. }
+        | QueryEvent::ItemsSuspected { .. }
+        | QueryEvent::StreamingSet { .. }
+        | QueryEvent::PositionPublished { .. }
+        | QueryEvent::IdsAllocated { .. }
+        | QueryEvent::ItemsReserved { .. }
+        | QueryEvent::ReservationEnded { .. }
+        | QueryEvent::ItemLoadsChanged { .. }
+        | QueryEvent::QuarantineLifted { .. }
+        | QueryEvent::GarbageAged { .. }
+        | QueryEvent::GarbageConfirmed { .. }
+        | QueryEvent::GarbageForgotten { .. }
+        | QueryEvent::OrphansFound { .. }
+        | QueryEvent::OnDemandSet { .. }
+        | QueryEvent::DemandDecided { .. }
+        | QueryEvent::CollectionsHot { .. } => seen.hit(Kind::Transition, event.kind()),
     }
 }
 
