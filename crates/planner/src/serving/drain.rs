@@ -11,14 +11,13 @@ use state::ids::{NodeId, ReplicaId, SegmentId};
 use state::items::counts::NodeItems;
 use state::items::decision::{ItemAction, ItemMove};
 use state::items::{Assignment, Item, ItemKey, Place};
-use state::loads::Load;
 use state::loads::replica::{Members, Replica};
 use state::settings::Setting;
 
 use super::nodes::Nodes;
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
-use super::tenants;
 use super::unsettled::Unsettled;
+use super::{segments, tenants};
 use crate::view::View;
 
 pub(super) fn drain(
@@ -60,13 +59,11 @@ pub(super) fn drain(
 /// stream of new segments would keep it so forever. A collection that is down still goes first.
 pub(super) fn is_starved(state: &State, moves: &[ItemMove], report: &QueryReport) -> bool {
     let is_busy = |it: &QueryWaiting| it.stage == QueryStage::Drain && it.why == QueryWhy::Busy;
-    let is_down = |it: &Load| it.current.is_some() && !state.is_readable(it);
-    let mut lacking = state.lacking().filter_map(|it| state.load(state.replica(it)?.collection));
     state.items_moving() == 0
         && !moves.is_empty()
         && moves.iter().all(|it| it.cause != Cause::Drain)
         && report.waiting.iter().any(is_busy)
-        && !lacking.any(|it| is_down(it))
+        && !segments::is_any_down(state)
 }
 
 /// Moves of the first replica that can leave its node, item by item if it cannot go as a whole.

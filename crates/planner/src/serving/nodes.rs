@@ -36,6 +36,8 @@ struct Load<'a> {
     share: Option<u64>,
     /// Loads it may still be given.
     slots: u64,
+    /// Channels that hold one of its slots while they wait for their deletions.
+    hand_overs: u64,
     /// Whether this plan has given it anything.
     is_given: bool,
     /// Channels it will have.
@@ -99,6 +101,7 @@ impl<'a> Nodes<'a> {
                 usable: state.usable_bytes(node.node),
                 share: None,
                 busy: 0,
+                hand_overs: 0,
                 is_given: false,
                 slots: state.loads_max(node.node).saturating_sub(loading),
                 channels: items.map_or(0, |items| u64::from(items.channels)),
@@ -128,7 +131,16 @@ impl<'a> Nodes<'a> {
             deletions: BTreeMap::new(),
         };
         state.placed_loads().for_each(|(node, load)| nodes.add_load(node, load));
+        state.loading_channels().for_each(|(key, node)| nodes.count_hand_over(node, key));
         nodes
+    }
+
+    fn count_hand_over(&mut self, node: NodeId, key: ItemKey) {
+        if self.state.awaits_deletions(node, key)
+            && let Some(load) = self.loads.get_mut(&node)
+        {
+            load.hand_overs = load.hand_overs.saturating_add(1);
+        }
     }
 
     /// A tenth of all load weighs as much as a tenth of all bytes.
@@ -360,6 +372,7 @@ impl<'a> Nodes<'a> {
     pub(super) fn give(&mut self, node: NodeId, key: ItemKey, bytes: u64) {
         self.given.insert(key);
         self.take(node, key.item, bytes);
+        self.count_hand_over(node, key);
         self.add_load(node, self.state.item_load(key));
         if let Some(replica) = self.state.suspect(key).and(self.state.replica(key.replica)) {
             self.trying.insert(replica.group.clone());
@@ -435,7 +448,7 @@ impl<'a> Nodes<'a> {
         let load = self.loads.get(&node).ok_or(NotItemCandidate::NotUp)?;
         self.state.is_item_candidate(key, replica, load.node, self.now)?;
         // A channel keeps its slot until its deletions are loaded, and those need slots too.
-        let is_short = || load.slots <= self.state.loads_max(node) / 2;
+        let is_short = || load.hand_overs >= self.state.loads_max(node).div_ceil(2);
         if load.slots == 0 || (self.state.awaits_deletions(node, key) && is_short()) {
             return Err(NotItemCandidate::Busy { loading: 0 });
         }

@@ -44,6 +44,14 @@ pub(super) fn segments(
         report.waits(QueryWaiting::new(QueryStage::Segments, QueryWhy::Off));
         return moves;
     }
+    let (stage, cause, full) = (QueryStage::Segments, Cause::Follow, QueryWhy::Deferred);
+    let follow = Errand { stage, cause, full };
+    // A steady stream of new segments would otherwise keep a channel from ever changing hands.
+    let mut awaited = awaited_deletions(state).peekable();
+    if state.lacking().next().is_some() && awaited.peek().is_some() && !is_any_down(state) {
+        let mut unheeded = QueryReport::new(state.revision(), view.time());
+        moves = follow.run(state, nodes, awaited, moves_max, &mut unheeded);
+    }
     // What somebody waits for before what is done in the background.
     for wanted in [Priority::High, Priority::Low] {
         for id in state.lacking() {
@@ -59,13 +67,23 @@ pub(super) fn segments(
     }
     // All of them are looked through: not while there is more urgent work.
     if moves.is_empty() {
-        let (stage, cause, full) = (QueryStage::Segments, Cause::Follow, QueryWhy::Deferred);
-        let errand = Errand { stage, cause, full };
-        moves = errand.run(state, nodes, deletions(state), moves_max, report);
+        moves = follow.run(state, nodes, deletions(state), moves_max, report);
         moves.extend(misdirected(state).take(moves_max.saturating_sub(moves.len())));
         moves.iter().for_each(|chosen| nodes.set_aside(chosen.key));
     }
     moves
+}
+
+/// Whether a collection that has been served cannot be read, for lack of items.
+pub(super) fn is_any_down(state: &State) -> bool {
+    let mut lacking = state.lacking().filter_map(|it| state.load(state.replica(it)?.collection));
+    lacking.any(|it| it.current.is_some() && !state.is_readable(it))
+}
+
+/// The deletions of the channels that are changing hands, with their next leaders.
+fn awaited_deletions(state: &State) -> impl Iterator<Item = (ItemKey, NodeId)> + '_ {
+    let of = |(channel, to)| state.deletions_of(channel).map(move |(key, _)| (key, to));
+    state.loading_channels().flat_map(of)
 }
 
 /// Segments of deletions with their shard leaders, which they follow whoever moved those.

@@ -49,6 +49,12 @@ impl State {
         })
     }
 
+    /// The channels that are being loaded, each with its node.
+    pub fn loading_channels(&self) -> impl Iterator<Item = (ItemKey, NodeId)> {
+        let channels = self.query().counts.pending_channels.iter();
+        channels.filter_map(|&(_, key)| Some((key, self.item(key)?.place.loading()?)))
+    }
+
     /// Whether this is a segment of deletions that the node may not serve, since it does not lead.
     pub(super) fn is_to_be_staged(&self, node: NodeId, key: ItemKey) -> bool {
         let is_led_by = |shard| self.shard_leader(ShardKey { replica: key.replica, shard });
@@ -76,7 +82,7 @@ impl State {
     }
 
     /// The placed deletions that go with a channel; none for a segment.
-    fn deletions_of(&self, channel: ItemKey) -> impl Iterator<Item = (ItemKey, &Assignment)> {
+    pub fn deletions_of(&self, channel: ItemKey) -> impl Iterator<Item = (ItemKey, &Assignment)> {
         let ItemKey { replica, item } = channel;
         let applies = matches!(item, Item::Channel(_)) && self.level() >= level::HAND_OVERS;
         let all = &self.query().counts.deletions;

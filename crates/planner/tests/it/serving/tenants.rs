@@ -187,6 +187,36 @@ fn a_stream_of_new_segments_starves_neither_a_drain_nor_a_new_tenant() {
 }
 
 #[test]
+fn a_stream_of_new_segments_starves_no_shard_that_has_to_take_its_deletions_along() {
+    for (slots, shards, deletions) in [(2, 1, 1), (3, 2, 1), (6, 1, 9), (8, 2, 2), (4, 5, 2)] {
+        let limit = slots.to_string();
+        let settings = [("item_loads_per_node_max", &*limit), ("auto_balance", "false")];
+        let mut cluster = Cluster::at_level(level::KNOWN, &settings);
+        let leaving = cluster.nodes(&["a"])[0];
+        for id in 2..=3 {
+            let channels = Vec::from_iter((0..shards).map(|shard| format!("c{id}_{shard}")));
+            cluster.collection(id, &Vec::from_iter(channels.iter().map(String::as_str)), 2);
+            let ids = (100..).zip(channels.iter().cycle()).take(deletions * shards);
+            cluster.put(id, ids.map(|(at, name)| sealed(at, name, 1, SegmentLevel::L0)).collect());
+            cluster.load(id, 1, &[]);
+        }
+        cluster.rest();
+        let staying = cluster.node("b", 64);
+        cluster.collection(1, &["c1"], 1);
+        cluster.load(1, 1, &[]);
+        cluster.rest();
+        assert_eq!(cluster.leader(1, 0, 0), Some(staying));
+        assert!((2..=3).all(|id| cluster.leader(id, 0, 0) == Some(leaving)));
+        cluster.put(1, (10..400).map(|id| sealed(id, "c1", 1 << 10, SegmentLevel::L1)).collect());
+        cluster.accept(Command::SetStopping { node: cluster.state.node_ref(leaving).unwrap() });
+        under_a_stream(&mut cluster, |it| {
+            assert!(it.readable(2) && it.readable(3));
+            it.state.node_items(leaving).is_none_or(|it| it.items.is_empty())
+        });
+    }
+}
+
+#[test]
 fn a_node_that_is_always_loading_can_report_that_its_overhead_has_gone() {
     let (mut cluster, nodes) = tenants(level::TENANTS, &["a"], 1, 1);
     let loads = vec![(cluster.state.node_ref(nodes[0]).unwrap(), 33 << 30)];
