@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 from harness.checks import require
@@ -12,6 +13,7 @@ from harness.runner import conclude
 from lab import story
 from lab.alive.fleet import ONE_OF_EACH, Fleet
 from lab.alive.revoking import Revoking
+from lab.internal import Inside
 from lab.living.scene import nodes
 from lab.milvus import BRISK, Milvus, Separate
 
@@ -35,7 +37,7 @@ def fill(name: str, segments: int) -> None:
     collection.load()
 
 
-def photograph(group: Quorate, milvus: Milvus, victim: str) -> str:
+def photograph(group: Quorate, milvus: Milvus, victim: Callable[[], str]) -> str:
     story.connect()
     for name, segments in SEGMENTS.items():
         fill(name, segments)
@@ -48,7 +50,7 @@ def photograph(group: Quorate, milvus: Milvus, victim: str) -> str:
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as camera:
         for line in camera.stdout or []:
             if line == "kill\n":
-                milvus.kill(victim)
+                milvus.kill(victim())
     require(camera.returncode == 0, "the pictures have flaws; they are listed above")
     return folder
 
@@ -61,7 +63,7 @@ def failover(processes: Processes, data: Path, found: dict[str, object]) -> None
     fleet = Fleet(group, data, [*ONE_OF_EACH, "datanode-2", "querynode-2", "coordinators-2"])
     fleet.milvus.settings |= BRISK
     fleet.start()
-    found["pictures"] = photograph(group, fleet.milvus, "coordinators-1")
+    found["pictures"] = photograph(group, fleet.milvus, lambda: "coordinators-1")
 
 
 def query_node(processes: Processes, data: Path, found: dict[str, object]) -> None:
@@ -72,7 +74,14 @@ def query_node(processes: Processes, data: Path, found: dict[str, object]) -> No
     milvus.start()
     for node in nodes(milvus):
         milvus.healthy(f"querynode-{node}", 19100 + node)
-    found["pictures"] = photograph(group, milvus, f"querynode-{max(nodes(milvus))}")
+
+    def fullest() -> str:
+        """Segments are placed by memory, and these are so small that a node may get none."""
+        inside = Inside(group)
+        node = max(nodes(milvus), key=lambda it: len(inside.distribution(it).segments))
+        return f"querynode-{node}"
+
+    found["pictures"] = photograph(group, milvus, fullest)
 
 
 if __name__ == "__main__":
