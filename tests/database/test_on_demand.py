@@ -3,6 +3,7 @@
 import asyncio
 import re
 import sys
+import threading
 from collections import Counter
 from pathlib import Path
 
@@ -134,6 +135,24 @@ async def test_a_router_with_too_many_names_does_not_blame_the_quorum(work: Path
         await it.answers("t1")
         searches = [found(it.router, f"x{number}", timeout=1.5) for number in range(8000)]
         errors = await asyncio.gather(*searches, return_exceptions=True)
+        reasons = {error.reason for error in errors if isinstance(error, quorate.QuorateError)}
+        assert "TOO_MANY_LOOKUPS" in reasons and "NO_QUORUM" not in reasons
+
+
+@pytest.mark.parametrize("turns", [0, 1])
+async def test_nor_does_one_whose_event_loop_is_held_up_until_the_deadline(
+    work: Path, turns: int
+) -> None:
+    async def hold_up() -> None:
+        """As thousands of searches would: before the first read is sent, or right after it."""
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        threading.Event().wait(1.05)
+
+    async with on_demand(Cluster(work), 1) as it:
+        await it.answers("t1")
+        searches = [found(it.router, f"x{number}", timeout=1) for number in range(100)]
+        errors = await asyncio.gather(*searches, hold_up(), return_exceptions=True)
         reasons = {error.reason for error in errors if isinstance(error, quorate.QuorateError)}
         assert "TOO_MANY_LOOKUPS" in reasons and "NO_QUORUM" not in reasons
 

@@ -28,6 +28,7 @@ SILENCE_SECONDS = 8.0
 STALE_AFTER_SECONDS = 0.3
 # For so long after an answer behind which other reads were queued, the group is not blamed.
 CROWDED_SECONDS = 2.0
+LAG_CHECK_SECONDS = 0.1
 # After this a search has its entry read again, and waits for that if the watch omits names.
 REFRESH_SECONDS = 2.0
 # With such a watch, idle names are checked after the first of these times, one in each pause. After
@@ -74,6 +75,7 @@ class Directory:
         self._turns = asyncio.Semaphore(READS_MAX)
         self._asking_since = math.inf  # since when no read at all has got an answer
         self._crowded_at = -math.inf
+        self._lag_check: asyncio.TimerHandle | None = None
         self._watched_from: float = math.inf  # a revision
         self._heard_at, self._heard_revision = -math.inf, 0
         self._hears_names = False
@@ -110,6 +112,7 @@ class Directory:
         if known and self._is_covered(entry):
             return known, False
         entry.deadlines.append(deadline)
+        self._schedule_lag_check()
         try:
             if known or (accept_stale and self._last_known(entry)):
                 patience = min(entry.asking_since, self._asking_since) + STALE_AFTER_SECONDS
@@ -123,9 +126,6 @@ class Directory:
         if entry.load and (obstacle := entry.load.obstacle()):
             raise obstacle
         silent = Unavailable("no coordinator with a quorum answers", "NO_QUORUM")
-        # A flood also holds up the event loop, which then reads no answers and wakes up late.
-        if self._turns.locked() and now() - deadline > STALE_AFTER_SECONDS:
-            self._crowded_at = now()
         if deadline - self._crowded_at < CROWDED_SECONDS:
             message = f"the router has too many names to look up; {entry.collection} had to wait"
             silent = Unavailable(message, "TOO_MANY_LOOKUPS")
@@ -135,6 +135,19 @@ class Directory:
         if accept_stale and (known := self._last_known(entry)):
             return known, True
         raise error or silent
+
+    def _schedule_lag_check(self) -> None:
+        if not self._lag_check:
+            loop = asyncio.get_running_loop()
+            self._lag_check = loop.call_later(LAG_CHECK_SECONDS, self._check_lag, now())
+
+    def _check_lag(self, since: float) -> None:
+        """A flood also holds up the event loop, which then reads no answers."""
+        self._lag_check = None
+        if self._turns.locked() and now() - since > STALE_AFTER_SECONDS:
+            self._crowded_at = now()
+        if self._reading:
+            self._schedule_lag_check()
 
     def _is_covered(self, entry: Entry) -> bool:
         """Whether the watch tells all that can change of it."""
