@@ -195,6 +195,6 @@ fn a_bootstrap_sets_the_quota_however_soon_the_level_is_raised() {
         group.start(&[1]);
         group.must(&format!("member bootstrap --quota-for-memory 1GiB {}", group.listed(&[1])));
         let quota = group.must("settings get etcd_quota_bytes");
-        assert_eq!(quota["value"].as_str().unwrap().parse::<u64>().unwrap() >> 20, 268);
+        assert_eq!(quota["value"].as_str().unwrap().parse::<u64>().unwrap() >> 20, 742);
     }
 }

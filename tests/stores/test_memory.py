@@ -143,7 +143,7 @@ def test_the_start_advises_the_quota_that_a_bootstrap_derives(
     group.settings["QUORATE_MEMORY_BYTES"] = str(1024 * MIB)
     group.variables["QUORATE_QUOTA_FOR_MEMORY"] = "1Gi"
     group.begin()
-    assert quota(group) // MIB == 268
+    assert quota(group) // MIB == 742
     group.order("settings", "set", "etcd_quota_bytes=2GiB")
     group.found()
     assert quota(group) == 2048 * MIB, "a chosen quota stays"

@@ -101,9 +101,10 @@ impl Brake {
 /// For the start of a member.
 pub fn warn_unless_quota_fits(state: &State, memory_bytes: Option<u64>) {
     let quota = state.number(Setting::EtcdQuotaBytes);
-    let Some(memory) = memory_bytes.map(Memory).filter(|it| it.key_bytes() < quota) else { return };
+    let level = if state.awaits_first_level() { state::level::KNOWN } else { state.level() };
+    let Some(memory) = memory_bytes.map(Memory).filter(|it| it.room(level) < quota) else { return };
     let [quota_mib, memory_mib, room_mib] =
-        [quota, memory.0, memory.key_bytes()].map(|it| it >> 20);
+        [quota, memory.0, memory.room(level)].map(|it| it >> 20);
     warn!(
         "the quota of {quota_mib} MiB does not fit into this member's {memory_mib} MiB of memory, \
          which has room for {room_mib} MiB of keys. The group refuses more than that. Give it \
@@ -139,8 +140,7 @@ pub(crate) mod tests {
         };
         assert_eq!([logged(0, 512, false), logged(1_024, 512, false)], [Some(512); 2]);
         assert_eq!([logged(256, 512, false), logged(256, 512, true)], [Some(256), Some(512)]);
-        // The default quota needs 11 GiB.
-        assert_eq!([logged(0, 11 << 10, true), logged(256, 11 << 10, true)], [None; 2]);
-        assert_eq!(logged(0, (11 << 10) - 1, true), Some((11 << 10) - 1));
+        assert_eq!([logged(0, 16 << 10, true), logged(256, 16 << 10, true)], [None; 2]);
+        assert_eq!(logged(0, 11 << 10, true), Some(11 << 10));
     }
 }

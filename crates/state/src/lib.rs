@@ -51,7 +51,7 @@ pub use channels::{channel, decision};
 pub use machine::{command, event, level, outcome, snapshot};
 pub use workers::node;
 
-pub(crate) use base::{digest, maps, tree};
+pub(crate) use base::{digest, maps, tree, weight};
 pub(crate) use channels::{ack, deadline, directive, effect, index, place, release, watch};
 pub(crate) use machine::{invariants, retry, state, tx};
 pub(crate) use workers::{cleaner, freeze, session};

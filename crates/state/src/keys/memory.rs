@@ -1,35 +1,87 @@
 //! What a member's memory has room for. Apply follows these shares, so other ones need a new level.
 
+use crate::level;
 use crate::settings::Setting;
 use crate::state::State;
 
 const MIB: u64 = 1 << 20;
+/// The program itself, and the fixed part of what is kept free for callers.
+const FIXED_BYTES: u64 = 61 * MIB;
+/// The most that the cache of the log holds.
+const LOG_CACHE_BYTES_MAX: u64 = 16 * MIB;
+const DEFAULT_QUOTA_BYTES: u64 = 4_096 * MIB;
 
 /// The bytes of memory that a member may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Memory(pub u64);
 
 impl Memory {
-    /// The most that keys may take, as the quota counts them. They are there twice while a member
-    /// installs a snapshot, and the allocator and the tables take a quarter more.
+    /// The least whole number of MiB that has room for a state of this [weight](State::weight).
     #[must_use]
-    pub fn key_bytes(self) -> u64 {
+    pub fn needed_for(weight: u64, level: u32) -> Self {
+        let mib = (0..40).rev().fold(0_u64, |too_few, bit| {
+            let more = too_few | 1_u64.wrapping_shl(bit);
+            if Self(more.saturating_mul(MIB)).room(level) < weight { more } else { too_few }
+        });
+        Self(mib.saturating_add(1).saturating_mul(MIB))
+    }
+
+    /// The [weight](State::weight) up to which a state of this level may grow.
+    #[must_use]
+    pub fn room(self, level: u32) -> u64 {
+        if level < level::WHOLE_STATE {
+            return self.room_for_keys_held_twice();
+        }
+        let with_reserve = self.for_state().saturating_sub(on_heap(self.history_bytes_min()));
+        (with_reserve / 33).saturating_mul(32).max(self.0 / 8)
+    }
+
+    /// Whether it has to be logged, because it can soon limit this state.
+    #[must_use]
+    pub fn limits(self, state: &State) -> bool {
+        let quota = state.number(Setting::EtcdQuotaBytes);
+        let wanted = if state.level() < level::WHOLE_STATE {
+            quota
+        } else {
+            // Not only keys grow, and a key can weigh a multiple of what the quota counts.
+            quota.max(state.weight()).max(DEFAULT_QUOTA_BYTES).saturating_mul(3)
+        };
+        self.room(state.level()) < wanted
+            || self.history_bytes_max() < state.number(Setting::EtcdHistoryMaxBytes)
+            || self.explains(quota) && state.level() < level::WHOLE_STATE
+    }
+
+    /// Whether a quota is what level 9 derived from this memory, at a bootstrap or in its advice.
+    /// A round one is somebody's choice, even if it happens to be the same.
+    pub(crate) fn explains(self, quota: u64) -> bool {
+        let is_same = quota / MIB == self.room_for_keys_held_twice() / MIB;
+        is_same && quota < DEFAULT_QUOTA_BYTES && !quota.is_multiple_of(256 * MIB)
+    }
+
+    /// For the state and its history on the heap. The rest is for the program and its callers.
+    fn for_state(self) -> u64 {
+        let callers = (self.0 / 32).saturating_mul(5);
+        let others = [FIXED_BYTES, callers, (self.0 / 32).min(LOG_CACHE_BYTES_MAX)];
+        others.into_iter().fold(self.0, u64::saturating_sub)
+    }
+
+    fn room_for_keys_held_twice(self) -> u64 {
         let program_history_and_buffers = (self.0 / 4).saturating_add(96 * MIB).min(1_024 * MIB);
         (self.0.saturating_sub(program_history_and_buffers).saturating_mul(2) / 5).max(self.0 / 10)
     }
 
-    /// The most that their history may take.
-    #[must_use]
-    pub const fn history_bytes(self) -> u64 {
-        self.0 / 16
+    const fn history_bytes_min(self) -> u64 {
+        self.0 / 64
     }
 
-    /// Whether it has less room than the settings allow.
-    #[must_use]
-    pub fn limits(self, state: &State) -> bool {
-        self.key_bytes() < state.number(Setting::EtcdQuotaBytes)
-            || self.history_bytes() < state.number(Setting::EtcdHistoryMaxBytes)
+    const fn history_bytes_max(self) -> u64 {
+        self.0 / 16
     }
+}
+
+/// The most that the allocator takes for so many bytes.
+const fn on_heap(bytes: u64) -> u64 {
+    bytes.saturating_add(bytes / 3)
 }
 
 impl State {
@@ -37,5 +89,28 @@ impl State {
     #[must_use]
     pub fn member_memory(&self) -> Option<Memory> {
         Some(Memory(self.number(Setting::MemberMemoryBytes))).filter(|it| it.0 > 0)
+    }
+
+    /// The bytes that count towards the [room](Memory::room). The history is not among them.
+    #[must_use]
+    pub fn weight(&self) -> u64 {
+        if self.level() < level::WHOLE_STATE { self.keys().bytes() } else { self.keys().weight() }
+    }
+
+    /// The [room](Memory::room) in the smallest member.
+    #[must_use]
+    pub fn room(&self) -> u64 {
+        self.member_memory().map_or(u64::MAX, |memory| memory.room(self.level()))
+    }
+
+    /// The most that the history may take in the smallest member. It gives way to the state.
+    #[must_use]
+    pub fn history_room(&self) -> u64 {
+        let Some(memory) = self.member_memory() else { return u64::MAX };
+        if self.level() < level::WHOLE_STATE {
+            return memory.history_bytes_max();
+        }
+        let left = (memory.for_state().saturating_sub(self.weight()) / 4).saturating_mul(3);
+        left.clamp(memory.history_bytes_min(), memory.history_bytes_max())
     }
 }

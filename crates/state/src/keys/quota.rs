@@ -1,6 +1,5 @@
 //! Whether a write fits into the quota of the key space.
 
-use super::memory::Memory;
 use super::reject::KeysRejection;
 use crate::legacy;
 use crate::limits;
@@ -16,8 +15,8 @@ impl State {
     /// The most bytes that keys and values may take: the setting, or what fits into memory.
     #[must_use]
     pub fn key_quota(&self) -> u64 {
-        let room = self.member_memory().map_or(u64::MAX, Memory::key_bytes);
-        self.number(Setting::EtcdQuotaBytes).min(room)
+        let beside = self.weight().saturating_sub(self.keys().bytes());
+        self.number(Setting::EtcdQuotaBytes).min(self.room().saturating_sub(beside))
     }
 
     /// Whether new keys are refused, or at least the large ones.

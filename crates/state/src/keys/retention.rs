@@ -2,7 +2,6 @@
 
 use super::answer::KeysAnswer;
 use super::events::KeysEvent;
-use super::memory::Memory;
 use super::record::KeyRevision;
 use super::reject::KeysRejection;
 use super::tables::{Counter, Keys};
@@ -37,11 +36,10 @@ pub(crate) struct Retention {
 
 impl Retention {
     pub(crate) fn of(state: &State) -> Self {
-        let room = state.member_memory().map_or(u64::MAX, Memory::history_bytes);
         Self {
             now_ms: state.now().0,
             min_age_ms: state.number(Setting::EtcdHistoryMinAgeMs),
-            max_bytes: state.number(Setting::EtcdHistoryMaxBytes).min(room),
+            max_bytes: state.number(Setting::EtcdHistoryMaxBytes).min(state.history_room()),
         }
     }
 

@@ -21,6 +21,7 @@ use crate::DenseMap;
 use crate::digest::{Sum, Table};
 use crate::octets::Octets;
 use crate::tree::{Keyed, Marks, Record, Tree};
+use crate::{maps, weight};
 
 /// What one record takes beside its bytes, about.
 const RECORD_BYTES: usize = 128;
@@ -112,6 +113,7 @@ pub(crate) struct Derived {
     /// So few that a put is spared a search among all keys.
     pub(super) held: OrdSet<Octets>,
     bytes: u64,
+    weight: u64,
 }
 
 /// For readers.
@@ -188,6 +190,12 @@ impl Keys {
     #[must_use]
     pub const fn bytes(&self) -> u64 {
         self.derived.bytes
+    }
+
+    /// What they take on the heap, and no less than [`Self::bytes`].
+    #[must_use]
+    pub const fn weight(&self) -> u64 {
+        self.derived.weight
     }
 
     /// Keys that begin so, ascending.
@@ -367,11 +375,10 @@ impl Derived {
 
     pub(super) fn entry(&mut self, key: &Octets, entry: &Entry, there: bool) {
         let bytes = size(&[key, &entry.value]);
-        if there {
-            self.bytes = self.bytes.saturating_add(bytes);
-        } else {
-            self.bytes = self.bytes.saturating_sub(bytes);
-        }
+        let weight = weight::of_key(key, &entry.value, entry.lease().is_some()).max(bytes);
+        let change = if there { maps::Change::Add } else { maps::Change::Remove };
+        change.count(&mut self.bytes, bytes);
+        change.count(&mut self.weight, weight);
         let is_id = super::milvus::meta_root(key).is_some();
         for (set, belongs) in [(&mut self.milvus_ids, is_id), (&mut self.held, entry.is_held())] {
             match (belongs, there) {

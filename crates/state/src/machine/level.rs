@@ -76,6 +76,8 @@ pub const MILVUS_PARTS: u32 = 10;
 pub const MILVUS_STARTS: u32 = 10;
 /// From here on the record of a trial always goes with its node.
 pub(crate) const TRIALS_END: u32 = 10;
+/// From here on the whole state counts towards the members' memory, of which it gets most.
+pub const WHOLE_STATE: u32 = 10;
 
 /// The highest level this program knows.
 pub const KNOWN: u32 = 10;

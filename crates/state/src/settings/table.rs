@@ -112,7 +112,7 @@ macro_rules! settings {
                 )*}
             }
 
-            pub(super) const fn default_text(self) -> &'static str {
+            pub(crate) const fn default_text(self) -> &'static str {
                 match self { $(Self::$setting => $default,)* }
             }
         }

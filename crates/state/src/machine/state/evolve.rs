@@ -113,6 +113,13 @@ impl State {
             let quota = Setting::EtcdQuotaBytes;
             self.put_choice(&Text::cut(quota.name()), &Text::cut(self.setting(quota)));
         }
+        // Such a quota only mirrored the memory, which has room for more from now on.
+        let quota = Setting::EtcdQuotaBytes;
+        if begins(|level| level >= level::WHOLE_STATE)
+            && self.member_memory().is_some_and(|memory| memory.explains(self.number(quota)))
+        {
+            self.put_choice(&Text::cut(quota.name()), &Text::cut(quota.default_text()));
+        }
         let scalars = self.scalars_mut();
         if begins(legacy::cooldown_is_short) {
             scalars.policy.shorten_cooldown();

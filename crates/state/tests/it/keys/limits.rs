@@ -151,7 +151,7 @@ fn a_new_group_has_4_gib_and_an_upgraded_one_keeps_2() {
 fn the_least_memory_of_a_member_limits_keys_and_history_until_it_is_raised() {
     let mut state = at_level(0, 8);
     assert_eq!(refusal(&mut state, set("member_memory_bytes", 64 << 20)), "LEVEL_TOO_LOW");
-    accept(&mut state, 0, Command::SetLevel { level: level::KNOWN });
+    accept(&mut state, 0, Command::SetLevel { level: 9 });
     for (memory_mib, room_mib) in [(11 << 10, 4_096), (1_024, 268), (256, 38), (64, 6)] {
         accept(&mut state, 0, set("member_memory_bytes", memory_mib << 20));
         assert_eq!(state.key_quota() >> 20, room_mib);
@@ -164,6 +164,24 @@ fn the_least_memory_of_a_member_limits_keys_and_history_until_it_is_raised() {
     accept(&mut state, 0, set("member_memory_bytes", 0));
     accept(&mut state, 0, put("g", vec![0; 1 << 20]));
     assert_eq!(check(&state), []);
+}
+
+#[test]
+fn level_10_has_more_room_and_lifts_only_a_quota_that_was_derived_from_memory() {
+    for (memory_mib, quota, raised_mib) in [
+        (256, 4 << 30, 137),
+        (1_024, 4 << 30, 742),
+        (7 << 10, 4 << 30, 4_096),
+        (1_024, 281_857_228, 742),
+        (1_024, 268 << 20, 742),
+        (1_024, 200 << 20, 200),
+        (6 << 10, 2 << 30, 2_048),
+    ] {
+        let mut state = at_level(0, 9);
+        accept(&mut state, 0, set("member_memory_bytes", memory_mib << 20));
+        apply(&mut state, 0, set("etcd_quota_bytes", quota));
+        assert_eq!(raised(state).key_quota() >> 20, raised_mib, "{memory_mib} MiB, {quota}");
+    }
 }
 
 #[test]
