@@ -3,111 +3,108 @@
 import json
 import re
 import signal
-import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 
 from advised import Advised, ctl, refusal
+from catch_up import catch_up
 from harness.backups import until_backed_up
-from harness.cgroups import MemoryLimit
+from harness.cgroups import MIB, Confined
+from harness.omission import LeftOut
 from harness.paths import TOOLS
-from harness.processes import Command, Processes
+from harness.processes import Processes
 from harness.remedies import finished
 from harness.waiting import wait_for
 
-MIB = 1 << 20
 FILLER = TOOLS / "filler/usr/bin/filler"
 PATIENCE = 900
 
 
-class Limited(Advised):
-    def __init__(self, processes: Processes, data: Path, mib: int) -> None:
-        super().__init__(processes, data)
-        self.limits = {member: MemoryLimit(mib * MIB) for member in self.numbers}
-        self.peak = 0
+@pytest.fixture
+def group(private_network: None, processes: Processes, work: Path) -> Advised:
+    return Advised(processes, work / "group")
 
-    def command(self, member: int) -> Command:
-        return self.limits[member].around(super().command(member))
 
-    def watch_peak(self, over: threading.Event) -> None:
-        while not over.wait(0.02):
-            self.peak = max(self.peak, *(it.anonymous_bytes() for it in self.limits.values()))
+@pytest.fixture
+def members(group: Advised, mib: int) -> Iterator[Confined]:
+    with Confined(group, mib) as members:
+        yield members
+        assert not any(members.kills()), members.timeline()
+
+
+class Filler:
+    """Fills the store through these members, and then overwrites every key as fast as it can."""
+
+    def __init__(self, group: Advised, through: list[int], value_bytes: int) -> None:
+        self.group, endpoints = group, ",".join(map(group.endpoint, through))
+        self.process = group.processes.start("filler", [FILLER, endpoints, str(value_bytes)])
+        self.until("NOSPACE", lambda: "full with" in self.process.log.read_text())
+        self.held = group.metric(through[0], "quorate_key_bytes")
 
     def until(self, what: str, holds: Callable[[], object]) -> None:
         """Fails as soon as a member is killed."""
 
         def holds_with_all_alive() -> object:
-            self.check()
+            self.group.check()
+            self.process.check()
             return holds()
 
         wait_for(what, PATIENCE, holds_with_all_alive, 0.5)
 
-    def catches_up_by_snapshot(self, member: int) -> None:
-        self.start_empty(member)
-        installed = "quorate_raft_snapshots_installed_total"
-        self.until("the snapshot", lambda: self.metric(member, installed) > 0)
-        self.until("the catch-up", lambda: self.writable(self.endpoint(member)))
+    def leaves_behind(self, leader: int, away: int, members: Confined) -> None:
+        """That member holds all keys when a snapshot with other values arrives."""
+        self.until("all keys", lambda: self.group.metric(away, "quorate_key_bytes") >= self.held)
+        steps = catch_up(self.group, leader, away, members.mark)
+        self.until("the catch-up", lambda: next(steps, True))
 
-
-@pytest.fixture
-def group(private_network: None, processes: Processes, work: Path, mib: int) -> Iterator[Limited]:
-    group, over = Limited(processes, work / "group", mib), threading.Event()
-    watcher = threading.Thread(target=group.watch_peak, args=[over])
-    watcher.start()
-    yield group
-    over.set()
-    watcher.join()
-    group.stop()
-    kills = [limit.kills() for limit in group.limits.values()]
-    for limit in group.limits.values():
-        limit.remove()
-    print(f"peak of anonymous memory: {group.peak // MIB} of {mib} MiB; kills: {kills}")
-    assert kills == [0, 0, 0]
+    def end(self) -> None:
+        self.process.signal(signal.SIGTERM)
+        report = re.findall(r"^\d+ overwrites.*", finished(self.process), re.MULTILINE)
+        print(f"{self.held // MIB:.0f} MiB of keys fit; {report[0]}")
 
 
 @pytest.mark.parametrize(
     ("mib", "value_bytes", "least_mib"),
-    [(256, MIB, 32), (256, 16, 32), (1024, MIB, 200), (1024, 1024, 200)],
+    [
+        *[(256, size, 100) for size in (16, 350, 100_000, MIB)],
+        *[(1024, size, 600) for size in (350, 100_000)],
+    ],
 )
 def test_a_full_store_kills_no_member(
-    group: Limited, processes: Processes, work: Path, mib: int, value_bytes: int, least_mib: int
+    group: Advised, members: Confined, work: Path, mib: int, value_bytes: int, least_mib: int
 ) -> None:
     (work / "continuous").mkdir()
     group.settings["QUORATE_BACKUP__TO"] = str(work / "continuous")
-    # So that a member that is away soon needs a snapshot, however small the entries are.
-    group.settings["QUORATE_RAFT__SNAPSHOT_EVERY_BYTES"] = str(16 * MIB)
     group.begin()
+    group.hand_over(1)
     assert f"does not fit into this member's {mib} MiB" in group.members[1].log.read_text()
-    filler = processes.start("filler", [FILLER, group.endpoints, str(value_bytes)])
-
-    def says(words: str) -> bool:
-        filler.check()
-        return words in filler.log.read_text()
-
-    group.until("NOSPACE", lambda: says("full with"))
+    filler = Filler(group, [1, 2], value_bytes)
     assert "more memory" in group.remedy("quota_full", f"{mib} MiB of memory of member")
     assert "NOSPACE" in ctl(group.endpoints, "alarm", "list")
-    held = group.metric(1, "quorate_key_bytes")
-    assert held >= least_mib * MIB
 
-    # All that follows happens while the client overwrites every key as fast as it can.
-    group.order("snapshot", "take", "--timeout", "5m")
+    filler.leaves_behind(1, 3, members)
     group.order("backup", "save", str(work / "saved"), "--timeout", "5m")
-    leader = wait_for("a leader", 60, group.leader)
-    away = leader % 3 + 1
-    group.kill(away)
-    written = group.metric(leader, "quorate_raft_last_log_index")
-    purged = "quorate_raft_purged_index"
-    group.until("a purge", lambda: all(group.metric(it, purged) > written for it in group.members))
-    group.catches_up_by_snapshot(away)
-
-    filler.signal(signal.SIGTERM)
-    report = re.findall(r"^\d+ overwrites.*", finished(filler), re.MULTILINE)
+    filler.end()
     until_backed_up(lambda: group.ask("status", "-o", "json").stdout, PATIENCE)
     group.is_mended("quota_full")
-    print(f"{held // MIB:.0f} MiB of keys fit; {report[0]}")
+    assert filler.held >= least_mib * MIB
+
+
+@pytest.mark.parametrize("mib", [7 << 10])
+def test_the_whole_quota_fits(group: Advised, members: Confined, mib: int) -> None:
+    free_kib = int(re.findall(r"MemAvailable: *(\d+)", Path("/proc/meminfo").read_text())[0])
+    if free_kib >> 10 < 2 * mib:
+        raise LeftOut(f"a member and a learner need {2 * mib} MiB of free memory")
+    group.numbers = (1,)
+    group.begin()
+    group.start_empty(2)
+    group.order("member", "add", "--learner", group.addresses(2))
+    filler = Filler(group, [1], 350)
+    filler.leaves_behind(1, 2, members)
+    filler.end()
+    assert filler.held >= quota(group) - 2 * MIB == (4 << 30) - 2 * MIB
 
 
 def quota(group: Advised) -> int:

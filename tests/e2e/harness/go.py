@@ -30,10 +30,11 @@ def go(target: Path, module: Path) -> str | Path:
     return target / "go/usr/bin/go"
 
 
-def go_build(folder: Path, module: Path, program: str, package: str, tags: str = "") -> None:
+def go_build(folder: Path, module: Path, program: str, *package: str, tags: str = "") -> None:
+    """`package` is a name, or the files of a program outside the module."""
     compiler = ("env", "-u", "GOROOT", "CGO_ENABLED=0", "GOWORK=off", go(folder.parent, module))
     flags = ("-mod=readonly", "-buildvcs=false", "-o", folder / "usr/bin" / program)
-    run(*compiler, "build", f"-tags={tags}", *flags, package, cwd=module)
+    run(*compiler, "build", f"-tags={tags}", *flags, *package, cwd=module)
 
 
 def sources(module: Path) -> str:

@@ -6,6 +6,7 @@ import re
 import ssl
 import subprocess
 from abc import ABC, abstractmethod
+from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
@@ -41,6 +42,7 @@ class Group(ABC):
         self.coordinator = coordinator  # whether it is Milvus' query coordinator too
         self.members = dict[int, Process]()
         self.identity: Identity | None = None  # of etcd's clients, where they need one
+        self.around: Callable[[int, Command], Command] = lambda _, command: command
 
     @abstractmethod
     def command(self, member: int) -> Command:
@@ -84,8 +86,8 @@ class Group(ABC):
     def start_member(self, member: int) -> None:
         (self.data / str(member)).mkdir(parents=True, exist_ok=True)
         name = f"{type(self).__name__.lower()}-{member}"
-        env = self.environment(member)
-        self.members[member] = self.processes.start(name, self.command(member), env)
+        command = self.around(member, self.command(member))
+        self.members[member] = self.processes.start(name, command, self.environment(member))
 
     def check(self) -> None:
         """Fails when a member ended by itself."""

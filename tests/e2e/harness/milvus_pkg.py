@@ -19,6 +19,6 @@ def install_pkg(target: Path) -> None:
 
     def build(folder: Path) -> None:
         for version, tags in PKG_TAGS.items():
-            go_build(folder, PKG, version, ".", tags)
+            go_build(folder, PKG, version, ".", tags=tags)
 
     make_alone(target / "pkg", build, sources(PKG))

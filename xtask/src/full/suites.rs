@@ -146,6 +146,9 @@ const TABLE: &[(&str, Load, &str)] = &[
         "etcd robustness --rounds 17 --seed 1 --jobs 3 --plant --old @c12dfc2f"),
 
     ("group/memory", Heavy, "stores test_memory.py"),
+    // Six seeds in a row have each limit on a group and on a standalone.
+    ("group/storm", Heavy, "stores test_storm.py --seeds 0-5"),
+    ("group/storm-on-etcd", Heavy, "LAB_ETCD=3.7.4 stores test_storm.py --seeds 4"),
     ("group/fences", Light, "milvus fences"),
     ("group/remedies", Light, "stores test_member_remedies.py test_key_remedies.py"),
     ("group/leases", Light, "milvus leases --number 2000"),
