@@ -52,6 +52,7 @@ pub fn config(member: u64, dir: &Path) -> Config {
         advertise_etcd: None,
         auto_rejoin: false,
         memory_bytes: None,
+        follows_memory_limit: false,
         helm_release: None,
         insecure: false,
         tls: None,

@@ -63,6 +63,7 @@ pub async fn serve(listener: Listener, api: Arc<ApiContext>) {
         below_level,
         has_tls: true,
         is_lenient: false,
+        holds_messages: true,
     };
     let front = Arc::new(|guard: Arc<Guard>, request| {
         past::within(elements::counted(request), |it| guard.call(it))

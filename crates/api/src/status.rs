@@ -302,10 +302,11 @@ pub fn not_admitted(refusal: &Refusal) -> Status {
         Refusal::Limit { name, max } => {
             ("OVERLOADED", vec![("limit", (*name).to_owned()), ("max", max.to_string())])
         }
+        Refusal::Memory(_) => ("OVERLOADED", vec![("limit", "memory_bytes".to_owned())]),
         // `quorate etcd switch` learns from this that its opening has happened.
         Refusal::AuthEnabled { is_imported: true } => ("LOGIN_AFTER_IMPORT", Vec::new()),
         Refusal::NoGroup(_) => ("NOT_BOOTSTRAPPED", Vec::new()),
-        Refusal::Undecided | Refusal::Removed(_) => ("NO_LEADER", Vec::new()),
+        Refusal::Installing | Refusal::Undecided | Refusal::Removed(_) => ("NO_LEADER", Vec::new()),
         _ if refusal.code() == Code::PermissionDenied => ("PERMISSION_DENIED", Vec::new()),
         _ => ("UNAUTHENTICATED", Vec::new()),
     };

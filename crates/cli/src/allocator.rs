@@ -7,8 +7,8 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::ffi::c_long;
 
 use libmimalloc_sys::{mi_collect, mi_malloc, mi_option_set, mi_option_t, mi_realloc, mi_zalloc};
+use memory::heap::{self, Allocator, Scope};
 use mimalloc::MiMalloc;
-use net::heap::{self, Scope};
 
 #[global_allocator]
 static ALLOCATOR: Tight = Tight;
@@ -120,16 +120,19 @@ unsafe impl GlobalAlloc for Tight {
     }
 }
 
-/// Before any other thread is started.
-pub(crate) fn tune_for_a_member() {
-    // SAFETY: any thread may call it at any time.
-    heap::set(|scope| unsafe { mi_collect(scope == Scope::Process) });
-    if std::env::var_os("MIMALLOC_PURGE_DELAY").is_none() {
-        let is_scarce = server::memory::is_scarce();
-        let delay_ms = if is_scarce { SCARCE_PURGE_DELAY_MS } else { PURGE_DELAY_MS };
-        // SAFETY: no other thread reads the option yet.
-        unsafe { mi_option_set(PURGE_DELAY, delay_ms) };
-    }
+/// Lets the memory budget of a member steer the allocator.
+pub(crate) fn hand_over() {
+    heap::set(Allocator {
+        // SAFETY: any thread may call it at any time.
+        collect: |scope| unsafe { mi_collect(scope == Scope::Process) },
+        keep_freed: |may| {
+            if std::env::var_os("MIMALLOC_PURGE_DELAY").is_none() {
+                let delay_ms = if may { PURGE_DELAY_MS } else { SCARCE_PURGE_DELAY_MS };
+                // SAFETY: the option is one word, and either value is right for whoever reads it.
+                unsafe { mi_option_set(PURGE_DELAY, delay_ms) };
+            }
+        },
+    });
 }
 
 #[cfg(test)]

@@ -65,8 +65,7 @@ use lab::{bench, dev, query_bench};
 use args::{Arguments, Benches, Command, OtherBench};
 
 fn main() -> ExitCode {
-    #[cfg(target_os = "linux")]
-    let huge_pages = server::huge_pages::defer();
+    memory::huge_pages::defer();
     let arguments = match args::parse() {
         Ok(arguments) => arguments,
         Err(error) => return finish(args::refuse(&error)),
@@ -75,11 +74,7 @@ fn main() -> ExitCode {
     if !matches!(arguments.command, Command::Cert(_)) {
         server::private::create_for_owner();
     }
-    let ran = runtimes::start(&arguments.command).and_then(|runtimes| {
-        #[cfg(target_os = "linux")]
-        runtimes.allow_huge_pages(huge_pages);
-        runtimes.block_on(run(arguments))
-    });
+    let ran = runtimes::start(&arguments.command).and_then(|it| it.block_on(run(arguments)));
     let result = match ran {
         Ok(result) => result,
         Err(error) => Err(Failure::failed(format!("cannot start the async runtime: {error}"))),

@@ -2,7 +2,7 @@
 
 use std::{io, thread};
 
-use net::heap;
+use memory::{heap, huge_pages};
 use tokio::runtime::{Builder, Runtime, RuntimeFlavor};
 use tokio::sync::oneshot;
 
@@ -17,15 +17,6 @@ pub(crate) struct Runtimes {
 }
 
 impl Runtimes {
-    /// Only a member goes on without huge pages while it is small.
-    #[cfg(target_os = "linux")]
-    pub(crate) fn allow_huge_pages(&self, deferred: server::huge_pages::Deferred) {
-        match &self.aside {
-            Some(callers) => drop(callers.spawn(deferred.end_when_grown())),
-            None => deferred.end(),
-        }
-    }
-
     /// Runs the command on this thread, and its tasks on others, so that it may block.
     pub(crate) fn block_on<T>(self, command: impl Future<Output = T>) -> io::Result<T> {
         thread::scope(|scope| {
@@ -53,7 +44,7 @@ pub(crate) fn start(command: &Command) -> io::Result<Runtimes> {
         // The other half of the processors is left to the servers that it measures.
         main.worker_threads(half);
     } else if let Command::Serve(_) | Command::Standalone(_) = command {
-        crate::allocator::tune_for_a_member();
+        crate::allocator::hand_over();
         // The log, the machine and the kernel's network need the other half.
         match given.unwrap_or(half) {
             // Tasks run strictly in the order in which they were woken. So many calls take the same
@@ -72,6 +63,8 @@ pub(crate) fn start(command: &Command) -> io::Result<Runtimes> {
         net::aside::set(callers.handle().clone());
         aside = Some(callers);
     }
+    // A member's budget decides that by its size.
+    huge_pages::allow(aside.is_none());
     Ok(Runtimes { aside, main: main.enable_all().build()? })
 }
 

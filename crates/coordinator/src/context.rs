@@ -63,6 +63,8 @@ pub struct Setup {
 pub struct Core {
     /// The group.
     pub raft: raft::Handle,
+    /// The memory of this member.
+    pub budget: memory::Budget,
     /// The way into the log.
     pub proposer: Proposer,
     /// What is applied.
@@ -102,6 +104,7 @@ pub struct Core {
 
 net::shared_by_threads!(Core {
     raft,
+    budget,
     proposer,
     views,
     history,
@@ -181,6 +184,7 @@ impl Core {
         let (phases, phase) = watch::channel(Phase::Following);
         let core = Arc::new(Self {
             proposer: Proposer::start(log, Arc::clone(&clock), views.clone()),
+            budget: raft.budget().clone(),
             raft,
             views,
             history,
@@ -222,8 +226,6 @@ impl Core {
         tasks.spawn(stop.clone().run_until_cancelled_owned(audit).map(drop).boxed());
         let expiry = expiry::log(Arc::clone(gate));
         tasks.spawn(stop.clone().run_until_cancelled_owned(expiry).map(drop).boxed());
-        let release = crate::memory::release_when_quiet(views.clone());
-        tasks.spawn(stop.clone().run_until_cancelled_owned(release).map(drop).boxed());
         core
     }
 

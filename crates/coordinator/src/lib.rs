@@ -15,7 +15,6 @@ pub mod limits;
 pub mod liveness;
 pub mod machine;
 pub mod manual;
-pub mod memory;
 pub mod port;
 pub mod proposer;
 pub mod replay;

@@ -39,6 +39,8 @@ pub const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
 /// Unread bytes of one connection. The HTTP/2 library ends a connection whose unread small frames
 /// exceed a share of this, and a hundred sessions may share one connection.
 pub const CONNECTION_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
+/// No port takes a longer message, but for the single section of a snapshot that is restored.
+pub const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Streams of one client connection.
 pub const STREAMS_MAX: u32 = 16_384;
 /// Moves in one decision.

@@ -179,6 +179,12 @@ impl Machine for StateMachine {
         job(self.state.clone())
     }
 
+    fn vacate(&mut self) {
+        self.publisher.vacate();
+        self.unpublished.clear();
+        self.state = State::new(0);
+    }
+
     fn restore(
         &mut self,
         index: u64,

@@ -3,6 +3,7 @@
 //! here.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use state::State;
@@ -55,6 +56,7 @@ pub struct Views {
     receiver: watch::Receiver<View>,
     beyond_keys: watch::Receiver<()>,
     applied: broadcast::Sender<Arc<Applied>>,
+    epoch: Arc<AtomicU64>,
 }
 
 /// Where the machine puts a new view.
@@ -63,6 +65,7 @@ pub struct Publisher {
     sender: watch::Sender<View>,
     beyond_keys: watch::Sender<()>,
     applied: broadcast::Sender<Arc<Applied>>,
+    epoch: Arc<AtomicU64>,
 }
 
 impl Publisher {
@@ -72,15 +75,34 @@ impl Publisher {
         let first = View { state: Arc::new(state), index: 0, term: 0, past: None };
         let (sender, receiver) = watch::channel(first);
         let applied = broadcast::Sender::new(FOLLOWER_LAG_MAX);
-        let beyond_keys = watch::Sender::new(());
-        let views =
-            Views { receiver, beyond_keys: beyond_keys.subscribe(), applied: applied.clone() };
-        (Self { sender, beyond_keys, applied }, views)
+        let (beyond_keys, epoch) = (watch::Sender::new(()), Arc::default());
+        let views = Views {
+            receiver,
+            beyond_keys: beyond_keys.subscribe(),
+            applied: applied.clone(),
+            epoch: Arc::clone(&epoch),
+        };
+        (Self { sender, beyond_keys, applied, epoch }, views)
+    }
+
+    /// Lets go of the state. Until the next is published, the view is that of a member that has
+    /// applied nothing, and nobody is woken for it. See [`Views::epoch`].
+    pub(crate) fn vacate(&self) {
+        self.epoch.fetch_or(1, Ordering::SeqCst);
+        let mut other = View { state: Arc::new(State::new(0)), index: 0, term: 0, past: None };
+        // The old one is freed outside the lock.
+        self.sender.send_if_modified(|view| {
+            std::mem::swap(view, &mut other);
+            false
+        });
     }
 
     /// Makes this state the present one.
     pub fn publish(&self, state: State, index: u64, term: u64) {
         self.publish_keys(state, index, term);
+        if self.epoch.load(Ordering::SeqCst) % 2 == 1 {
+            self.epoch.fetch_add(1, Ordering::SeqCst);
+        }
         self.beyond_keys.send_replace(());
     }
 
@@ -128,6 +150,13 @@ impl Views {
     #[must_use]
     pub fn now(&self) -> View {
         self.receiver.borrow().clone()
+    }
+
+    /// None while this member holds no state, because it installs a snapshot. Whoever finds the
+    /// same number before and after its work has seen only true views.
+    #[must_use]
+    pub fn epoch(&self) -> Option<u64> {
+        Some(self.epoch.load(Ordering::SeqCst)).filter(|it| it % 2 == 0)
     }
 
     /// A receiver of its own, to wait for changes with.

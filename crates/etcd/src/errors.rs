@@ -30,6 +30,11 @@ pub(crate) fn stopped() -> Status {
     Status::unavailable("etcdserver: server stopped")
 }
 
+/// The memory budget has ended a reader. Clients repeat a read, and resume a watch.
+pub(crate) fn made_room() -> Status {
+    Status::unavailable(format!("etcdserver: {}", memory::Reader::ENDED))
+}
+
 pub(crate) fn too_large() -> Status {
     Status::invalid_argument("etcdserver: request is too large")
 }
@@ -214,6 +219,9 @@ pub(crate) fn not_admitted(refusal: &Refusal) -> Status {
         Refusal::Wrong { .. } | Refusal::Malformed => auth(&AuthRejection::Revoked),
         Refusal::Role { .. } | Refusal::Permission { .. } => auth(&AuthRejection::Denied),
         Refusal::Limit { .. } => too_many_requests(),
+        Refusal::Memory(shortage) => {
+            Status::resource_exhausted(format!("{}: {shortage}", too_many_requests().message()))
+        }
         Refusal::Undecided | Refusal::Removed(_) | Refusal::NoGroup(_) => no_leader(),
         Refusal::Unencrypted => Status::unauthenticated("this port needs TLS"),
         _ => Status::new(refusal.code(), refusal.to_string()),

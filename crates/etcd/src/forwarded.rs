@@ -16,6 +16,7 @@ use coordinator::verdict::check::{Check, Loads};
 use coordinator::verdict::findings::Verdict;
 use coordinator::view::View;
 use futures::future::BoxFuture;
+use memory::{Account, Budget};
 use milvus_guard::Guard;
 use proto::etcdserverpb as pb;
 use proto::members::Position;
@@ -33,9 +34,8 @@ use state::keys::record::{KeyRevision, LeaseId};
 use state::outcome::Outcome;
 use tonic::Status;
 
-use crate::memory::Brake;
 use crate::transaction::{answer_of, keys_answer};
-use crate::wire::{Budgets, Outgoing, SLICE, SMALL_BYTES, Turns};
+use crate::wire::{Outgoing, SLICE, SMALL_BYTES, Turns};
 use crate::{alarms, auth, errors, importing, request, response, space};
 
 /// Of an answer that cannot be left to the member that asks. Messages between members are smaller,
@@ -147,9 +147,7 @@ pub(crate) fn actor(name: &str) -> Text {
 pub struct EtcdDoor {
     has_port: bool,
     pub(crate) guard: Arc<Guard>,
-    turns: Turns,
-    budgets: Arc<Budgets>,
-    pub(crate) brake: Arc<Brake>,
+    turns: Arc<Turns>,
     grants: AtomicU64,
 }
 
@@ -212,10 +210,8 @@ impl Check for EtcdDoor {
 impl EtcdDoor {
     /// Every member has one, with or without an etcd port.
     #[must_use]
-    pub fn new(has_port: bool, guard: Arc<Guard>, memory_bytes: Option<u64>) -> Self {
-        let (turns, grants) = Default::default();
-        let (budgets, brake) = (Budgets::new(memory_bytes), Brake::new(memory_bytes).into());
-        Self { has_port, guard, turns, budgets, brake, grants }
+    pub fn new(has_port: bool, guard: Arc<Guard>, budget: &Budget) -> Self {
+        Self { has_port, guard, turns: Turns::new(budget), grants: AtomicU64::default() }
     }
 
     /// `is_followed`: the member that asks can take a large answer from its own apply.
@@ -226,7 +222,6 @@ impl EtcdDoor {
         is_followed: bool,
     ) -> Reply {
         let command = KeysCommand::Transact(request::transaction(asked)?);
-        self.brake.pass(prost::Message::encoded_len(asked)).await;
         let (position, outcome) =
             write_returning(forwarded, command, request::returned(asked)).await?;
         let answer = answer_of(&outcome)?;
@@ -234,7 +229,7 @@ impl EtcdDoor {
             return Ok((position.index, Answer::Transaction(built)));
         }
         let answer = response::transaction(asked, answer, response::header(answer.revision));
-        let out = Outgoing::new(self.turns.pace(), self.budgets.of(&net::Remote::UNKNOWN));
+        let out = Outgoing::new(self.turns.pace(), Account::UNLIMITED);
         let built = match is_followed {
             true if answer.cost() > SLICE => None,
             true => Box::pin(answer.build(out, SMALL_BYTES)).await.ok(),

@@ -17,7 +17,11 @@ impl Etcd {
         let scan = state.keys().scan(&RangeQuery { keys, revision, ..RangeQuery::default() });
         let scan = scan.map_err(|error| errors::keys(&error))?;
         let (mut hasher, mut pace) = (crc32fast::Hasher::new(), self.turns.pace());
+        let reader = self.core.budget.reader();
         for found in scan.steps() {
+            if reader.is_ended() {
+                return Err(errors::made_room());
+            }
             let record = found.map(|(key, entry)| Record::new(key, entry));
             pace.step(1 + record.as_ref().map_or(0, Record::len) / 256).await;
             let Some(Record { key, value, numbers }) = record else { continue };

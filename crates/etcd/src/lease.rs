@@ -151,7 +151,8 @@ impl List for Listed {
 impl Attended {
     /// Passes on what a client renews until it stops, or no leader comes. Nothing here waits for a
     /// turn or for the budget.
-    async fn keep_alive(self, mut incoming: Incoming, out: Outgoing) -> Result<(), Status> {
+    async fn keep_alive(self, mut incoming: Incoming, mut out: Outgoing) -> Result<(), Status> {
+        out.stall_max = Duration::MAX;
         while let Some(first) = incoming.next().await? {
             let (mut leases, mut next) = (Vec::new(), Some(first));
             while let Some(asked) = next.take() {
@@ -179,6 +180,7 @@ impl Attended {
                 ttl,
             }))
             .await?;
+            out.rest();
         }
         Ok(())
     }

@@ -70,21 +70,22 @@ struct Parts {
     /// Cancelled when the port closes.
     stop: CancellationToken,
     hub: Arc<watch::Hub>,
-    budgets: Arc<wire::Budgets>,
-    turns: wire::Turns,
-    brake: Arc<memory::Brake>,
+    turns: Arc<wire::Turns>,
     snapshots: Arc<Semaphore>,
     guard: Arc<Guard>,
 }
 
 impl Etcd {
     fn new(core: Arc<Core>, door: &EtcdDoor, stop: CancellationToken) -> Self {
-        let memory_bytes = core.raft.memory_bytes();
-        let hub = watch::Hub::start(&core.views, memory_bytes, stop.clone());
-        let budgets = wire::Budgets::new(memory_bytes);
-        let (turns, snapshots) = (Default::default(), Arc::new(Semaphore::new(snapshot::AT_ONCE)));
-        let (brake, guard) = (Arc::clone(&door.brake), Arc::clone(&door.guard));
-        Self(Arc::new(Parts { core, stop, hub, budgets, turns, brake, snapshots, guard }))
+        let hub = watch::Hub::start(&core.views, core.budget.clone(), stop.clone());
+        let (turns, guard) = (wire::Turns::new(&core.budget), Arc::clone(&door.guard));
+        let snapshots = Arc::new(Semaphore::new(snapshot::AT_ONCE));
+        Self(Arc::new(Parts { core, stop, hub, turns, snapshots, guard }))
+    }
+
+    /// The current caller's request does not fit into the memory.
+    fn lacks_memory(&self, shortage: ::memory::Shortage) -> Status {
+        errors::not_admitted(&self.core.gate.lacks_memory(shortage))
     }
 
     /// For the answer to a request of the current caller.
@@ -93,7 +94,7 @@ impl Etcd {
     }
 
     fn outgoing_to(&self, remote: &Remote) -> wire::Outgoing {
-        wire::Outgoing::new(self.turns.pace(), self.budgets.of(remote))
+        wire::Outgoing::new(self.turns.pace(), remote.account.clone())
     }
 
     /// The head of an answer: who gives it, and where the key space was.

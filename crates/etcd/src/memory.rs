@@ -1,9 +1,6 @@
 //! Memory as a limit of the keys. The leader logs the least memory of any member, and apply keeps
 //! the keys and their history within it, so every member refuses the same writes.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
-
 use coordinator::Core;
 use state::State;
 use state::command::{Command, Request};
@@ -45,57 +42,6 @@ pub(crate) async fn log_least(core: &Core) {
 fn to_log(state: &State, told: Option<Memory>, all_have_answered: bool) -> Option<Memory> {
     let remembered = state.member_memory().filter(|_| !all_have_answered);
     told.into_iter().chain(remembered).min().filter(|least| least.limits(state))
-}
-
-/// Slows writes down while this member is close to its memory limit. Overwrites stay within the
-/// quota, but every snapshot, backup and slow reader keeps the values that they replace.
-#[derive(Debug)]
-pub(crate) struct Brake {
-    from_bytes: Option<u64>,
-    /// Written since the memory was last looked at.
-    unseen_bytes: AtomicUsize,
-    turn: tokio::sync::Mutex<()>,
-}
-
-impl Brake {
-    const LOOK_EVERY_BYTES: usize = 256 << 10;
-    /// Sessions and locks must not queue behind large writes.
-    const FREE_BYTES: usize = 1 << 10;
-    const NANOS_PER_BYTE: u32 = 500;
-
-    pub(crate) fn new(memory_bytes: Option<u64>) -> Self {
-        let (unseen_bytes, turn) = Default::default();
-        Self { from_bytes: memory_bytes.map(|bytes| bytes / 3 * 2), unseen_bytes, turn }
-    }
-
-    /// For every write that the leader proposes, from its own clients and from other members.
-    pub(crate) async fn pass(&self, bytes: usize) {
-        if self.holds(bytes) {
-            Box::pin(self.wait(bytes)).await;
-        }
-    }
-
-    fn holds(&self, bytes: usize) -> bool {
-        let Some(from_bytes) = self.from_bytes.filter(|_| bytes > Self::FREE_BYTES) else {
-            return false;
-        };
-        if self.unseen_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes < Self::LOOK_EVERY_BYTES {
-            return false;
-        }
-        let is_close = coordinator::memory::anonymous_bytes().is_some_and(|it| it > from_bytes);
-        if !is_close {
-            self.unseen_bytes.store(0, Ordering::Relaxed);
-        }
-        is_close
-    }
-
-    async fn wait(&self, bytes: usize) {
-        let _turn = self.turn.lock().await;
-        tokio::time::sleep(
-            Duration::from_nanos(bytes.try_into().unwrap_or_default()) * Self::NANOS_PER_BYTE,
-        )
-        .await;
-    }
 }
 
 /// For the start of a member.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use coordinator::access::accounts;
 use etcd_file::{Key, Snapshot};
 use futures::stream::{self, BoxStream, StreamExt};
+use memory::Reader;
 use proto::etcdserverpb as pb;
 use state::State;
 use tokio::runtime::Handle;
@@ -34,6 +35,10 @@ impl Etcd {
         let turn = self.stop.run_until_cancelled(Arc::clone(&self.snapshots).acquire_owned()).await;
         let turn = turn.and_then(Result::ok).ok_or_else(errors::stopped)?;
         let state = self.fresh().await?.state;
+        let budget = &self.core.budget;
+        let (keys, leases) = (state.keys().len(), state.keys().leases().count());
+        let share = budget.take_for_job(u64::try_from((keys + leases) * 16).unwrap_or(u64::MAX));
+        let share = share.map_err(|shortage| self.lacks_memory(shortage))?;
         let (out, pieces) = mpsc::channel(PIECES_AHEAD);
         let caller = Caller {
             out,
@@ -41,9 +46,10 @@ impl Etcd {
             remaining_bytes: 0,
             runtime: Handle::current(),
             stop: self.stop.clone(),
+            reader: budget.reader(),
         };
         let writing = net::host::spawn(net::background::run("etcd-snapshot", move || {
-            let _turn = turn;
+            let _held = (turn, share);
             write(&state, caller)
                 .inspect_err(|error| warn!(%error, "an etcd snapshot was not sent"))
         }));
@@ -102,6 +108,7 @@ struct Caller {
     remaining_bytes: u64,
     runtime: Handle,
     stop: CancellationToken,
+    reader: Reader,
 }
 
 impl Write for Caller {
@@ -113,12 +120,18 @@ impl Write for Caller {
             remaining_bytes: self.remaining_bytes,
             blob: Bytes::copy_from_slice(&bytes[..taken]),
         };
-        let sending = self.stop.run_until_cancelled(self.out.send_timeout(piece, STALL));
-        match self.runtime.block_on(sending) {
-            Some(Ok(())) => Ok(taken),
-            Some(Err(_)) => Err(io::Error::other("the caller stopped reading")),
-            None => Err(io::Error::other("the member is stopping")),
-        }
+        self.reader.note_progress();
+        let failure = self.runtime.block_on(async {
+            tokio::select! {
+                biased;
+                () = self.stop.cancelled() => Some("the member is stopping"),
+                () = self.reader.ended() => Some(Reader::ENDED),
+                sent = self.out.send_timeout(piece, STALL) => {
+                    sent.err().map(|_| "the caller stopped reading")
+                }
+            }
+        });
+        failure.map_or(Ok(taken), |failure| Err(io::Error::other(failure)))
     }
 
     fn flush(&mut self) -> io::Result<()> {

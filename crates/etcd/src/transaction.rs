@@ -120,9 +120,6 @@ impl Etcd {
         if bytes > bytes_max {
             return Err(errors::too_large());
         }
-        if self.core.leading().is_some() {
-            self.brake.pass(bytes).await;
-        }
         let _turn = self.turns.for_write(bytes + compared * COMPARED_BYTES).await;
         let author = author(&transaction);
         match propose(&self.core, &author, transaction, returned).await {

@@ -1,14 +1,15 @@
 //! Counts the connections of each IP address, and keeps all of them away from the last descriptors,
-//! which the log and the other members need.
+//! which the log and the other members need. Each takes its share of the memory budget here.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::RawFd;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Context;
 use std::time::Duration;
 
+use memory::{Account, Budget, Shortage};
 use parking_lot::{Mutex, MutexGuard};
 use rustix::process::{Resource, getrlimit};
 use tokio::time::{Sleep, sleep};
@@ -31,6 +32,7 @@ pub struct ConnectionLimit(Arc<Mutex<Counts>>);
 #[derive(Debug)]
 struct Counts {
     max: u64,
+    budget: Budget,
     /// The part of the reserve that may be used, in quarters.
     reserve_quarters: u64,
     /// By address, and by whether they are over the limit.
@@ -38,21 +40,36 @@ struct Counts {
     warning: LogThrottle,
 }
 
+/// Why a connection is only told that it is refused.
+#[derive(Debug, Clone, Copy)]
+pub enum Excess {
+    /// Its address has too many.
+    Connections,
+    Memory(Shortage),
+}
+
 /// One connection counts until this is dropped.
 #[derive(Debug)]
 pub struct Permit {
     limit: ConnectionLimit,
     address: IpAddr,
-    /// Only over the limit.
-    end: Option<Pin<Box<Sleep>>>,
+    /// Or else why it has none, and when it is closed.
+    memory: Result<memory::Connection, (Excess, Pin<Box<Sleep>>)>,
     pub(crate) ending: Arc<Ending>,
 }
 
 impl ConnectionLimit {
     #[must_use]
     pub fn new(max: u64) -> Self {
+        Self::within(max, Budget::default())
+    }
+
+    /// The same for the clients of a member.
+    #[must_use]
+    pub fn within(max: u64, budget: Budget) -> Self {
         Self(Arc::new(Mutex::new(Counts {
             max,
+            budget,
             reserve_quarters: 1,
             open: BTreeMap::new(),
             warning: LogThrottle::default(),
@@ -81,9 +98,9 @@ impl ConnectionLimit {
     }
 
     /// None: the connection is to be closed at once.
-    pub(crate) fn admit(&self, address: IpAddr, descriptor: RawFd) -> Option<Permit> {
+    pub(crate) fn admit(&self, address: IpAddr, port: u16, descriptor: RawFd) -> Option<Permit> {
         let (usable, reserve) = Self::descriptors();
-        let Counts { max, reserve_quarters, open, warning } = &mut *self.counts();
+        let Counts { max, budget, reserve_quarters, open, warning } = &mut *self.counts();
         let held = open.get(&(address, false)).copied().unwrap_or(0);
         let lent = if held < FEW { reserve / 4 * *reserve_quarters } else { 0 };
         // The system hands out the lowest free number, so at least that many are open.
@@ -93,17 +110,30 @@ impl ConnectionLimit {
             }
             return None;
         }
-        let is_surplus = held >= (*max).max(1);
-        if is_surplus && warning.allows() {
-            warn!(%address, max, "an address is over limits.connections");
-        }
-        let count = open.entry((address, is_surplus)).or_default();
-        if is_surplus && *count >= SURPLUS_MAX {
+        let (address, memory) = if held >= (*max).max(1) {
+            if warning.allows() {
+                warn!(%address, max, "an address is over limits.connections");
+            }
+            (address, Err(Excess::Connections))
+        } else {
+            match budget.connect(address, port) {
+                Ok(memory) => (address, Ok(memory)),
+                Err(shortage) => {
+                    if warning.allows() {
+                        warn!(%address, held, "refusing new connections: {shortage}");
+                    }
+                    // They take memory too, so all addresses count together.
+                    (Ipv4Addr::UNSPECIFIED.into(), Err(Excess::Memory(shortage)))
+                }
+            }
+        };
+        let count = open.entry((address, memory.is_err())).or_default();
+        if memory.is_err() && *count >= SURPLUS_MAX {
             return None;
         }
         *count += 1;
-        let end = is_surplus.then(|| Box::pin(sleep(SURPLUS_LASTS)));
-        Some(Permit { limit: self.clone(), address, end, ending: Arc::default() })
+        let memory = memory.map_err(|excess| (excess, Box::pin(sleep(SURPLUS_LASTS))));
+        Some(Permit { limit: self.clone(), address, memory, ending: Arc::default() })
     }
 
     fn counts(&self) -> MutexGuard<'_, Counts> {
@@ -112,13 +142,25 @@ impl ConnectionLimit {
 }
 
 impl Permit {
-    pub(crate) fn is_surplus(&self) -> bool {
-        self.end.is_some()
+    fn is_surplus(&self) -> bool {
+        self.memory.is_err()
+    }
+
+    pub(crate) fn excess(&self) -> Option<Excess> {
+        self.memory.as_ref().err().map(|(excess, _)| *excess)
+    }
+
+    /// No call of a surplus connection is served, so it needs none.
+    pub(crate) fn account(&self) -> Account {
+        self.memory.as_ref().map_or(Account::UNLIMITED, memory::Connection::account)
     }
 
     /// Wakes the task when that changes.
     pub(crate) fn has_ended(&mut self, cx: &mut Context<'_>) -> bool {
-        self.end.as_mut().is_some_and(|end| end.as_mut().poll(cx).is_ready())
+        match &mut self.memory {
+            Ok(memory) => memory.must_close(cx),
+            Err((_, end)) => end.as_mut().poll(cx).is_ready(),
+        }
     }
 }
 
@@ -140,11 +182,11 @@ mod tests {
     async fn an_address_holds_a_bounded_number_and_takes_none_from_another() {
         let (limit, [leaking, other]) =
             (ConnectionLimit::new(3), [[1; 4], [2; 4]].map(IpAddr::from));
-        let mut held: Vec<_> = (0..1_000).filter_map(|_| limit.admit(leaking, 0)).collect();
+        let mut held: Vec<_> = (0..1_000).filter_map(|_| limit.admit(leaking, 0, 0)).collect();
         assert_eq!((held.len(), held.iter().position(Permit::is_surplus)), (67, Some(3)));
-        assert!(!limit.admit(other, 0).unwrap().is_surplus());
+        assert!(!limit.admit(other, 0, 0).unwrap().is_surplus());
         held.remove(0);
-        assert!(!limit.admit(leaking, 0).unwrap().is_surplus());
+        assert!(!limit.admit(leaking, 0, 0).unwrap().is_surplus());
         held.clear();
         assert!(limit.counts().open.is_empty());
     }

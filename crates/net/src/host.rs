@@ -22,7 +22,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::server::{Connected, TcpIncoming};
 use tonic::transport::{Channel, Endpoint};
 
-pub use crate::connection_limit::{ConnectionLimit, Permit};
+pub use crate::connection_limit::{ConnectionLimit, Excess, Permit};
 use crate::tls::{MemberTls, Protocol};
 use crate::{Coalescing, Remote, Stream, arrivals};
 
@@ -30,6 +30,10 @@ use crate::{Coalescing, Remote, Stream, arrivals};
 const BACKLOG: u32 = 1_024;
 /// A machine that vanishes before its first request must not count towards its limit for ever.
 const KEEP_ALIVE: Duration = Duration::from_secs(60);
+/// Control groups count the buffers of sockets against a member's memory, and by default each
+/// client that stops reading would fill megabytes of them.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 256 << 10;
 
 type Output = Box<dyn Any + Send>;
 
@@ -105,7 +109,7 @@ pub fn spawn_thread(name: &str, task: impl Future<Output = ()> + Send + 'static)
         return Ok(());
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-    runtime.spawn(crate::heap::follow());
+    runtime.spawn(memory::heap::follow());
     std::thread::Builder::new().name(name.into()).spawn(move || runtime.block_on(task))?;
     Ok(())
 }
@@ -207,11 +211,19 @@ impl Listener {
             Self::Tcp(listener) => listener,
             Self::Simulated(incoming) => return incoming,
         };
+        let port = listener.local_addr().map_or(0, |address| address.port());
+        // Accepted sockets inherit it.
+        #[cfg(target_os = "linux")]
+        if let Err(error) =
+            socket2::SockRef::from(&listener).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)
+        {
+            tracing::debug!(%error, port, "sockets keep their usual buffers");
+        }
         let sockets = TcpIncoming::from(listener).with_nodelay(Some(true));
         let sockets = arrivals::patient(sockets.with_keepalive(Some(KEEP_ALIVE)));
         let admit = move |socket: TcpStream| {
             let from = socket.peer_addr().ok()?.ip().to_canonical();
-            Some((limit.admit(from, socket.as_raw_fd())?, socket))
+            Some((limit.admit(from, port, socket.as_raw_fd())?, socket))
         };
         let sockets = sockets.filter_map(move |socket| ready(socket.ok().and_then(&admit)));
         let counted = |stream, permit| Ok(Connection::Tcp(Coalescing::new(stream), Some(permit)));
@@ -263,13 +275,20 @@ impl Connected for Connection {
     fn connect_info(&self) -> Remote {
         match self {
             Self::Tcp(tcp, permit) => Remote {
-                is_over_limit: permit.as_ref().is_some_and(Permit::is_surplus),
+                excess: permit.as_ref().and_then(Permit::excess),
+                account: permit.as_ref().map_or(memory::Account::UNLIMITED, Permit::account),
                 ending: permit.as_ref().map(|permit| Arc::clone(&permit.ending)),
                 ..Remote::of(tcp.get_ref())
             },
             Self::Simulated(_) => Remote::UNKNOWN,
         }
     }
+}
+
+/// Also for writes: a connection whose client has stopped reading may wait for nothing else.
+fn check(permit: &mut Option<Permit>, cx: &mut Context<'_>) -> io::Result<()> {
+    let has_ended = permit.as_mut().is_some_and(|permit| permit.has_ended(cx));
+    if has_ended { Err(io::ErrorKind::TimedOut.into()) } else { Ok(()) }
 }
 
 fn seen<T>(
@@ -291,9 +310,7 @@ impl AsyncRead for Connection {
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Tcp(stream, permit) => {
-                if permit.as_mut().is_some_and(|permit| permit.has_ended(cx)) {
-                    return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
-                }
+                check(permit, cx)?;
                 let room = into.remaining();
                 let polled = Pin::new(stream).poll_read(cx, into);
                 seen(permit.as_ref(), polled, room > 0 && room == into.remaining())
@@ -311,6 +328,7 @@ impl AsyncWrite for Connection {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Tcp(stream, permit) => {
+                check(permit, cx)?;
                 seen(permit.as_ref(), Pin::new(stream).poll_write(cx, bytes), false)
             }
             Self::Simulated(stream) => Pin::new(stream).poll_write(cx, bytes),
@@ -323,7 +341,10 @@ impl AsyncWrite for Connection {
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Self::Tcp(stream, _) => Pin::new(stream).poll_write_vectored(cx, pieces),
+            Self::Tcp(stream, permit) => {
+                check(permit, cx)?;
+                Pin::new(stream).poll_write_vectored(cx, pieces)
+            }
             Self::Simulated(stream) => Pin::new(stream).poll_write_vectored(cx, pieces),
         }
     }
@@ -338,6 +359,7 @@ impl AsyncWrite for Connection {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Tcp(stream, permit) => {
+                check(permit, cx)?;
                 seen(permit.as_ref(), Pin::new(stream).poll_flush(cx), false)
             }
             Self::Simulated(stream) => Pin::new(stream).poll_flush(cx),

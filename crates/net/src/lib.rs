@@ -9,7 +9,6 @@ mod coalesce;
 mod connection_limit;
 mod dialer;
 mod ending;
-pub mod heap;
 pub mod host;
 mod names;
 mod remote;

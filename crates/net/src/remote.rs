@@ -3,11 +3,13 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
+use memory::Account;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 use tokio_util::either::Either;
 
 use crate::Ending;
+use crate::host::Excess;
 use crate::tls::certificate::Identity;
 
 /// Left: plain. Right: encrypted.
@@ -21,8 +23,10 @@ pub struct Remote {
     /// Tells the connections of one address apart.
     pub port: u16,
     pub is_encrypted: bool,
-    /// Its address had too many connections already; set by whoever counts them.
-    pub is_over_limit: bool,
+    /// Why its calls are not to be served; set by whoever counts connections.
+    pub excess: Option<Excess>,
+    /// What its calls take their memory from.
+    pub account: Account,
     /// Only of a certificate that a trusted authority issued.
     pub identity: Option<Arc<Identity>>,
     /// Only of a connection that a listener has counted.
@@ -35,7 +39,8 @@ impl Remote {
         address: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
         port: 0,
         is_encrypted: false,
-        is_over_limit: false,
+        excess: None,
+        account: Account::UNLIMITED,
         identity: None,
         ending: None,
     };
@@ -50,7 +55,8 @@ impl Remote {
             address: socket.peer_addr().map_or(Self::UNKNOWN.address, |at| at.ip().to_canonical()),
             port: socket.peer_addr().map_or(0, |at| at.port()),
             is_encrypted: session.is_some(),
-            is_over_limit: false,
+            excess: None,
+            account: Account::UNLIMITED,
             identity: certificate.and_then(Identity::of).map(Arc::new),
             ending: None,
         }

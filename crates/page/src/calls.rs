@@ -121,6 +121,7 @@ impl Calls {
             request.headers_mut().insert(AT, at.clone());
         }
         let response = self.services.call(pass, request).await;
+        self.gate.check_state(pass).map_err(|it| Status::new(it.code(), it.to_string()))?;
         // Success is told in the trailers.
         if let Some(status) = Status::from_header_map(response.headers()) {
             return Err(status);

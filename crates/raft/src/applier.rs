@@ -3,6 +3,8 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use openraft::storage::ApplyResponder;
 use parking_lot::Mutex;
@@ -65,10 +67,13 @@ pub(crate) const QUEUE: usize = 64;
 /// Each entry is judged by itself, so a follower that catches up could add up a lot of work.
 const QUICK_ENTRIES_MAX: usize = 4;
 const QUICK_BYTES_MAX: usize = 24 << 10;
+/// For those who read the old state to let go of it.
+const LET_GO_WAIT: Duration = Duration::from_secs(5);
 
 /// The machine and what surrounds it.
 pub(crate) struct Applier {
     pub(crate) machine: Box<dyn Machine>,
+    pub(crate) budget: memory::Budget,
     pub(crate) status: Arc<MemberStatus>,
     pub(crate) meters: Arc<Meters>,
     pub(crate) verdicts: Arc<Verdicts>,
@@ -242,6 +247,10 @@ impl Applier {
         let last = meta.last_log_id.ok_or_else(|| RestoreError::Damaged("no position".into()))?;
         let mut sections = file.sections()?;
         let (index, term) = (file.info.index, file.info.term);
+        // The file was verified when it was opened, and is kept: a restart would load it too.
+        if self.last.is_some() {
+            self.vacate(index);
+        }
         let machine = &mut self.machine;
         let restored =
             catch_unwind(AssertUnwindSafe(|| machine.restore(index, term, &mut sections)));
@@ -263,7 +272,18 @@ impl Applier {
         self.status.learn(&self.membership);
         self.status.ring().restart(Seen { index, witness, digest });
         self.publish();
+        self.status.is_installing.store(false, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// A member has room for one state only.
+    fn vacate(&mut self, index: u64) {
+        self.status.is_installing.store(true, Ordering::Relaxed);
+        self.machine.vacate();
+        tracing::info!(index, "serving no client until a snapshot is installed");
+        // In a simulation the readers run on this thread.
+        let is_simulated = net::host::is_simulated();
+        self.budget.end_readers(if is_simulated { Duration::ZERO } else { LET_GO_WAIT });
     }
 }
 

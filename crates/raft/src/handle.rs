@@ -241,6 +241,7 @@ impl Handle {
         replica.caught_up.load(Ordering::Relaxed)
             && !crate::readiness::is_behind(replica)
             && !self.is_fenced()
+            && !replica.status.is_installing.load(Ordering::Relaxed)
             && !replica.status.is_suspect()
             && !replica.status.is_faulted()
     }
@@ -449,7 +450,7 @@ impl Handle {
     /// How much memory this member may use; none: not known.
     #[must_use]
     pub fn memory_bytes(&self) -> Option<u64> {
-        self.replica.options.memory_bytes
+        self.budget().limit()
     }
 
     /// What the members that have TLS say of it, by their numbers.

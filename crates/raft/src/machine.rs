@@ -66,6 +66,9 @@ pub trait Machine: Send + 'static {
     /// A cheap handle on the present state; its bytes are made on another thread.
     fn snapshot(&self) -> Box<dyn SnapshotJob>;
 
+    /// Lets go of the state, which [`Self::restore`] is about to replace.
+    fn vacate(&mut self) {}
+
     /// Replaces the whole state by that of a snapshot taken at `index`.
     ///
     /// # Errors
@@ -123,6 +126,9 @@ pub enum SnapshotError {
     /// The state is not what its digest says: this member must stop.
     #[error("the state does not hash to its digest: {0}")]
     Inconsistent(String),
+    /// Its state had to make room. A later one may be written.
+    #[error("{}", memory::Reader::ENDED)]
+    Ended,
     /// The machine could not encode itself.
     #[error("cannot encode the state: {0}")]
     Encode(String),

@@ -41,6 +41,8 @@ pub(crate) struct MemberStatus {
     pub(crate) members_changed_at: watch::Sender<u64>,
     pub(crate) fault: watch::Sender<Option<Fault>>,
     pub(crate) suspect: AtomicBool,
+    /// It has let go of its state, and loads that of a snapshot.
+    pub(crate) is_installing: AtomicBool,
 }
 
 impl Default for MemberStatus {
@@ -52,6 +54,7 @@ impl Default for MemberStatus {
             members_changed_at: watch::Sender::new(0),
             fault: watch::Sender::new(None),
             suspect: AtomicBool::new(false),
+            is_installing: AtomicBool::new(false),
         }
     }
 }

@@ -113,8 +113,10 @@ pub struct Options {
     pub log_bound_bytes: u64,
     /// Free space in bytes below which the member keeps as little as it can, and avoids leading.
     pub disk_low_bytes: u64,
-    /// How much memory this member may use, for the other members to ask; none: not known.
-    pub memory_bytes: Option<u64>,
+    /// The memory of this member.
+    pub budget: memory::Budget,
+    /// From this level on a follower tells its leader how much memory it has left.
+    pub headroom_level: u32,
     /// Bytes of entries kept in memory.
     pub cache_bytes: usize,
     /// Proposals that may be under way at once on this member.
@@ -158,7 +160,8 @@ impl Options {
             catch_up_log_bytes: 1 << 30,
             log_bound_bytes: 256 << 20,
             disk_low_bytes: 256 << 20,
-            memory_bytes: None,
+            budget: memory::Budget::default(),
+            headroom_level: 0,
             cache_bytes: 16 << 20,
             proposals_max: 8192,
             body_max_bytes: 16 << 20,

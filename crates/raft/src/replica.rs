@@ -59,6 +59,7 @@ pub(crate) struct Replica {
     pub(crate) foreign_members: ForeignMembers,
     pub(crate) probes: Probes,
     pub(crate) throttle: Throttle,
+    pub(crate) brake: memory::Brake,
     pub(crate) started: Instant,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) election: Election,

@@ -197,7 +197,8 @@ impl Parts {
             .map_err(StartError::io("cannot read the verdicts"))?;
         let verdicts = Arc::new(verdicts);
         let snapshots = Arc::new(SnapshotStore::open(data_dir::snapshot_dir(dir.path()))?);
-        let (tasks, applier) = spawn_applier(machine, &status, &meters, &verdicts)?;
+        let (tasks, applier) =
+            spawn_applier(machine, &options.budget, &status, &meters, &verdicts)?;
         let restored = restore_newest(dir, &snapshots, &tasks).await?;
         let restored_at =
             restored.as_ref().map(|file| Position { index: file.info.index, term: file.info.term });
@@ -214,9 +215,19 @@ impl Parts {
             examining: AtomicBool::new(false),
         });
         let disk = Arc::new(DiskWatch::new(options));
-        let dir = Arc::clone(dir);
-        let machine =
-            StateMachine { tasks, applier, snapshots, status, divergence, meters, dir, log, disk };
+        let (dir, budget) = (Arc::clone(dir), options.budget.clone());
+        let machine = StateMachine {
+            tasks,
+            applier,
+            snapshots,
+            status,
+            divergence,
+            meters,
+            dir,
+            log,
+            disk,
+            budget,
+        };
         Ok(Self { machine, peers, restored_from: restored_at.map(|at| at.index) })
     }
 
@@ -234,6 +245,7 @@ impl Parts {
             foreign_members: Mutex::default(),
             probes: Probes::new(self.peers.fence.borrow().clone(), dir.path()),
             throttle: Throttle::default(),
+            brake: memory::Brake::default(),
             current_as_of: Mutex::default(),
             dir,
             raft: OnceLock::new(),
@@ -272,6 +284,7 @@ impl Parts {
 
 fn spawn_applier(
     machine: Box<dyn Machine>,
+    budget: &memory::Budget,
     status: &Arc<MemberStatus>,
     meters: &Arc<Meters>,
     verdicts: &Arc<Verdicts>,
@@ -279,6 +292,7 @@ fn spawn_applier(
     let (tasks, queue) = mpsc::channel(applier::QUEUE);
     let applier = Applier {
         machine,
+        budget: budget.clone(),
         status: Arc::clone(status),
         meters: Arc::clone(meters),
         verdicts: Arc::clone(verdicts),

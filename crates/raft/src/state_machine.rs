@@ -18,11 +18,13 @@ use crate::divergence::diverge::DivergenceCheck;
 use crate::error::Fault;
 use crate::log::data_dir::DataDir;
 use crate::log::disk::is_full;
+use crate::log::record::entry_bytes;
 use crate::log::store::LogStore;
 use crate::machine::{RestoreError, SnapshotError};
 use crate::member_status::MemberStatus;
 use crate::snapshot::snapshot_file::SnapshotFile;
 use crate::snapshot::snapshot_store::SnapshotStore;
+use crate::snapshot::yielding::Yielding;
 use crate::space::disk::DiskWatch;
 use crate::transport::wire::MetaRecord;
 use crate::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
@@ -31,6 +33,7 @@ use net::host;
 
 /// Entries handed to the thread at once.
 const BATCH: usize = 512;
+const BATCH_BYTES: usize = 4 << 20;
 const LOOK_FOR_ROOM: Duration = Duration::from_secs(1);
 
 /// A snapshot with its meta data, as openraft passes it around.
@@ -48,6 +51,7 @@ pub(crate) struct StateMachine {
     pub(crate) dir: Arc<DataDir>,
     pub(crate) log: LogStore,
     pub(crate) disk: Arc<DiskWatch>,
+    pub(crate) budget: memory::Budget,
 }
 
 impl StateMachine {
@@ -93,7 +97,9 @@ impl StateMachine {
         self.tasks.send(Task::Freeze { done }).await.ok()?;
         // What is applied while this one is written belongs to the next.
         self.log.forget_growth();
-        frozen.await.ok()
+        let frozen = frozen.await.ok()?;
+        let job = Box::new(Yielding { inner: frozen.job, reader: self.budget.reader().into() });
+        Some(Frozen { job, ..frozen })
     }
 
     /// To openraft a snapshot that failed is fatal. One that takes long is not, and it may be of a
@@ -106,6 +112,10 @@ impl StateMachine {
             let begun = Instant::now();
             let error = match self.write(frozen).await {
                 Err(SnapshotError::Io(error)) if is_full(&error) => error,
+                Err(SnapshotError::Ended) => {
+                    frozen = self.freeze().await.ok_or_else(ended)?;
+                    continue;
+                }
                 written => {
                     self.disk.snapshot_waits.send_replace(false);
                     return written;
@@ -133,8 +143,6 @@ impl StateMachine {
         let snapshots = Arc::clone(&self.snapshots);
         let write = move || snapshots.write(&cluster, MetaRecord::of(&meta), job);
         let written = background::run("raft-snapshot", write).await;
-        // It had large buffers, and the last reference to an old state.
-        drop(host::spawn_blocking(net::heap::release));
         written.unwrap_or_else(|error| Err(SnapshotError::Encode(error.to_string())))
     }
 }
@@ -167,12 +175,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut work = Vec::new();
+        let (mut work, mut bytes) = (Vec::new(), 0);
         while let Some(next) = entries.next().await {
             let next = next?;
             self.log.grew(&next.0);
+            bytes += entry_bytes(&next.0);
             work.push(next);
-            if work.len() == BATCH {
+            if work.len() == BATCH || bytes >= BATCH_BYTES {
+                bytes = 0;
                 self.batch(std::mem::take(&mut work)).await?;
             }
         }

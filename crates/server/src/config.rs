@@ -114,6 +114,8 @@ pub struct Config {
     pub auto_rejoin: bool,
     /// How much memory this member may use; none: neither a key nor the system tells.
     pub memory_bytes: Option<u64>,
+    /// No key sets that, so it follows the system's limit while the member runs.
+    pub follows_memory_limit: bool,
     /// The release of the Helm chart that runs this member, with its jobs.
     pub helm_release: Option<String>,
     /// Whether callers without TLS or a name are served, outside loopback too.
@@ -165,7 +167,8 @@ impl Config {
             auto_rejoin: layers.switch("auto_rejoin")?,
             memory_bytes: layers
                 .optional_number("memory_bytes")?
-                .or_else(coordinator::memory::limit_bytes),
+                .or_else(memory::system::limit_bytes),
+            follows_memory_limit: layers.optional("memory_bytes")?.is_none(),
             helm_release: layers.optional("helm_release")?,
             insecure: layers.switch("insecure")?,
             tls: TlsConfig::from_layers(layers)?,

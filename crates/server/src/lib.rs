@@ -15,8 +15,6 @@ mod error;
 #[doc(hidden)]
 pub mod fuzz;
 mod http;
-#[cfg(target_os = "linux")]
-pub mod huge_pages;
 pub mod manual;
 pub mod memory;
 mod node;

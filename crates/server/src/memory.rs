@@ -1,6 +1,5 @@
 //! What the program has to know about memory before, or without, starting a member.
 
-pub use coordinator::memory::is_scarce;
 use state::keys::memory::Memory;
 
 /// The largest quota that fits into members with so much memory.

@@ -11,12 +11,12 @@ use coordinator::history::History;
 use coordinator::history::files::HistoryFiles;
 use coordinator::history::records::file_the_rest;
 use coordinator::machine::StateMachine;
-use coordinator::memory::buffer_bytes;
 use coordinator::verdict::pods::Pod;
-use coordinator::view::Publisher;
+use coordinator::view::{Publisher, Views};
 use coordinator::{Core, Setup};
 use etcd::EtcdDoor;
 use futures::FutureExt as _;
+use memory::{Budget, Keeper};
 use net::aside;
 use net::host::{self, Listener};
 use net::tls::MemberTls;
@@ -68,6 +68,7 @@ pub struct Coordinator {
     tasks: JoinSet<()>,
     /// With its task, which outlives the others so that it gets their last writes.
     backup: (Arc<Continuous>, JoinSet<()>),
+    _keeper: Option<Keeper>,
 }
 
 pub(crate) fn backend(config: &Config) -> BackendKind {
@@ -83,8 +84,9 @@ fn options(config: &Config, client: SocketAddr, backend: BackendKind) -> Options
     options.client_address = config.advertise_client.clone().unwrap_or_else(|| client.to_string());
     options.peer_address = config.advertise_peer.clone().unwrap_or_default();
     options.auto_rejoin = config.auto_rejoin;
-    options.memory_bytes = config.memory_bytes;
-    options.cache_bytes = options.cache_bytes.min(buffer_bytes(config.memory_bytes));
+    options.budget = Budget::new(config.memory_bytes);
+    options.headroom_level = state::level::HEADROOM;
+    options.cache_bytes = options.cache_bytes.min(options.budget.buffer_bytes());
     options.known_level = state::level::KNOWN;
     options.oldest_level = state::level::SERVED;
     options.wall_ms = coordinator::clock::wall_ms;
@@ -183,12 +185,11 @@ impl Coordinator {
         let tls = secure(config)?;
         options.tls.clone_from(&tls);
         private::close_data(&config.data_dir);
+        let keeper = keep_memory(config, &options.budget, views.clone())?;
         let (raft, log) = raft::start(options, Box::new(machine)).await?;
         let gate =
             Arc::new(Gate::new(&config.access, config.insecure, tls, raft.clone(), views.clone()));
-        let events = config.data_dir.join("events");
-        let files = HistoryFiles::open(events.clone())
-            .map_err(|source| Error::Io { path: events, source })?;
+        let files = open_events(config)?;
         let bound = Bound {
             client: client.address,
             peer: raft.peer_address(),
@@ -196,7 +197,7 @@ impl Coordinator {
             etcd: etcd.as_ref().map(|etcd| etcd.address),
             milvus: milvus.as_ref().map(|milvus| milvus.address),
         };
-        let parts = Parts::new(config, bound, standalone.as_ref());
+        let parts = Parts::new(config, bound, standalone.as_ref(), raft.budget());
         let listeners = Listeners {
             client: client.listen()?,
             http: http.listen()?,
@@ -230,7 +231,7 @@ impl Coordinator {
             duties.start(config, bound, core, &mut tasks);
         }
         log_start(config, bound);
-        Ok(Self { bound, raft, log, gate, events, stop, tasks, backup })
+        Ok(Self { bound, raft, log, gate, events, stop, tasks, backup, _keeper: keeper })
     }
 
     /// Where it listens.
@@ -286,6 +287,19 @@ impl Coordinator {
         file_the_rest(&self.events.0, &self.events.1).await;
         self.raft.fault().borrow().clone().filter(|fault| matches!(fault, Fault::Log(_)))
     }
+}
+
+fn open_events(config: &Config) -> Result<HistoryFiles, Error> {
+    let path = config.data_dir.join("events");
+    HistoryFiles::open(path.clone()).map_err(|source| Error::Io { path, source })
+}
+
+fn keep_memory(config: &Config, budget: &Budget, views: Views) -> Result<Option<Keeper>, Error> {
+    let applied = move || views.now().state.revision().count();
+    budget.keep(config.follows_memory_limit, applied).map_err(|source| {
+        StartError::Io { what: "cannot start the thread that measures memory".into(), source }
+            .into()
+    })
 }
 
 fn pod(config: &Config) -> Option<Pod> {

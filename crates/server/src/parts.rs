@@ -24,7 +24,12 @@ pub(crate) struct Parts {
 }
 
 impl Parts {
-    pub(crate) fn new(config: &Config, bound: Bound, standalone: Option<&Duties>) -> Self {
+    pub(crate) fn new(
+        config: &Config,
+        bound: Bound,
+        standalone: Option<&Duties>,
+        budget: &memory::Budget,
+    ) -> Self {
         let told =
             |at: SocketAddr| config.milvus.advertise.clone().unwrap_or_else(|| at.to_string());
         let milvus =
@@ -43,11 +48,7 @@ impl Parts {
         // The volume of a standalone has looked for backups already.
         let looks_into = config.backup.to.clone().filter(|_| standalone.is_none());
         Self {
-            etcd: Arc::new(EtcdDoor::new(
-                bound.etcd.is_some(),
-                Arc::clone(&guard),
-                config.memory_bytes,
-            )),
+            etcd: Arc::new(EtcdDoor::new(bound.etcd.is_some(), Arc::clone(&guard), budget)),
             milvus: Arc::new(MilvusDoor::new(milvus)),
             guard,
             backup,

@@ -25,6 +25,7 @@ pub(crate) fn render(api: &ApiContext, verdict: &Verdict) -> Result<String, std:
     let mut page = Page::default();
     health(&mut page, verdict);
     access(&mut page, &api.core.gate);
+    memory(&mut page, &api.core.budget);
     raft(&mut page, api);
     state(&mut page, api);
     latencies(&mut page, api);
@@ -89,6 +90,18 @@ fn access(page: &mut Page, gate: &Gate) {
     page.value(clients::INSECURE_CALLS, gate.insecure_calls.load(Ordering::Relaxed));
     let counts = gate.refused.iter().map(|count| count.load(Ordering::Relaxed));
     page.values(clients::REFUSED_CALLS, refusal::REASONS.iter().zip(counts));
+}
+
+fn memory(page: &mut Page, budget: &memory::Budget) {
+    let (limit, usage) = (budget.limit(), budget.usage());
+    let bytes = [("used", usage.used_bytes), ("held", usage.held_bytes)];
+    page.values(clients::MEMORY_BYTES, limit.map(|it| ("limit", it)).into_iter().chain(bytes));
+    let shortages = [
+        ("refused", usage.refused),
+        ("ended", usage.readers_ended),
+        ("closed", usage.connections_closed),
+    ];
+    page.values(clients::MEMORY_SHORTAGES, shortages);
 }
 
 fn raft(page: &mut Page, api: &ApiContext) {

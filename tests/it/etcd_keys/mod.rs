@@ -6,6 +6,7 @@ mod dead_nodes;
 mod dead_processes;
 mod guards;
 mod inspection;
+mod memory;
 mod milvus_26;
 mod new_group;
 mod newcomers;

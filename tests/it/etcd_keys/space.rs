@@ -110,32 +110,3 @@ fn a_large_state_is_not_written_again_for_a_little_log() {
     }
     assert!(snapshots.len() <= 4, "{snapshots:?}");
 }
-
-#[test]
-fn large_writes_are_slowed_near_the_memory_limit_at_whichever_member_they_arrive() {
-    let mut group = Group::found(None, |member| member.flags.push("--memory-bytes=64MiB".into()));
-    let leader = group.agreed().0;
-    // Connections take memory that no quota counts.
-    let mut ballast = Vec::new();
-    wait_for("the leader to be short of memory", || {
-        for _ in 0..20 {
-            let channel = connect(&mut group, leader);
-            group
-                .runtime
-                .block_on(
-                    kv(&channel).range(pb::RangeRequest { key: vec![1; 60_000].into(), ..all() }),
-                )
-                .unwrap();
-            ballast.push(channel);
-        }
-        group.member(leader).anonymous_mib() > 56
-    });
-    for member in [leader, tests::members::others(leader)[0]] {
-        let (channel, begun) = (connect(&mut group, member), Instant::now());
-        for _ in 0..4 {
-            group.runtime.block_on(kv(&channel).put(put("k", 500_000))).unwrap();
-        }
-        let took = begun.elapsed();
-        assert!(took >= Duration::from_secs(1), "2 MB through member {member} took {took:?}");
-    }
-}

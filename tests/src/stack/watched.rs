@@ -93,6 +93,10 @@ impl Machine for Watched {
         self.machine.snapshot()
     }
 
+    fn vacate(&mut self) {
+        self.machine.vacate();
+    }
+
     fn restore(
         &mut self,
         index: u64,

@@ -7,24 +7,26 @@ use std::path::Path;
 use crate::tidy::tree;
 
 /// Our crates, each with those of ours that it may name; both without `quorate-` before the name.
-const OURS: [(&str, &str); 22] = [
+const OURS: [(&str, &str); 23] = [
     ("state", ""),
     ("planner", "state"),
     ("proto", ""),
     ("input", ""),
     ("etcd-file", ""),
     ("milvus-guard", "coordinator state proto net"),
-    ("net", "input"),
-    ("raft", "proto net"),
+    ("memory", ""),
+    ("net", "input memory"),
+    ("raft", "proto net memory"),
     ("backup", "raft input net"),
-    ("coordinator", "state planner etcd-file proto net raft"),
-    ("api", "coordinator milvus-guard state planner proto input net raft"),
-    ("etcd", "coordinator milvus-guard state etcd-file proto net raft"),
+    ("coordinator", "state planner etcd-file proto net raft memory"),
+    ("api", "coordinator milvus-guard state planner proto input net raft memory"),
+    ("etcd", "coordinator milvus-guard state etcd-file proto net raft memory"),
     ("milvus", "coordinator milvus-guard state proto net"),
     ("page", "api coordinator proto net"),
     (
         "server",
-        "api page backup restore etcd milvus milvus-guard coordinator state proto input net raft",
+        "api page backup restore etcd milvus milvus-guard coordinator state proto input net raft \
+         memory",
     ),
     ("client", "proto net"),
     ("console", "client input net"),
@@ -35,7 +37,7 @@ const OURS: [(&str, &str); 22] = [
         "backup coordinator client console etcd-file milvus-guard state proto input net raft",
     ),
     ("migrate", "restore client console etcd-file milvus-guard state proto input net"),
-    ("quorate", "client server backup restore console migrate kubernetes lab input net"),
+    ("quorate", "client server backup restore console migrate kubernetes lab input net memory"),
 ];
 
 /// Our packages that no crate of the program names, with the same.

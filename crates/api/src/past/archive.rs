@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinator::Core;
 use coordinator::history::Recorded;
 use coordinator::replay::Past;
 use coordinator::view::View;
-use coordinator::{Core, memory};
 use net::host;
 use parking_lot::Mutex;
 use proto::v1::KeyVersion;
@@ -280,8 +280,10 @@ fn gone(revision: Revision) -> Status {
 
 /// Where the system does not tell, only the number of states is bounded.
 fn has_room(more_bytes: u64) -> bool {
-    memory::resident_bytes().zip(memory::limit_bytes()).is_none_or(|(resident, limit)| {
-        // Another state takes no more than the process that holds the present one.
-        resident.saturating_add(more_bytes.min(resident)) <= limit / 100 * MEMORY_PERCENT
-    })
+    memory::system::resident_bytes().zip(memory::system::limit_bytes()).is_none_or(
+        |(resident, limit)| {
+            // Another state takes no more than the process that holds the present one.
+            resident.saturating_add(more_bytes.min(resident)) <= limit / 100 * MEMORY_PERCENT
+        },
+    )
 }

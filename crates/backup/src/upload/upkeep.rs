@@ -38,8 +38,6 @@ impl Uploader {
                 Err(damage @ Error::Damaged(_)) => return Err(damage),
                 Err(error) => Some(format!("cannot merge, prune or take a snapshot: {error}")),
             };
-            // Its buffers are not needed for a minute, and a snapshot's would come on top of them.
-            drop(net::host::spawn_blocking(net::heap::release));
             let before = std::mem::replace(&mut self.progress.lock().upkeep_error, error.clone());
             if let (None, Some(error)) = (before, error) {
                 warn!(error, "the continuous backup keeps growing");

@@ -18,8 +18,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use memory::{Account, Purpose, Share};
 use net::LogThrottle;
 use net::Remote;
+use net::host::Excess;
 use net::host::{ConnectionLimit, Incoming, Listener};
 use net::tls::{MemberTls, Protocol};
 use parking_lot::Mutex;
@@ -41,6 +43,9 @@ use self::rules::{Needs, Rule};
 use crate::view::Views;
 
 const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
+/// What an open call takes beside its messages, about.
+const CALL_BYTES: usize = 4 << 10;
+const STREAM_BYTES: usize = 8 << 10;
 const LATELY: Duration = Duration::from_secs(60);
 
 /// See the head of the file.
@@ -72,6 +77,10 @@ pub struct Pass {
     pub(crate) rule: Rule,
     is_insecure: bool,
     pub ticket: Ticket,
+    pub account: Account,
+    _memory: Share,
+    /// That of the views when it began. None: it is a probe, and is answered without a state too.
+    epoch: Option<u64>,
 }
 
 impl Gate {
@@ -88,10 +97,10 @@ impl Gate {
             is_strict: tls.is_some() && !insecure,
             tls,
             config: Mutex::new(Arc::new(config.clone())),
+            connections: ConnectionLimit::within(config.connections, raft.budget().clone()),
             raft,
             views,
             quotas: Mutex::new(Quotas::new(config.limits)),
-            connections: ConnectionLimit::new(config.connections),
             logins: Logins::default(),
             attempts: Attempts::default(),
             refused: Default::default(),
@@ -116,10 +125,11 @@ impl Gate {
     }
 
     /// Who was last refused by a limit or for its network, if that was lately.
-    pub fn turned_away(&self) -> Option<String> {
+    pub fn turned_away(&self) -> Option<(String, Refusal)> {
         let (at, caller, refusal) = self.turned_away.lock().clone()?;
         let (who, from) = (caller.shown(), caller.address);
-        (at.elapsed() < LATELY).then(|| format!("{who} at {from} was refused: {refusal}"))
+        (at.elapsed() < LATELY)
+            .then(|| (format!("{who} at {from} was refused: {refusal}"), refusal))
     }
 
     pub fn incoming(&self, listener: Listener, protocol: Protocol) -> Incoming {
@@ -133,8 +143,9 @@ impl Gate {
         headers: &HeaderMap,
     ) -> Result<Pass, Refusal> {
         let (config, address) = (self.config(), remote.address);
+        let mut is_public = false;
         if let Needs::Listed(path) = rule.needs {
-            let is_public = config.public_paths.iter().any(|public| public == path);
+            is_public = config.public_paths.iter().any(|public| public == path);
             rule.needs = if is_public { Needs::Nothing } else { Needs::Role(UserRole::Metrics) };
             if is_public && self.is_strict && !remote.is_encrypted {
                 // A load balancer's probes never stop, and would fill the audit.
@@ -143,11 +154,11 @@ impl Gate {
             }
         }
         let mut caller = Caller::anonymous(address, rule);
+        let epoch =
+            if is_public { None } else { Some(self.views.epoch().ok_or(Refusal::Installing)?) };
+        let memory = Self::share(rule, remote, &config).map_err(|it| self.refuse(&caller, it))?;
         let (mut lacks, token) = (None, token(headers, rule.token_headers));
         let judged = match rule.needs {
-            _ if remote.is_over_limit => {
-                Err(Refusal::Limit { name: "limits.connections", max: config.connections })
-            }
             Needs::Network if config.milvus_networks.iter().any(|net| net.contains(&address)) => {
                 Ok(())
             }
@@ -170,6 +181,7 @@ impl Gate {
                 }
             },
         };
+        self.check_epoch(epoch)?;
         let ticket = judged.and_then(|()| self.ticket(&caller, Some(rule)));
         let ticket = ticket.map_err(|refusal| self.refuse(&caller, refusal))?;
         if let (Some(tls), Some(shown)) = (&self.tls, &remote.identity)
@@ -182,9 +194,43 @@ impl Gate {
             self.attempts.note(&caller, None);
         }
         let is_insecure = lacks.is_some() || !(remote.is_encrypted || rule.needs == Needs::Network);
-        let pass = Pass { caller, rule, is_insecure, ticket };
+        let account = remote.account.clone();
+        let pass = Pass { caller, rule, is_insecure, ticket, account, _memory: memory, epoch };
         self.count_if_insecure(&pass);
         Ok(pass)
+    }
+
+    /// The memory for a call on this connection.
+    fn share(rule: Rule, remote: &Remote, config: &AccessConfig) -> Result<Share, Refusal> {
+        let (purpose, bytes) = match remote.excess {
+            Some(Excess::Connections) => {
+                return Err(Refusal::Limit { name: "limits.connections", max: config.connections });
+            }
+            Some(Excess::Memory(shortage)) => return Err(Refusal::Memory(shortage)),
+            None if rule.is_stream => (Purpose::Streams, STREAM_BYTES),
+            None => (Purpose::Requests, CALL_BYTES),
+        };
+        let mut share = remote.account.empty(purpose, rule.is_renewal);
+        share.resize(bytes).map(|()| share).map_err(Refusal::Memory)
+    }
+
+    /// Refuses the current caller what it needs memory for, so that `health` can tell of it.
+    pub fn lacks_memory(&self, shortage: memory::Shortage) -> Refusal {
+        self.refuse_current(Refusal::Memory(shortage))
+    }
+
+    /// To be asked before anything is sent: a member that has let go of its state meanwhile may
+    /// have made the answer, or let the caller in, by an empty one.
+    pub fn check_state(&self, pass: &Pass) -> Result<(), Refusal> {
+        self.check_epoch(pass.epoch)
+    }
+
+    fn check_epoch(&self, epoch: Option<u64>) -> Result<(), Refusal> {
+        if epoch.is_none() || epoch == self.views.epoch() {
+            Ok(())
+        } else {
+            Err(Refusal::Installing)
+        }
     }
 
     /// `lacks` refuses the caller if a login is demanded.
@@ -405,11 +451,14 @@ impl Gate {
         count.map(|count| count.fetch_add(1, Ordering::Relaxed)).is_some()
     }
 
-    fn refuse(&self, caller: &Caller, refusal: Refusal) -> Refusal {
+    pub(crate) fn refuse(&self, caller: &Caller, refusal: Refusal) -> Refusal {
         if self.count(&refusal) {
             self.attempts.note(caller, Some(&refusal));
         }
-        if matches!(refusal, Refusal::Limit { .. } | Refusal::Network(_)) {
+        if matches!(refusal, Refusal::Memory(_)) {
+            self.raft.budget().note_refusal();
+        }
+        if matches!(refusal, Refusal::Limit { .. } | Refusal::Network(_) | Refusal::Memory(_)) {
             *self.turned_away.lock() = Some((Instant::now(), caller.clone(), refusal.clone()));
         }
         refusal

@@ -46,6 +46,11 @@ pub enum Refusal {
     Network(IpAddr),
     #[error("this caller is over {name} = {max}")]
     Limit { name: &'static str, max: u64 },
+    #[error("{0}")]
+    Memory(memory::Shortage),
+    /// Not final. The call may have been under way.
+    #[error("this member is installing a snapshot: ask another, or try again")]
+    Installing,
     /// Not final: another member may know the user.
     #[error(
         "this member does not know the caller, and has no leader to ask; a member's certificate \
@@ -84,10 +89,12 @@ impl Refusal {
             | Self::Actor { .. }
             | Self::Session(_)
             | Self::Network(_) => Code::PermissionDenied,
-            Self::Limit { .. } => Code::ResourceExhausted,
-            Self::Undecided | Self::Reopen | Self::Removed(_) | Self::NoGroup(_) => {
-                Code::Unavailable
-            }
+            Self::Limit { .. } | Self::Memory(_) => Code::ResourceExhausted,
+            Self::Installing
+            | Self::Undecided
+            | Self::Reopen
+            | Self::Removed(_)
+            | Self::NoGroup(_) => Code::Unavailable,
         }
     }
 

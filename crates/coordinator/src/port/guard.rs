@@ -8,7 +8,9 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt, OptionFuture};
 use http_body::{Frame, SizeHint};
+use memory::{Account, Purpose, Share};
 use net::Remote;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Request, Response};
@@ -16,6 +18,7 @@ use tonic::service::Routes;
 use tonic::{Code, Status};
 use tower::Service;
 
+use super::schema::Framing;
 use super::{CallTimes, Port, unserved};
 use crate::access::refusal::Refusal;
 use crate::access::rules::{Needs, Rule};
@@ -26,6 +29,8 @@ use crate::leader::levels::is_too_low;
 pub const PUBLIC_BYTES_MAX: usize = 4_096;
 /// An answer that waits for its caller's rate does so in pieces, to take turns with the others.
 const PIECE_BYTES: usize = 64 * 1024;
+/// A generated server holds a message as it came, decoded, and as the command that is made of it.
+const MESSAGE_COPIES: usize = 3;
 
 /// The services of a port, behind the gate.
 #[derive(Debug)]
@@ -57,6 +62,9 @@ impl Guard {
             Request::from_parts(head, Body::new(Metered::new(body, Arc::clone(&call), false)));
         // Routes are always ready.
         let Ok(response) = call.serve(self.routes.clone().call(request)).await;
+        if let Err(status) = call.check_state() {
+            return status.into_http();
+        }
         if !rule.is_stream && is_served(&response) {
             call.observe(uri.path().rsplit('/').next().unwrap_or_default(), arrived);
         }
@@ -75,7 +83,13 @@ impl Guard {
         let fenced = self.raft.is_fenced().then(|| (self.port.fenced)(&self.raft, path)).flatten();
         match fenced.or_else(|| is_too_low(&self.raft).then(|| (self.port.below_level)(path))?) {
             Some(status) => Err(status),
-            None => Ok(Admitted { guard: self, pass }),
+            None => {
+                let message = self.port.holds_messages.then(|| {
+                    let share = pass.account.empty(Purpose::Requests, rule.is_renewal);
+                    Box::new(Mutex::new((Framing::default(), share)))
+                });
+                Ok(Admitted { guard: self, pass, message })
+            }
         }
     }
 
@@ -89,6 +103,8 @@ impl Guard {
 pub struct Admitted {
     guard: Arc<Guard>,
     pass: Pass,
+    /// The last message of the request, if the port does not count it itself.
+    message: Option<Box<Mutex<(Framing, Share)>>>,
 }
 
 impl Admitted {
@@ -100,6 +116,45 @@ impl Admitted {
     /// For a call that reads its request itself, and whose caller waits when it is over its rate.
     pub async fn pay_for_message(&self, bytes: usize) {
         OptionFuture::from(self.pass.ticket.turn(1, bytes)).await;
+    }
+
+    /// See [`Gate::check_state`].
+    pub fn check_state(&self) -> Result<(), Status> {
+        self.guard.gate.check_state(&self.pass).map_err(|refusal| self.guard.status(&refusal))
+    }
+
+    /// Takes the memory for a message as soon as its length is known.
+    fn count_request(&self, mut piece: &[u8]) -> Result<(), memory::Shortage> {
+        let Some(mut message) = self.message.as_ref().map(|it| it.lock()) else { return Ok(()) };
+        let ((framing, share), mut longest) = (&mut *message, 0);
+        while !piece.is_empty() {
+            framing.take(&mut piece);
+            longest = framing.length().max(longest);
+        }
+        // The service refuses a longer one with the true reason, before it allocates.
+        let bytes = if longest > crate::limits::MESSAGE_BYTES_MAX { 0 } else { longest };
+        share.resize(bytes * MESSAGE_COPIES)
+    }
+
+    /// The service asks for more, so it is done with a stream's message that it has whole.
+    fn forget_request(&self) {
+        if let Some(mut message) = self.message.as_ref().map(|it| it.lock())
+            && self.pass.rule.is_stream
+            && message.0.is_whole()
+        {
+            message.1.settle();
+        }
+    }
+
+    /// Has a large piece of an answer count until the connection has written it. A stream makes its
+    /// next one only then, and would not survive a refusal, so it can only lose its connection.
+    fn count_answer(&self, piece: Bytes) -> Result<Bytes, memory::Shortage> {
+        let Pass { account, rule, .. } = &self.pass;
+        Ok(match piece.len() {
+            bytes if self.message.is_none() || bytes <= Account::OWN_BYTES => piece,
+            bytes if rule.is_stream => account.take_anyway(Purpose::Answers, bytes).with(piece),
+            bytes => account.take(Purpose::Answers, bytes)?.with(piece),
+        })
     }
 
     /// Notes that the head of the answer is ready.
@@ -161,20 +216,30 @@ impl<B: Default, C: Borrow<Admitted>> Metered<B, C> {
     }
 
     fn pass_on(&mut self, piece: Bytes) -> Result<Frame<Bytes>, Status> {
-        let Admitted { guard, pass } = self.call.borrow();
+        let call @ Admitted { guard, pass, .. } = self.call.borrow();
         self.seen = self.seen.saturating_add(piece.len());
         if pass.rule.needs == Needs::Nothing && !self.is_answer && self.seen > PUBLIC_BYTES_MAX {
             return Err(Status::out_of_range("this call takes at most 4 KiB"));
         }
         let is_checked = pass.rule.is_stream && !(pass.rule.replaces_users && self.is_answer);
         let checked = if is_checked { guard.gate.check_again(pass) } else { Ok(()) };
-        let Err(refusal) = checked else { return Ok(Frame::data(piece)) };
+        let counted = guard.gate.check_state(pass).and(checked).and_then(|()| {
+            let counted = match self.is_answer {
+                true => call.count_answer(piece),
+                false => call.count_request(&piece).map(|()| piece),
+            };
+            counted.map_err(|it| guard.gate.refuse(&pass.caller, Refusal::Memory(it)))
+        });
+        counted.map_err(|it| guard.status(&it)).map(Frame::data).or_else(|it| self.end(&it))
+    }
+
+    fn end(&mut self, status: &Status) -> Result<Frame<Bytes>, Status> {
         (self.body, self.rest) = Default::default();
-        let (status, mut trailers) = (guard.status(&refusal), HeaderMap::new());
+        let mut trailers = HeaderMap::new();
         if self.is_answer {
             status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))
         } else {
-            Err(status)
+            Err(status.clone())
         }
     }
 
@@ -197,9 +262,17 @@ impl<B: GrpcBody + Default, C: Borrow<Admitted> + Unpin> http_body::Body for Met
                 self.pause = None;
             }
             if self.is_drained() {
+                if !self.is_answer {
+                    self.call.borrow().forget_request();
+                }
                 match ready!(Pin::new(&mut self.body).poll_frame(cx)?).map(Frame::into_data) {
                     Some(Ok(data)) => self.rest = data,
-                    Some(Err(trailers)) => return Poll::Ready(Some(Ok(trailers))),
+                    Some(Err(trailers)) => {
+                        let checked = self.call.borrow().check_state();
+                        return Poll::Ready(Some(
+                            checked.map(|()| trailers).or_else(|it| self.end(&it)),
+                        ));
+                    }
                     None => return Poll::Ready(None),
                 }
             }

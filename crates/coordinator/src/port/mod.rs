@@ -72,6 +72,8 @@ pub struct Port {
     pub has_tls: bool,
     /// It also takes HTTP/1.1 and any `:authority`, and keeps clients that stand still.
     pub is_lenient: bool,
+    /// Its services hold whole messages, so the guard takes the memory for them.
+    pub holds_messages: bool,
 }
 
 /// Serves these services until `stop`.

@@ -9,6 +9,7 @@ use super::members::Answers;
 use super::reasons::security::Reason;
 use crate::access::Gate;
 use crate::access::expiry::{self, Expiry};
+use crate::access::refusal::Refusal;
 
 pub(super) fn judge(gate: &Gate, state: &State, answers: &Answers, verdict: &mut Verdict) {
     let config = gate.config();
@@ -56,8 +57,11 @@ pub(super) fn judge(gate: &Gate, state: &State, answers: &Answers, verdict: &mut
         };
         verdict.add(Reason::Insecure, || (text, "set tls.ca, tls.cert and tls.key"));
     }
-    if let Some(text) = gate.turned_away() {
-        let remedy = "fix that caller, or change the configuration and send SIGHUP";
+    if let Some((text, refusal)) = gate.turned_away() {
+        let remedy = match refusal {
+            Refusal::Memory(_) => "fix the callers that hold most, or give this member more memory",
+            _ => "fix that caller, or change the configuration and send SIGHUP",
+        };
         verdict.add(Reason::CallerTurnedAway, || (text, remedy));
     }
 }

@@ -1,18 +1,16 @@
 //! Reads a request into whole messages, within a size, a deadline and a budget. What exceeds the
 //! budget is refused: a request left unread would block its connection, and the renewals on it.
 
-use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use coordinator::port::schema::Framing;
+use coordinator::port::schema::{Framing, PREFIX_BYTES};
 use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use http_body::{Body as _, Frame};
 use http_body_util::{BodyExt, StreamBody};
-use parking_lot::Mutex;
+use memory::{Share, Shortage};
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 use tonic::body::Body;
@@ -23,11 +21,6 @@ use crate::errors;
 
 /// For a whole request, or on a stream for a message that has begun.
 const DEADLINE: Duration = Duration::from_secs(30);
-/// Bytes of messages that are incomplete or wait for their caller's rate. An address may have as
-/// many as it leaves to the others.
-const BUDGET_BYTES: usize = 256 * 1024 * 1024;
-/// Such a message needs no budget, so renewals and small writes always pass.
-const FREE_BYTES: usize = 4_096;
 
 pub(super) type Pieces = BoxStream<'static, Result<Bytes, Status>>;
 
@@ -46,9 +39,26 @@ pub(super) struct Terms {
     /// The limit that the refusal names.
     pub(super) stated_max: usize,
     pub(super) is_stream: bool,
-    pub(super) from: IpAddr,
-    pub(super) budget: Arc<Budget>,
-    pub(super) traffic: Arc<Traffic>,
+    /// A share of nothing, like that which each message takes.
+    pub(super) share: Share,
+    pub(super) port: Arc<dyn Port>,
+}
+
+/// What a request needs of its port.
+pub(super) trait Port: Send + Sync {
+    fn traffic(&self) -> &Traffic;
+    fn refuse(&self, shortage: Shortage) -> Status;
+}
+
+/// A port that only counts, for the fuzzer and for tests.
+impl Port for Traffic {
+    fn traffic(&self) -> &Traffic {
+        self
+    }
+
+    fn refuse(&self, shortage: Shortage) -> Status {
+        Status::resource_exhausted(shortage.to_string())
+    }
 }
 
 pub(super) struct Intake {
@@ -72,9 +82,8 @@ impl Intake {
 
     /// The last message may be incomplete: its decoder says so.
     pub(super) async fn next(&mut self) -> Result<Option<Message>, Status> {
-        let Terms { from, is_stream, bytes_max, stated_max, .. } = self.terms;
-        let budget = Arc::clone(&self.terms.budget);
-        let mut message = Message { bytes: Vec::new(), charged: 0, from, budget };
+        let Terms { is_stream, bytes_max, stated_max, .. } = self.terms;
+        let mut message = Message { bytes: Vec::new(), share: self.terms.share.another() };
         self.deadline = self.deadline.filter(|_| !is_stream);
         loop {
             // One frame can have thousands of messages.
@@ -100,8 +109,13 @@ impl Intake {
                 return Err(errors::message_above(length, stated_max));
             }
             let taken = self.unread.len() - rest.len();
+            // A gRPC message says how long it is, so it is refused before it has cost anything.
+            let whole = (message.bytes.len() + taken).max(length + PREFIX_BYTES);
+            message.share.resize(whole).map_err(|shortage| self.terms.port.refuse(shortage))?;
+            if matches!(self.format, Format::Grpc(_)) {
+                message.bytes.reserve_exact(whole - message.bytes.len());
+            }
             message.bytes.extend_from_slice(&self.unread.split_to(taken));
-            message.charge()?;
             if is_whole {
                 return Ok(Some(message));
             }
@@ -118,75 +132,34 @@ impl Intake {
         };
         let Some(frame) = frame.transpose()? else { return Ok(false) };
         self.unread = frame.into_data().unwrap_or_default();
-        self.terms.traffic.received_bytes.fetch_add(self.unread.len(), Ordering::Relaxed);
+        self.terms.port.traffic().received_bytes.fetch_add(self.unread.len(), Ordering::Relaxed);
         Ok(true)
     }
 }
 
-/// Bytes in use: in all, and by address.
-#[derive(Default)]
-pub(super) struct Budget(Mutex<(usize, BTreeMap<IpAddr, usize>)>);
-
-/// Keeps its share of the budget until it is dropped.
+/// Keeps its share of the memory until it is dropped.
 pub(super) struct Message {
     pub(super) bytes: Vec<u8>,
-    charged: usize,
-    from: IpAddr,
-    budget: Arc<Budget>,
-}
-
-impl Message {
-    /// Charges what it has grown by.
-    pub(super) fn charge(&mut self) -> Result<(), Status> {
-        if self.bytes.len() <= FREE_BYTES.max(self.charged) {
-            return Ok(());
-        }
-        let more = self.bytes.len() - self.charged;
-        let (all, by_address) = &mut *self.budget.0.lock();
-        let own = by_address.get(&self.from).unwrap_or(&0) + more;
-        if *all + more + own > BUDGET_BYTES {
-            return Err(errors::too_many_requests());
-        }
-        by_address.insert(self.from, own);
-        *all += more;
-        self.charged += more;
-        Ok(())
-    }
-}
-
-impl Drop for Message {
-    fn drop(&mut self) {
-        if self.charged > 0 {
-            let (all, by_address) = &mut *self.budget.0.lock();
-            *all -= self.charged;
-            let own = by_address.remove(&self.from).filter(|own| *own > self.charged);
-            by_address.extend(own.map(|own| (self.from, own - self.charged)));
-        }
-    }
-}
-
-impl AsRef<[u8]> for Message {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
+    pub(super) share: Share,
 }
 
 impl From<Message> for Bytes {
     fn from(message: Message) -> Self {
-        Self::from_owner(message)
+        message.share.with(message.bytes)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
+    use memory::{Account, Budget, Purpose};
 
     use super::*;
 
     /// A request that sends this and stays open.
-    fn open(budget: &Arc<Budget>, host: u32, is_stream: bool, sent: &Bytes) -> Pieces {
-        let (from, budget, traffic) = (IpAddr::V4(host.into()), Arc::clone(budget), Arc::default());
-        let terms = Terms { bytes_max: 1 << 24, stated_max: 0, is_stream, from, budget, traffic };
+    fn open(account: &Account, is_stream: bool, sent: &Bytes) -> Pieces {
+        let (share, port) = (account.empty(Purpose::Requests, false), Arc::new(Traffic::default()));
+        let terms = Terms { bytes_max: 1 << 24, stated_max: 0, is_stream, share, port };
         let sent = body(stream::iter([Ok(sent.clone())]).chain(stream::pending()).boxed());
         Intake::new(sent, Format::Grpc(Framing::default()), terms).messages()
     }
@@ -200,7 +173,7 @@ mod tests {
             (true, 0, false),
             (true, 5, false),
         ] {
-            let all = open(&Arc::default(), 1, is_stream, &vec![0; zeros].into());
+            let all = open(&Account::UNLIMITED, is_stream, &vec![0; zeros].into());
             let all = tokio::time::timeout(DEADLINE * 2, all.try_collect::<Vec<_>>()).await;
             assert_eq!(all.is_ok_and(|all| all.is_err()), ends, "{is_stream} {zeros}");
         }
@@ -208,17 +181,18 @@ mod tests {
 
     #[tokio::test]
     async fn unfinished_requests_cost_only_their_sender() {
-        let (budget, mut half) = (Arc::default(), vec![0; 1 << 23]);
-        half[1] = 1;
-        let half = Bytes::from(half);
-        let taken = |host, sent: &Bytes| {
-            let mut request = open(&budget, host, false, sent);
+        let budget = Budget::new(Some(1 << 30));
+        let [greedy, other] = [1, 2].map(|host| budget.connect([host; 4].into(), 0).unwrap());
+        let (before, begun) = (budget.usage().held_bytes, Bytes::from(vec![0, 0, 0x70, 0, 0]));
+        let taken = |from: &memory::Connection, sent: &Bytes| {
+            let mut request = open(&from.account(), false, sent);
             request.try_next().now_or_never().is_none_or(|it| it.is_ok()).then_some(request)
         };
-        let held: Vec<_> = (0..20).filter_map(|_| taken(1, &half)).collect();
-        assert_eq!(held.len() * half.len(), BUDGET_BYTES / 2);
-        assert!(taken(2, &half).is_some() && taken(1, &vec![0; 5].into()).is_some());
+        // Of 7 MiB each, in half of an eighth of the memory.
+        let held: Vec<_> = (0..20).filter_map(|_| taken(&greedy, &begun)).collect();
+        assert_eq!(held.len(), 9);
+        assert!(taken(&other, &begun).is_some());
         drop(held);
-        assert_eq!(*budget.0.lock(), (0, BTreeMap::new()));
+        assert_eq!(budget.usage().held_bytes, before);
     }
 }

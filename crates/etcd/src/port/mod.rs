@@ -15,16 +15,18 @@ use coordinator::access::rules::{Needs, Rules};
 use coordinator::port::schema::{Framing, Method, Schema};
 use coordinator::port::{self, Answering, Front, Guard, Link, PUBLIC_BYTES_MAX, Port};
 use futures::future::{FutureExt, ready};
+use memory::{Purpose, Shortage};
 use net::Remote;
 use net::host::Listener;
 use proto::v3lockpb::lock_server::LockServer;
+use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{HeaderMap, HeaderName, Request, header};
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
 
-use self::intake::{Budget, Format, Intake, Terms};
+use self::intake::{Format, Intake, Terms};
 use self::leader::LeaderWatch;
 use self::traffic::Traffic;
 use crate::kv::Kv;
@@ -43,7 +45,6 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
 struct Shared {
     etcd: Etcd,
     rules: Rules,
-    budget: Arc<Budget>,
     leader: Arc<LeaderWatch>,
     traffic: Arc<Traffic>,
     metrics: Metrics,
@@ -66,10 +67,11 @@ pub(crate) async fn serve(etcd: Etcd, listener: Listener, services: Routes, metr
         below_level: |_| Some(errors::level_not_served()),
         has_tls: true,
         is_lenient: true,
+        holds_messages: false,
     };
-    let (budget, traffic) = Default::default();
+    let traffic = Arc::default();
     let (leader, rules) = (LeaderWatch::new(etcd.core.raft.clone()).into(), roles::rules());
-    let shared = Arc::new(Shared { etcd: etcd.clone(), rules, budget, leader, traffic, metrics });
+    let shared = Arc::new(Shared { etcd: etcd.clone(), rules, leader, traffic, metrics });
     let front = Arc::clone(&shared);
     let follow = async {
         etcd.stop.run_until_cancelled(shared.leader.follow(&shared.traffic)).await;
@@ -114,6 +116,16 @@ impl Front for Shared {
     }
 }
 
+impl intake::Port for Shared {
+    fn traffic(&self) -> &Traffic {
+        &self.traffic
+    }
+
+    fn refuse(&self, shortage: Shortage) -> Status {
+        self.etcd.lacks_memory(shortage)
+    }
+}
+
 impl Shared {
     fn call(&self, guard: Arc<Guard>, path: &'static str, request: Request<Body>) -> Answering {
         let counted = self.traffic.start(path);
@@ -131,14 +143,20 @@ impl Shared {
     }
 
     /// It reads nothing until the gate has let the caller in.
-    fn intake(&self, head: &Parts, body: Body, method: &Method, format: Format) -> Intake {
+    fn intake(
+        self: &Arc<Self>,
+        head: &Parts,
+        body: Body,
+        method: &Method,
+        format: Format,
+    ) -> Intake {
         let needs = self.rules.of(head.uri.path()).map(|rule| rule.needs);
         let terms = self.terms(needs, remote(head), method, &format);
         Intake::new(body, format, terms)
     }
 
     fn terms(
-        &self,
+        self: &Arc<Self>,
         needs: Option<Needs>,
         remote: &Remote,
         method: &Method,
@@ -158,9 +176,8 @@ impl Shared {
             bytes_max,
             stated_max: stated.min(bytes_max),
             is_stream: method.client_streaming(),
-            from: remote.address,
-            budget: Arc::clone(&self.budget),
-            traffic: Arc::clone(&self.traffic),
+            share: remote.account.empty(Purpose::Requests, method.name() == "LeaseKeepAlive"),
+            port: Arc::<Self>::clone(self),
         }
     }
 }

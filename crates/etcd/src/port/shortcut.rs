@@ -58,6 +58,7 @@ pub(super) fn answer(
             Err(status) => return counted.until_end(status.into_http::<Body>()),
         };
         let answer = admitted.serve(call.serve(&admitted)).await;
+        let answer = admitted.check_state().and(answer);
         if !answer.as_ref().is_err_and(|status| status.code() == Code::Unimplemented) {
             admitted.observe(route.rule.call, counted.began);
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coordinator::view::{Applied, Views};
+use memory::Budget;
 use parking_lot::Mutex;
 use state::event::Event;
 use state::keys::command::KeyRange;
@@ -23,8 +24,8 @@ use crate::wire::SLICE;
 /// Recent changes are kept for the longer time, or for the shorter while they are too large. Nearly
 /// always the history has them too, and they share its memory.
 const KEPT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(30));
-/// Beyond this share of the member's memory they are not kept at all.
-const MEMORY_SHARE: u64 = 16;
+/// Beyond so many buffers of the member they are not kept at all.
+const BUFFERS_MAX: usize = 2;
 /// So many watches send an event within a few milliseconds. More have to take turns.
 const FEW_WATCHES: usize = 256;
 
@@ -72,19 +73,13 @@ pub(crate) struct Subscription {
 }
 
 impl Hub {
-    pub(crate) fn start(
-        views: &Views,
-        memory_bytes: Option<u64>,
-        stop: CancellationToken,
-    ) -> Arc<Self> {
+    pub(crate) fn start(views: &Views, budget: Budget, stop: CancellationToken) -> Arc<Self> {
         let applied = views.follow();
         let revision = views.now().state.keys().revision();
         let (index, inboxes, recent) = Default::default();
         let shared = Shared { index, inboxes, streams: 0, recent_from: revision.next(), recent };
         let hub = Arc::new(Self { shared: shared.into(), announced: watch::Sender::new(revision) });
-        net::host::spawn(
-            stop.run_until_cancelled_owned(Arc::clone(&hub).run(applied, memory_bytes)),
-        );
+        net::host::spawn(stop.run_until_cancelled_owned(Arc::clone(&hub).run(applied, budget)));
         hub
     }
 
@@ -107,17 +102,11 @@ impl Hub {
         (from >= shared.recent_from).then(|| shared.recent.clone())
     }
 
-    async fn run(
-        self: Arc<Self>,
-        mut all: broadcast::Receiver<Arc<Applied>>,
-        memory_bytes: Option<u64>,
-    ) {
-        let large = coordinator::memory::buffer_bytes(memory_bytes);
-        let most = memory_bytes.and_then(|bytes| usize::try_from(bytes / MEMORY_SHARE).ok());
-        let most = most.unwrap_or(usize::MAX);
+    async fn run(self: Arc<Self>, mut all: broadcast::Receiver<Arc<Applied>>, budget: Budget) {
         let (mut ages, mut bytes, mut has_gap) = (VecDeque::new(), 0, false);
         let mut look = interval(KEPT.0 / 2);
         loop {
+            let (large, most) = (budget.buffer_bytes(), budget.buffer_bytes() * BUFFERS_MAX);
             tokio::select! {
                 biased;
                 _ = look.tick(), if !ages.is_empty() => {}
@@ -266,9 +255,9 @@ mod tests {
     #[tokio::test]
     async fn after_a_snapshot_or_a_lag_every_watch_has_to_ask_the_history() {
         let (_publisher, views) = Publisher::new(state::State::new(0));
-        let hub = Hub::start(&views, None, CancellationToken::new());
+        let hub = Hub::start(&views, Budget::default(), CancellationToken::new());
         let (applied, followed) = broadcast::channel(1);
-        tokio::spawn(Arc::clone(&hub).run(followed, None));
+        tokio::spawn(Arc::clone(&hub).run(followed, Budget::default()));
         let mut subscription = hub.subscribe();
         subscription.add(7, &KeyRange::one(b"k"));
         for (revisions, entries, is_gap) in [(2..=2, 1, false), (3..=3, 0, true), (4..=5, 1, true)]
@@ -288,7 +277,7 @@ mod tests {
     #[tokio::test]
     async fn news_is_for_few_only_if_all_of_it_is() {
         let (_publisher, views) = Publisher::new(state::State::new(0));
-        let hub = Hub::start(&views, None, CancellationToken::new());
+        let hub = Hub::start(&views, Budget::default(), CancellationToken::new());
         let for_all = Applied { entries: Vec::new(), key_revision: KeyRevision(2) };
         let mut subscription = hub.subscribe();
         subscription.add(0, &KeyRange::one(b"k"));

@@ -7,12 +7,14 @@ mod hub;
 mod index;
 mod latest;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use coordinator::access::refusal::Refusal;
 use futures::{FutureExt, TryStreamExt};
+use memory::{Purpose, Share};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::watch_create_request::FilterType;
 use proto::etcdserverpb::watch_request::RequestUnion;
@@ -33,6 +35,8 @@ use crate::{Etcd, errors, response};
 
 /// Watches of one stream.
 const WATCHES_MAX: usize = 100_000;
+/// What each watch takes beside its keys.
+const WATCH_BYTES: usize = 1_024;
 /// Requests that are taken before events are sent again.
 const TOGETHER_MAX: usize = 256;
 /// A watch that asked for it hears this often how far it has come.
@@ -55,7 +59,7 @@ struct Watched {
     /// The hub has known it for all later revisions.
     created: KeyRevision,
     fragment: bool,
-    _room: crate::wire::Held,
+    _room: Share,
 }
 
 /// The watches of one client.
@@ -132,6 +136,7 @@ impl Stream {
                 self.notify_progress(revision).await?;
             }
             self.out.flush().await?;
+            self.out.rest();
         }
     }
 
@@ -199,27 +204,31 @@ impl Stream {
         asked: &pb::WatchCreateRequest,
         keys: &KeyRange,
         is_permitted: bool,
-    ) -> Result<crate::wire::Held, &'static str> {
+    ) -> Result<Share, Cow<'static, str>> {
         let watch_id = asked.watch_id;
         // "Now minus 100" on a young store: to start at the present would skip events silently.
         if asked.start_revision < 0 {
-            return Err(errors::COMPACTED);
+            return Err(errors::COMPACTED.into());
         }
         if !is_permitted {
-            return Err(DENIED);
+            return Err(DENIED.into());
         }
         if !keys.contains(&keys.key) {
-            return Err("mvcc: watcher range is empty");
+            return Err("mvcc: watcher range is empty".into());
         }
         if watch_id != 0 && matches!(self.watches.get(&watch_id), Some(Some(_))) {
-            return Err("mvcc: duplicate watch ID provided on the WatchStream");
+            return Err("mvcc: duplicate watch ID provided on the WatchStream".into());
         }
         if self.watches.len() > self.subscription.len() * 2 + TOGETHER_MAX {
             self.watches.retain(|_, watched| watched.is_some());
         }
-        let room = self.out.budget.for_watch(keys.key.len() * 2 + keys.end.len());
-        room.filter(|_| self.subscription.len() < WATCHES_MAX)
-            .ok_or("etcdserver: too many requests")
+        if self.subscription.len() >= WATCHES_MAX {
+            return Err("etcdserver: too many requests".into());
+        }
+        // Watches stay, so a wait would not help.
+        let bytes = WATCH_BYTES + keys.key.len() * 2 + keys.end.len();
+        let room = self.out.account.take(Purpose::Streams, bytes);
+        room.map_err(|shortage| self.etcd.lacks_memory(shortage).message().to_owned().into())
     }
 
     fn unused(&mut self) -> i64 {

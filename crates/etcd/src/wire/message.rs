@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
+use memory::Purpose;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
 use proto::etcdserverpb as pb;
 use state::keys::command::Field;
@@ -11,7 +12,6 @@ use state::keys::record::{Change, Entry, KeyRevision};
 use state::keys::{Found, Pair, Scan};
 use tonic::Status;
 
-use super::budget::Purpose;
 use super::incoming::PREFIX_BYTES;
 use super::{Outgoing, SMALL_BYTES};
 
@@ -273,7 +273,7 @@ impl Walk<'_> {
             }
         } else {
             let bytes = scan.keys_max().min(scan.limit()) * size_of::<Pair>();
-            let _held = self.out.budget.beside_chunks(Purpose::Sorting, bytes).await;
+            let _held = self.out.share(Purpose::Sorting, bytes).await?;
             let own = scan.clone();
             let sorted = self.out.pace.whole(scan.cost(), move || own.collect()).await?;
             more = sorted.more;

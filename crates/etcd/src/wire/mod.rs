@@ -1,7 +1,6 @@
 //! gRPC for the calls whose messages can be large. Generated servers hold a message whole, twice
 //! over; here a request is counted before it is decoded, and an answer is encoded as it is sent.
 
-mod budget;
 mod incoming;
 mod message;
 mod outgoing;
@@ -18,7 +17,6 @@ use tonic::codegen::Service;
 use tonic::codegen::http::{Request, Response};
 use tonic::server::NamedService;
 
-pub(crate) use self::budget::{Budget, Budgets, Held};
 pub(crate) use self::incoming::{Incoming, decode, no_message, unframed};
 pub(crate) use self::message::{Element, Event, List, Message, Piece, Record};
 pub(crate) use self::outgoing::{Answer, Outgoing, SMALL_BYTES, response};

@@ -1,23 +1,26 @@
 //! The body of an answer, which is written in chunks as its client reads it.
 
 use std::pin::Pin;
+use std::sync::OnceLock;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::TryFutureExt;
 use http_body::Frame;
+use memory::{Account, Purpose, Reader, Share};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::codegen::http::{HeaderMap, HeaderName, HeaderValue, Response, header};
 
-use super::budget::{CHUNK_BYTES, Held, Purpose};
-use super::{Budget, Message, Pace, Served};
+use super::{Message, Pace, Served};
 use crate::{Etcd, errors};
 
 /// So much is made without asking the budget: the answers of puts and of small reads.
 pub(crate) const SMALL_BYTES: usize = 4_096;
+/// What is sent at a time; and the same within a connection's own share, so that those who do not
+/// read cannot stop those who do.
+const CHUNK_BYTES: [usize; 2] = [64 << 10, Account::OWN_BYTES / 2];
 /// A read keeps its keys in memory, even deleted ones, so it cannot wait for its client forever.
 const STALL_MAX: Duration = Duration::from_secs(60);
 
@@ -25,20 +28,17 @@ type Sent = Result<Bytes, Status>;
 
 pub(crate) struct Outgoing {
     pub(crate) pace: Pace,
-    pub(crate) budget: Budget,
+    pub(crate) account: Account,
     pub(super) buffer: Vec<u8>,
-    held: Option<Held>,
-    /// For the request, and all that is made of it.
-    kept: Held,
+    /// For the buffer, once that is not small.
+    held: Option<Share>,
+    /// For all that is made of the request.
+    kept: Share,
+    /// Since it first had to wait: what it has yet to send may be of an old state by now.
+    reader: OnceLock<Reader>,
     /// None: all stays in the buffer.
     sender: Option<mpsc::Sender<Sent>>,
     pub(crate) stall_max: Duration,
-}
-
-/// Counts for the budget until the connection has written it.
-struct Chunk {
-    bytes: Vec<u8>,
-    _held: Held,
 }
 
 #[derive(Default)]
@@ -50,21 +50,36 @@ pub(crate) enum Answer {
 }
 
 impl Outgoing {
-    pub(crate) const fn new(pace: Pace, budget: Budget) -> Self {
-        Self {
-            pace,
-            budget,
-            buffer: Vec::new(),
-            held: None,
-            kept: [None, None],
-            sender: None,
-            stall_max: STALL_MAX,
+    pub(crate) fn new(pace: Pace, account: Account) -> Self {
+        let (buffer, held, kept, reader, sender) = Default::default();
+        Self { pace, account, buffer, held, kept, reader, sender, stall_max: STALL_MAX }
+    }
+
+    /// Waits for room for what is made of the request, which counts until the answer is sent.
+    pub(crate) async fn keep(&mut self, bytes: usize) -> Result<(), Status> {
+        self.kept = self.share(Purpose::Decoding, bytes).await?;
+        self.rest();
+        Ok(())
+    }
+
+    /// Waits for room for what is kept while chunks are sent. The call's own share covers a little.
+    pub(super) async fn share(&self, purpose: Purpose, bytes: usize) -> Result<Share, Status> {
+        if bytes <= SMALL_BYTES {
+            return Ok(Share::default());
+        }
+        self.take(purpose, &[bytes]).await
+    }
+
+    async fn take(&self, purpose: Purpose, sizes: &[usize]) -> Result<Share, Status> {
+        match sizes.iter().find_map(|bytes| self.account.take(purpose, *bytes).ok()) {
+            Some(share) => Ok(share),
+            None => self.patiently(self.account.wait_for(purpose, sizes)).await,
         }
     }
 
-    /// Waits for room for so many bytes, which count until the answer is sent.
-    pub(crate) async fn keep(&mut self, bytes: usize) {
-        self.kept = self.budget.beside_chunks(Purpose::Requests, bytes).await;
+    /// It keeps nothing of an old state now.
+    pub(crate) fn rest(&mut self) {
+        self.reader.take();
     }
 
     /// Answers with one message.
@@ -142,12 +157,21 @@ impl Outgoing {
             message.encode_raw(&mut bytes);
         }
         let sender = self.sender.as_ref().ok_or_else(errors::stopped)?;
-        sender.send(Ok(bytes.into())).await.map_err(|_| errors::stopped())
+        self.pass_on(sender, bytes.into()).await
+    }
+
+    async fn pass_on(&self, sender: &mpsc::Sender<Sent>, chunk: Bytes) -> Result<(), Status> {
+        let room = match sender.try_reserve() {
+            Ok(room) => room,
+            Err(_) => self.patiently(sender.reserve()).await?.map_err(|_| errors::stopped())?,
+        };
+        room.send(Ok(chunk));
+        Ok(())
     }
 
     /// How many bytes the buffer takes without a wait.
     pub(super) fn room(&self) -> usize {
-        let size = if self.held.is_some() { CHUNK_BYTES } else { SMALL_BYTES };
+        let size = self.held.as_ref().map_or(SMALL_BYTES, Share::bytes);
         self.sender.as_ref().map_or(usize::MAX, |_| size.saturating_sub(self.buffer.len()))
     }
 
@@ -158,7 +182,7 @@ impl Outgoing {
             if self.held.is_some() {
                 self.flush().await?;
             }
-            self.held = Some(self.patiently(self.budget.for_chunk(CHUNK_BYTES)).await?);
+            self.held = Some(self.take(Purpose::Answers, &CHUNK_BYTES).await?);
             self.buffer.reserve_exact(self.room());
             self.pace.step(super::SLICE / 4).await;
         }
@@ -171,22 +195,23 @@ impl Outgoing {
             return Ok(());
         };
         let bytes = std::mem::take(&mut self.buffer);
-        let held = match self.held.take().or_else(|| self.budget.try_for_chunk(bytes.capacity())) {
+        let held = match self.held.take() {
             Some(held) => held,
-            None => self.patiently(self.budget.for_chunk(bytes.capacity())).await?,
+            None => self.take(Purpose::Answers, &[bytes.capacity().min(CHUNK_BYTES[1])]).await?,
         };
-        let chunk = Bytes::from_owner(Chunk { bytes, _held: held });
-        let room = match sender.try_reserve() {
-            Ok(room) => room,
-            Err(_) => self.patiently(sender.reserve()).await?.map_err(|_| errors::stopped())?,
-        };
-        room.send(Ok(chunk));
-        Ok(())
+        self.pass_on(sender, held.with(bytes)).await
     }
 
     /// Boxed, or every small answer would carry what only a large one needs.
     fn patiently<F: Future>(&self, wait: F) -> impl Future<Output = Result<F::Output, Status>> {
-        Box::pin(timeout(self.stall_max, wait)).map_err(|_| errors::timed_out())
+        let reader = self.reader.get_or_init(|| self.pace.turns.budget.reader());
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                () = reader.ended() => Err(errors::made_room()),
+                done = timeout(self.stall_max, wait) => done.map_err(|_| errors::timed_out()),
+            }
+        })
     }
 }
 
@@ -194,12 +219,6 @@ impl Outgoing {
 pub(super) fn prefix(bytes: usize) -> [u8; 5] {
     let [a, b, c, d] = u32::try_from(bytes).unwrap_or(u32::MAX).to_be_bytes();
     [0, a, b, c, d]
-}
-
-impl AsRef<[u8]> for Chunk {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
 }
 
 /// Gives an answer its head.

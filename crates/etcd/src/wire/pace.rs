@@ -4,6 +4,7 @@
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
+use memory::Budget;
 use state::keys::Scan;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::Status;
@@ -15,46 +16,51 @@ pub(crate) const SLICE: usize = 1_024;
 /// What a stream may look at each time that it is woken, without it adding up to long work.
 const WAKE_RECORDS: usize = 64;
 
-/// Of large writes that one member has under way, and from which size on one counts.
+/// Of large writes that one member has under way, and from which size on one counts. The leader
+/// holds several copies of each, so a member with little memory has fewer.
 const WRITES_BYTES: usize = 4 << 20;
 const LARGE_WRITE_BYTES: usize = 16 << 10;
 
 /// Long work waits here, so that it is runnable on half of the processors at most.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct Turns {
-    sliced: Arc<Semaphore>,
+    sliced: Semaphore,
     blocking: Arc<Semaphore>,
-    writes: Arc<Semaphore>,
+    writes: Semaphore,
+    writes_bytes: usize,
+    pub(super) budget: Budget,
 }
 
 /// The work of one call since its last break.
 #[derive(Debug)]
 pub(crate) struct Pace {
-    turns: Turns,
+    pub(super) turns: Arc<Turns>,
     records: usize,
 }
 
-impl Default for Turns {
-    fn default() -> Self {
+impl Turns {
+    pub(crate) fn new(budget: &Budget) -> Arc<Self> {
         let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         let count = if net::host::is_simulated() { 1 } else { processors.div_ceil(2) };
-        Self {
-            sliced: Semaphore::new(count).into(),
+        let writes_bytes = WRITES_BYTES.min(budget.buffer_bytes() / 8);
+        Arc::new(Self {
+            sliced: Semaphore::new(count),
             blocking: Semaphore::new(count).into(),
-            writes: Semaphore::new(WRITES_BYTES).into(),
-        }
+            writes: Semaphore::new(writes_bytes),
+            writes_bytes,
+            budget: budget.clone(),
+        })
     }
-}
 
-impl Turns {
     /// Nothing overtakes in the log, so large writes queue before it, where small ones pass.
     pub(crate) async fn for_write(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
-        let bytes = Some(bytes.min(WRITES_BYTES)).filter(|bytes| *bytes > LARGE_WRITE_BYTES)?;
+        let bytes =
+            Some(bytes.min(self.writes_bytes)).filter(|bytes| *bytes > LARGE_WRITE_BYTES)?;
         self.writes.acquire_many(bytes.try_into().ok()?).await.ok()
     }
 
-    pub(crate) fn pace(&self) -> Pace {
-        Pace { turns: self.clone(), records: 0 }
+    pub(crate) fn pace(self: &Arc<Self>) -> Pace {
+        Pace { turns: Arc::clone(self), records: 0 }
     }
 }
 
@@ -109,7 +115,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_stream_that_does_much_between_waits_queues_for_a_turn() {
-        let turns = Turns::default();
+        let turns = Turns::new(&Budget::default());
         let _all = turns.sliced.forget_permits(usize::MAX);
         for (records, queues) in [(1, false), (WAKE_RECORDS, false), (WAKE_RECORDS * 2, true)] {
             let mut pace = turns.pace();

@@ -120,6 +120,7 @@ pub async fn serve(listener: Listener, core: Arc<Core>, root: String) {
         below_level: |_| Some(Status::unavailable(coordinator::leader::levels::NOT_SERVED)),
         has_tls: false,
         is_lenient: false,
+        holds_messages: true,
     };
     let services = Routes::new(QueryCoordServer::new(service));
     let front = Arc::new(port::Guard::call);

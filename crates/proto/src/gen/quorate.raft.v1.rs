@@ -34,6 +34,9 @@ pub struct AppendResponse {
     /// search for the last one that both have.
     #[prost(message, repeated, tag = "3")]
     pub log_samples: ::prost::alloc::vec::Vec<LogEnd>,
+    /// By how many bytes this member may still grow in memory. The leader paces writes by the least.
+    #[prost(uint64, optional, tag = "4")]
+    pub headroom_bytes: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VoteRequest {

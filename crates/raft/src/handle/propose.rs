@@ -1,9 +1,12 @@
 //! The way into the log of a running member.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
+use memory::Brake;
 use openraft::error::{ClientWriteError, RaftError};
+use tokio::time::timeout;
 
 use super::Handle;
 use crate::error::ProposeError;
@@ -11,6 +14,9 @@ use crate::log::record::Position;
 use crate::machine::Reply;
 use crate::proposal::{Attestation, Proposal};
 use crate::types::{Body, TypeConfig};
+
+/// Less than a write may take, so that its caller learns that it was not proposed.
+const BRAKE_WAIT_MAX: Duration = Duration::from_secs(4);
 
 /// A proposal that was committed and applied here.
 #[derive(Clone, Debug)]
@@ -33,10 +39,15 @@ impl ProposeHandle {
     /// going is proposed without asking.
     ///
     /// # Errors
-    /// `DiskLow` without room for them, `Overloaded` when snapshots are too far behind.
+    /// `DiskLow` without room for them, `Overloaded` when snapshots are too far behind or a member
+    /// is short of memory.
     pub async fn room_for(&self, bytes: usize) -> Result<(), ProposeError> {
         let replica = &self.0.replica;
-        let admitted = replica.throttle.admit(bytes, &replica.disk).await;
+        let mut admitted = replica.throttle.admit(bytes, &replica.disk).await;
+        if admitted.is_ok() && Brake::holds(self.0.headroom()) {
+            let turn = timeout(BRAKE_WAIT_MAX, replica.brake.pass(bytes, || self.0.headroom()));
+            admitted = Box::pin(turn).await.map_err(|_| ProposeError::Overloaded);
+        }
         admitted.inspect_err(|_| replica.meters.proposals_refused.add(1))
     }
 
@@ -50,6 +61,19 @@ impl ProposeHandle {
 }
 
 impl Handle {
+    /// The memory of this member.
+    #[must_use]
+    pub fn budget(&self) -> &memory::Budget {
+        &self.replica.options.budget
+    }
+
+    /// By how many bytes this member may still grow in memory. On the leader, it is the least of
+    /// all members that answer.
+    #[must_use]
+    pub fn headroom(&self) -> Option<u64> {
+        self.budget().headroom().into_iter().chain(self.replica.peers.followers.headroom()).min()
+    }
+
     pub(crate) async fn propose(
         &self,
         stamp_ms: u64,
@@ -80,7 +104,7 @@ impl Handle {
         let proposal = Proposal { stamp_ms, attest, body };
         self.replica.meters.proposals.add(1);
         let write = raft.client_write(Body(proposal.encode()));
-        let written = tokio::time::timeout(self.replica.options.propose_timeout, write)
+        let written = timeout(self.replica.options.propose_timeout, write)
             .await
             .map_err(|_| ProposeError::Unknown)?;
         let written = written.map_err(|error| self.propose_error(error))?;

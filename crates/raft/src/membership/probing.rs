@@ -115,7 +115,7 @@ pub(crate) fn probed(replica: &Replica) -> Probed {
     let mut probed = replica.probes.others.lock().clone();
     probed.disk_full.extend(replica.disk.is_full().then_some(replica.me.member));
     probed.has_low_disk |= replica.disk.is_low();
-    probed.memory_bytes.extend(replica.options.memory_bytes.map(|it| (replica.me.member, it)));
+    probed.memory_bytes.extend(replica.options.budget.limit().map(|it| (replica.me.member, it)));
     probed.disk_stalls.extend(disk_stall(replica).map(|stall| (replica.me.member, stall)));
     probed.old_members.extend(replica.old_members());
     probed.old_members.sort_by_key(|old| (old.cluster_id.clone(), old.member));

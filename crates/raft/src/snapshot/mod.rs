@@ -7,3 +7,4 @@ pub(crate) mod receive;
 pub(crate) mod send;
 pub(crate) mod snapshot_file;
 pub(crate) mod snapshot_store;
+pub(crate) mod yielding;

@@ -12,6 +12,8 @@ use crate::log::record::Position;
 
 /// A follower that has acknowledged nothing new for so long is not waited for.
 const PROGRESS_LASTS: Duration = Duration::from_secs(10);
+/// A follower that has been silent for longer applies nothing either.
+const HEADROOM_LASTS: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(crate) struct Followers(Mutex<BTreeMap<u64, Follower>>);
@@ -28,6 +30,8 @@ struct Follower {
     acknowledged: Option<(u64, Position)>,
     /// It has refused an append that followed an entry which it had acknowledged.
     has_lost: bool,
+    /// The bytes of memory that it had left, and when it said so.
+    headroom: Option<(u64, Instant)>,
 }
 
 impl Followers {
@@ -80,6 +84,17 @@ impl Followers {
         let all = self.0.lock();
         let (to, entry) = all.get(&member).filter(|it| it.has_lost)?.acknowledged?;
         (to == term).then_some(entry)
+    }
+
+    pub(crate) fn has_headroom(&self, member: u64, bytes: Option<u64>) {
+        self.0.lock().entry(member).or_default().headroom = bytes.map(|it| (it, Instant::now()));
+    }
+
+    /// The least memory that a follower has left.
+    pub(crate) fn headroom(&self) -> Option<u64> {
+        let (all, now) = (self.0.lock(), Instant::now());
+        let told = all.values().filter_map(|follower| follower.headroom);
+        told.filter(|(_, at)| now - *at < HEADROOM_LASTS).map(|(bytes, _)| bytes).min()
     }
 
     /// The lowest entry, from `least` on, after which some follower needs the log.

@@ -169,6 +169,7 @@ impl Link {
         if answer.is_watched {
             self.peers.askers.note(self.to.member);
         }
+        self.peers.followers.has_headroom(self.to.member, answer.headroom_bytes);
         let result = wire::decode_append_result(&answer.record).map_err(|it| network_error(&it))?;
         Ok(result.map_err(|error| match error {
             AppendError::HigherVote(vote) => AppendError::HigherVote(self.refusal(vote)),

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::stream::{self, Stream, StreamExt};
@@ -11,6 +12,7 @@ use proto::raft::v1::AppendResponse;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
+use crate::options::Options;
 use crate::replica::Replica;
 use crate::transport::wire;
 use crate::types::AppendResult;
@@ -30,7 +32,10 @@ pub struct Watcher {
 pub(crate) fn response(replica: &Replica, result: &AppendResult) -> AppendResponse {
     let is_watched = Arc::strong_count(&replica.watchers) > 1;
     let log_samples = wire::encode_hint(result);
-    AppendResponse { record: wire::encode_append_result(result), is_watched, log_samples }
+    let Options { budget, level, headroom_level, .. } = &replica.options;
+    let headroom_bytes = budget.headroom().filter(|_| level.load(Relaxed) >= *headroom_level);
+    let record = wire::encode_append_result(result);
+    AppendResponse { record, is_watched, log_samples, headroom_bytes }
 }
 
 /// For each append of a stream that has no result yet, whether it is only the news of a commit.

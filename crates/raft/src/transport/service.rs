@@ -356,7 +356,7 @@ impl Service {
             disk_stall: probing::disk_stall(&self.replica),
             wall_ms: (self.replica.options.wall_ms)(),
             links: probing::links(&self.replica),
-            memory_bytes: self.replica.options.memory_bytes.unwrap_or_default(),
+            memory_bytes: self.replica.options.budget.limit().unwrap_or_default(),
             caller_incarnation,
             cluster_id: self.replica.dir.cluster().map(|id| id.to_string()).unwrap_or_default(),
             member: self.replica.me.member,

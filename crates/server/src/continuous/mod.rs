@@ -90,7 +90,12 @@ impl Continuous {
                 core: Arc::clone(core),
                 rolled_back: rolled_back.clone(),
                 note: Arc::clone(note),
+                last: parking_lot::Mutex::default(),
             });
+            if backup::Source::applied(&*member) == 0 {
+                sleep(RECONSIDER).await;
+                continue;
+            }
             let uploader = Arc::new(Uploader::new(repository.clone(), member, self.config.policy));
             self.uploader.send_replace(Arc::downgrade(&uploader));
             let upload = async {

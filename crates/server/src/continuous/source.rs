@@ -3,12 +3,15 @@
 use std::sync::Arc;
 
 use backup::{Frozen, Group, Source};
+use coordinator::access::refusal::Refusal;
 use coordinator::view::View;
 use coordinator::{Core, ancestry, limits};
-use futures::{StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
 use raft::{AppliedEntry, Export, PastError};
 pub(crate) use restore::contents::has_data;
 use state::State;
+use state::epoch::Revision;
 use tokio_util::sync::CancellationToken;
 
 use super::note::Note;
@@ -18,6 +21,31 @@ pub(super) struct Member {
     /// Of a `standalone`, which must not serve an old volume.
     pub(super) rolled_back: Option<CancellationToken>,
     pub(super) note: Arc<Note>,
+    pub(super) last: Mutex<Facts>,
+}
+
+/// What the uploader asks about the state.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Facts {
+    index: u64,
+    revision: Revision,
+    has_data: bool,
+}
+
+impl Member {
+    /// While a snapshot is installed the view is empty, which would look like another group's.
+    fn facts(&self, view: &View) -> Facts {
+        let mut last = self.last.lock();
+        if view.index > last.index {
+            let (index, state) = (view.index, &view.state);
+            *last = Facts { index, revision: state.revision(), has_data: has_data(state) };
+        }
+        *last
+    }
+
+    fn now(&self) -> Facts {
+        self.facts(&self.core.views.now())
+    }
 }
 
 #[tonic::async_trait]
@@ -31,17 +59,17 @@ impl Source for Member {
                 .cluster_id
                 .map(|id| id.to_string())
                 .unwrap_or_default(),
-            generation: self.core.views.now().state.revision().generation(),
+            generation: self.now().revision.generation(),
             lineage: self.core.raft.lineage(),
         }
     }
 
     fn applied(&self) -> u64 {
-        self.core.views.now().index
+        self.now().index
     }
 
     fn has_data(&self) -> bool {
-        has_data(&self.core.views.now().state)
+        self.now().has_data
     }
 
     fn had_backup(&self) -> bool {
@@ -88,10 +116,13 @@ impl Source for Member {
 
     fn freeze(&self) -> Frozen {
         let view = self.core.views.now();
-        let (index, time_ms, revision) = (view.index, view.state.now().0, view.state.revision().0);
-        let export = export(&self.core, &view);
-        let content = move || export.chunks().map_err(|error| error.to_string()).boxed();
-        Frozen { index, time_ms, revision, content: Arc::new(content) }
+        let (Facts { index, revision, .. }, time_ms) = (self.facts(&view), view.state.now().0);
+        let export = (view.index == index).then(|| export(&self.core, &view));
+        let content = move || match &export {
+            Some(export) => export.chunks().map_err(|error| error.to_string()).boxed(),
+            None => stream::iter([Err(Refusal::Installing.to_string())]).boxed(),
+        };
+        Frozen { index, time_ms, revision: revision.0, content: Arc::new(content) }
     }
 }
 

@@ -120,9 +120,11 @@ impl Backups {
             return Ok(Duration::ZERO);
         }
         let snapshot = export(core, &view);
+        let (keys, revision) = (view.state.keys().len(), view.state.revision());
+        drop(view);
         let file = background::run("backup", move || shelf.store(snapshot)).await??;
-        info!(file = %file.display(), keys = view.state.keys().len(), "saved a backup");
-        *saved = Some(view.state.revision());
+        info!(file = %file.display(), keys, "saved a backup");
+        *saved = Some(revision);
         Ok(every)
     }
 }

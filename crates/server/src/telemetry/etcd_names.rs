@@ -105,7 +105,7 @@ fn process(page: &mut Page) {
     let (open, allowed) = descriptors::count();
     page.value(etcd_port::PROCESS_OPEN_FDS, open);
     page.value(etcd_port::PROCESS_MAX_FDS, allowed);
-    if let Some(bytes) = coordinator::memory::resident_bytes() {
+    if let Some(bytes) = memory::system::resident_bytes() {
         page.value(etcd_port::PROCESS_RESIDENT_MEMORY_BYTES, bytes);
     }
 }

@@ -74,6 +74,8 @@ pub const ROOT_CONSENT: u32 = 10;
 pub const MILVUS_PARTS: u32 = 10;
 /// Members tell the leader of each start of a Milvus process, not only of its reads.
 pub const MILVUS_STARTS: u32 = 10;
+/// Followers tell their leader how much memory they have left.
+pub const HEADROOM: u32 = 10;
 /// From here on the record of a trial always goes with its node.
 pub(crate) const TRIALS_END: u32 = 10;
 /// From here on the whole state counts towards the members' memory, of which it gets most.

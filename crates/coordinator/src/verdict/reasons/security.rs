@@ -39,9 +39,10 @@ crate::reasons! {
 
     CallerTurnedAway "caller_turned_away" Note {
         meaning: "In the last minute, the member that you asked refused a caller that was over \
-            one of the `limits` keys, or whose address is not in `milvus.allow`.",
-        advice: "If the caller misbehaves, fix it. Otherwise change the key that the finding \
-            names in the member's [configuration](configuration.md#security), and send the member \
-            SIGHUP.",
+            one of the `limits` keys, that it had no [memory](etcd-space.md#memory) for, or whose \
+            address is not in `milvus.allow`.",
+        advice: "If the caller misbehaves, fix it. Otherwise add memory, or change the key that \
+            the finding names in the member's [configuration](configuration.md#security) and send \
+            the member SIGHUP.",
     }
 }

@@ -1,6 +1,5 @@
 //! Both directions of the gateway, without a socket or a group. Called by `tests/fuzz` only.
 
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,6 +9,7 @@ use tonic::Status;
 use super::{Brackets, Printer, requests};
 use crate::port::SCHEMA;
 use crate::port::intake::{self, Format, Intake, Terms};
+use crate::port::traffic::Traffic;
 
 /// The gRPC messages for a request to this method whose body arrives in these reads.
 pub async fn from_json(path: &str, reads: Vec<Bytes>) -> Result<Vec<Bytes>, Status> {
@@ -18,9 +18,8 @@ pub async fn from_json(path: &str, reads: Vec<Bytes>) -> Result<Vec<Bytes>, Stat
         bytes_max: usize::MAX,
         stated_max: usize::MAX,
         is_stream: method.client_streaming(),
-        from: Ipv4Addr::LOCALHOST.into(),
-        budget: Arc::default(),
-        traffic: Arc::default(),
+        share: memory::Share::default(),
+        port: Arc::new(Traffic::default()),
     };
     let body = intake::body(stream::iter(reads).map(Ok).boxed());
     let intake = Intake::new(body, Format::Json(Brackets::default()), terms);

@@ -12,6 +12,7 @@ use coordinator::port::Guard;
 use coordinator::port::schema::Method;
 use futures::stream::{self, StreamExt};
 use http_body_util::BodyExt;
+use memory::{Account, Purpose};
 use serde_json::json;
 use tokio::sync::Semaphore;
 use tonic::body::Body;
@@ -29,6 +30,8 @@ use crate::{errors, unserved};
 
 /// Some clients take each chunk of a watch for one message, so only larger messages are split.
 const CHUNK_BYTES: usize = 256 * 1024;
+/// The share with which a chunk begins.
+const FIRST_BYTES: usize = 1_024;
 /// So much is parsed or printed without giving way to other tasks.
 const STEP_BYTES: usize = 16 * 1024;
 
@@ -91,7 +94,7 @@ fn grpc_path(route: &str) -> Option<&'static str> {
 }
 
 pub(super) async fn answer(
-    shared: &Shared,
+    shared: &Arc<Shared>,
     guard: Arc<Guard>,
     mut head: Parts,
     body: Body,
@@ -112,13 +115,13 @@ pub(super) async fn answer(
         }
     }
     let intake = shared.intake(&head, body, method, Format::Json(Brackets::default()));
+    let account = super::remote(&head).account.clone();
     let request = Request::from_parts(head, intake::body(requests(intake, method)));
     let (head, body) = shared.call(guard, path, request).await.into_parts();
     let ended = Status::from_header_map(&head.headers);
     let is_stream = method.server_streaming();
-    Answer { body, printer: Printer::new(method), is_stream, ended, pace: shared.etcd.turns.pace() }
-        .respond()
-        .await
+    let (printer, pace) = (Printer::new(method), shared.etcd.turns.pace());
+    Answer { body, printer, is_stream, ended, pace, account }.respond().await
 }
 
 pub(super) fn from_browser() -> Response<Body> {
@@ -147,8 +150,9 @@ fn requests(mut intake: Intake, method: &'static Method) -> Pieces {
 async fn encode(mut message: Message, method: &'static Method) -> Result<Bytes, Status> {
     let is_small = message.bytes.len() <= STEP_BYTES;
     let work = move || {
+        // The share of the text covers it, since names take more than their numbers.
         message.bytes = parse::message(method, &message.bytes)?;
-        message.charge().map(|()| message.into())
+        Ok(message.into())
     };
     if is_small {
         return work();
@@ -164,6 +168,7 @@ struct Answer {
     is_stream: bool,
     ended: Option<Status>,
     pace: Pace,
+    account: Account,
 }
 
 impl Answer {
@@ -191,7 +196,12 @@ impl Answer {
     async fn chunk(&mut self) -> Result<Bytes, Status> {
         let (mut text, mut pause_at) = (String::new(), STEP_BYTES);
         tokio::task::consume_budget().await;
+        // This waits until the connection has written the chunk before, if memory is short.
+        let mut share = self.account.wait_for(Purpose::Text, &[FIRST_BYTES]).await;
         while self.ended.is_none() && text.len() < CHUNK_BYTES {
+            if text.len() > share.bytes() && share.resize(text.capacity()).is_err() {
+                break;
+            }
             if !self.printer.step(&mut text)? {
                 self.read().await?;
             } else if self.is_stream && self.printer.is_between_messages() {
@@ -201,7 +211,10 @@ impl Answer {
                 self.pace.step(SLICE / 2).await;
             }
         }
-        self.ended.clone().filter(|it| it.code() != Code::Ok).map_or(Ok(text.into()), Err)
+        text.shrink_to_fit();
+        drop(share);
+        let chunk = self.account.take_anyway(Purpose::Text, text.len()).with(text);
+        self.ended.clone().filter(|it| it.code() != Code::Ok).map_or(Ok(chunk), Err)
     }
 
     async fn read(&mut self) -> Result<(), Status> {

@@ -95,6 +95,17 @@ metrics! {
         "If it keeps rising, `quorate events --audit` shows who was refused, and `quorate health` \
          names a limit that was hit.";
 
+    MEMORY_BYTES = Gauge "quorate_memory_bytes" ["kind"]:
+        "The [memory](etcd-space.md#memory) of this member: its `limit`, what it has `used`, and \
+         what is `held` for callers.",
+        "If `used` stays above three quarters of the limit while little is held, add memory.";
+
+    MEMORY_SHORTAGES = Counter "quorate_memory_shortages_total" ["action"]:
+        "What this member did to stay within its memory: `refused` a call, `ended` a reader of an \
+         old state, or `closed` a connection.",
+        "If it keeps rising, `quorate health` names a caller that was refused. Fix that caller, or \
+         add memory.";
+
     INSECURE_CALLS = Counter "quorate_insecure_calls_total":
         "Calls and messages that were served without TLS or without a known caller.",
         "In a group without TLS, it always rises. While you [enable \

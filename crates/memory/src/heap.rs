@@ -16,20 +16,37 @@ pub enum Scope {
     Process,
 }
 
-static COLLECT: OnceLock<fn(Scope)> = OnceLock::new();
+/// The allocator of a process that is a member.
+#[derive(Debug, Clone, Copy)]
+pub struct Allocator {
+    pub collect: fn(Scope),
+    /// Whether it may keep freed memory for a while, which is faster.
+    pub keep_freed: fn(bool),
+}
+
+static ALLOCATOR: OnceLock<Allocator> = OnceLock::new();
 static ROUND: AtomicU64 = AtomicU64::new(0);
 static ASKED: Notify = Notify::const_new();
 
-/// For this process. Without it, nothing is given back here.
-pub fn set(collect: fn(Scope)) {
-    let _first_stays = COLLECT.set(collect);
+/// For this process. Without it, nothing is measured or given back here.
+pub fn set(allocator: Allocator) {
+    ALLOCATOR.get_or_init(|| allocator);
+    keep_freed(false);
+}
+
+pub(crate) fn is_set() -> bool {
+    ALLOCATOR.get().is_some()
+}
+
+pub(crate) fn keep_freed(may: bool) {
+    ALLOCATOR.get().inspect(|it| (it.keep_freed)(may));
 }
 
 /// Gives back what is free, and has the other threads free their pages for the next time. Blocks.
-pub fn release() {
+pub(crate) fn release() {
     ROUND.fetch_add(1, Ordering::Relaxed);
     ASKED.notify_waiters();
-    COLLECT.get().inspect(|collect| collect(Scope::Process));
+    ALLOCATOR.get().inspect(|it| (it.collect)(Scope::Process));
 }
 
 /// For a thread that has nothing to do.
@@ -37,7 +54,7 @@ pub fn on_idle() {
     thread_local!(static DONE: Cell<u64> = const { Cell::new(0) });
     let round = ROUND.load(Ordering::Relaxed);
     if DONE.replace(round) != round {
-        COLLECT.get().inspect(|collect| collect(Scope::Thread));
+        ALLOCATOR.get().inspect(|it| (it.collect)(Scope::Thread));
     }
 }
 

@@ -1,0 +1,184 @@
+//! The budget against made-up files of the system.
+
+use std::fs;
+use std::task::{Context, Waker};
+use std::time::{Duration, Instant};
+
+use crate::keeper::Rounds;
+use crate::system::System;
+use crate::{Brake, Budget, Connection, KIB, MIB, Purpose, wide};
+
+struct Machine {
+    folder: tempfile::TempDir,
+    budget: Budget,
+    begun: Instant,
+}
+
+impl Machine {
+    /// With 24 GiB, in a group that has 256 MiB.
+    fn new() -> Self {
+        let (folder, budget) = (tempfile::tempdir().unwrap(), Budget::new(Some(256 << 20)));
+        let machine = Self { folder, budget, begun: Instant::now() };
+        machine.write("proc/meminfo", "MemTotal: 25165824 kB\n");
+        machine.write("proc/self/cgroup", "0::/pod/member\n");
+        machine.write("sys/fs/cgroup/pod/member/memory.max", "268435456\n");
+        machine
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        let file = self.folder.path().join(file);
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(file, text).unwrap();
+    }
+
+    fn rounds(&self, follows_system: bool) -> Rounds {
+        let mut rounds =
+            Rounds::new(self.budget.clone(), System(self.folder.path().into()), follows_system);
+        rounds.begun = self.begun;
+        rounds
+    }
+
+    fn uses(&self, mib: usize, at_s: u64) {
+        self.write("proc/self/status", &format!("RssAnon:\t {} kB\n", mib * KIB));
+        self.rounds(false).look(self.begun + Duration::from_secs(at_s));
+    }
+
+    fn connect(&self, host: u16, most: usize) -> Vec<Connection> {
+        let connect = || self.budget.connect([host; 8].into(), 2_379).ok();
+        std::iter::from_fn(connect).take(most).collect()
+    }
+}
+
+fn is_closed(connection: &Connection) -> bool {
+    connection.must_close(&Context::from_waker(Waker::noop()))
+}
+
+#[test]
+fn every_kind_of_limit_is_seen_also_when_it_changes() {
+    for (groups, file, text) in [
+        ("0::/pod/member", "pod/member/memory.max", "134217728"),
+        ("0::/pod/member", "pod/member/memory.high", "134217728"),
+        ("0::/pod/member", "pod/memory.max", "134217728"),
+        ("0::/", "memory.max", "134217728"),
+        ("4:memory:/pod", "memory/pod/memory.limit_in_bytes", "134217728"),
+        ("4:cpu,memory:/unseen/pod", "memory/memory.stat", "hierarchical_memory_limit 134217728"),
+    ] {
+        let machine = Machine::new();
+        machine.write("proc/self/cgroup", groups);
+        machine.write("sys/fs/cgroup/pod/member/memory.max", "max\n");
+        let mut rounds = machine.rounds(true);
+        rounds.tend(0);
+        assert_eq!(machine.budget.limit(), Some(24 << 30));
+        machine.write(&format!("sys/fs/cgroup/{file}"), text);
+        machine.rounds(false).tend(0);
+        assert_eq!(machine.budget.limit(), Some(24 << 30), "`memory_bytes` overrides it");
+        rounds.tend(0);
+        assert_eq!(machine.budget.limit(), Some(128 << 20), "{file}");
+    }
+}
+
+#[test]
+fn the_buffers_of_sockets_count_where_the_kernel_counts_them() {
+    let machine = Machine::new();
+    machine.write("sys/fs/cgroup/pod/member/memory.stat", "anon 1\nsock 10485760\n");
+    machine.uses(100, 0);
+    assert_eq!(machine.budget.usage().used_bytes, 110 << 20);
+}
+
+#[test]
+fn however_many_callers_take_all_they_get_the_sum_fits_and_a_session_goes_on() {
+    for (used, callers, bytes) in
+        [(30, 1, MIB), (30, 300, MIB), (180, 20, 1_400_000), (200, 300, 4 * KIB), (231, 50, 9_000)]
+    {
+        let machine = Machine::new();
+        let lines = Vec::from_iter((0..=callers).flat_map(|host| machine.connect(host, 4)));
+        let (bystander, greedy) = lines.split_at(4);
+        machine.uses(used, 0);
+        let (before, mut held) = (machine.budget.usage().held_bytes, Vec::new());
+        for account in greedy.iter().map(Connection::account) {
+            for purpose in [Purpose::Requests, Purpose::Decoding, Purpose::Answers, Purpose::Text] {
+                held.extend(std::iter::from_fn(|| account.take(purpose, bytes).ok()));
+            }
+        }
+        let sum = used * MIB + held.len() * bytes;
+        assert!(!held.is_empty() && sum <= 256 * MIB, "{used} {callers}: {}", sum / MIB);
+        if callers < 100 {
+            for purpose in [Purpose::Requests, Purpose::Streams, Purpose::Answers] {
+                drop(bystander[0].account().take(purpose, 8 * KIB).unwrap());
+            }
+        }
+        drop(held);
+        assert_eq!(machine.budget.usage().held_bytes, before);
+    }
+}
+
+#[test]
+fn a_member_beyond_its_limit_still_takes_small_calls() {
+    let machine = Machine::new();
+    machine.uses(300, 0);
+    let account = machine.connect(1, 1)[0].account();
+    drop(account.take(Purpose::Requests, 4 * KIB).unwrap());
+    let refusal = account.take(Purpose::Requests, MIB).unwrap_err().to_string();
+    assert!(refusal.contains("uses 300 of its 256 MiB"), "{refusal}");
+}
+
+#[test]
+fn a_job_counts_until_the_measurement_has_it() {
+    let machine = Machine::new();
+    machine.uses(100, 0);
+    let mut first = machine.budget.take_for_job(100 << 20).unwrap();
+    let refusal = machine.budget.take_for_job(100 << 20).unwrap_err().to_string();
+    assert!(refusal.contains("needs 100 MiB"), "{refusal}");
+    assert!(first.grow(u64::MAX).is_err() && first.bytes() == 100 * MIB);
+    first.settle();
+    drop(machine.budget.take_for_job(100 << 20).unwrap());
+}
+
+#[test]
+fn connections_make_room_for_the_state_beginning_with_the_greediest_caller() {
+    let machine = Machine::new();
+    let (modest, mut greedy) = (machine.connect(1, 20), machine.connect(2, usize::MAX));
+    assert!((1_000..3_000).contains(&greedy.len()), "{}", greedy.len());
+    machine.uses(190, 0);
+    assert!(!greedy.iter().any(is_closed));
+    for _ in 0..200 {
+        machine.uses(200, 0);
+        greedy.retain(|it| !is_closed(it));
+    }
+    assert!((400..512).contains(&greedy.len()), "{}", greedy.len());
+    assert!(!modest.iter().any(is_closed));
+    assert_eq!([2, 3].map(|host| machine.connect(host, 1).len()), [0, 1]);
+}
+
+#[test]
+fn the_reader_that_has_stalled_longest_is_ended_first_and_only_if_that_can_help() {
+    let machine = Machine::new();
+    machine.uses(150, 0);
+    let (busy, stalled) = (machine.budget.reader(), machine.budget.reader());
+    machine.uses(190, 10);
+    let young = machine.budget.reader();
+    busy.note_progress();
+    let ended = || [&stalled, &busy, &young].map(crate::Reader::is_ended);
+    assert_eq!(ended(), [false; 3]);
+    machine.uses(210, 11);
+    machine.uses(210, 11);
+    assert_eq!(ended(), [true, false, false]);
+    machine.uses(240, 11);
+    let late = machine.budget.reader();
+    (0..5).for_each(|_| machine.uses(240, 60));
+    assert_eq!((ended(), late.is_ended()), ([true; 3], false));
+    machine.budget.end_readers(Duration::ZERO);
+    assert!(late.is_ended());
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_follow_the_headroom_and_small_ones_do_not_wait_for_large_ones() {
+    for (headroom_mib, seconds) in [(0, 20), (4, 10), (40, 1)] {
+        let (brake, begun) = (Brake::default(), tokio::time::Instant::now());
+        let headroom = || Some(wide(headroom_mib * MIB));
+        let large = futures::future::join_all((0..21).map(|_| brake.pass(MIB, headroom)));
+        let small = async { (brake.pass(100, headroom).await, begun.elapsed()).1 };
+        assert_eq!(tokio::join!(large, small).1, Duration::ZERO);
+        assert_eq!(begun.elapsed().as_secs(), seconds);
+    }
+}
