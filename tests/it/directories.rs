@@ -47,6 +47,15 @@ fn data_and_backups_are_for_their_owner_whatever_the_umask() {
     shell(&group, "find 1 -mindepth 1 -maxdepth 1 -type d -perm /077 | wc -l | grep -x 0", 0, "");
 }
 
+fn alone_on(backend: &str) -> Group {
+    let mut group = Group::default();
+    group.add(None).flags.push(format!("--raft-backend={backend}"));
+    group.start(&[1]);
+    group.must(&format!("member bootstrap {}", group.listed(&[1])));
+    group.agreed();
+    group
+}
+
 #[test]
 fn a_member_acknowledges_nothing_once_its_directory_is_taken_from_it() {
     let mishaps = [
@@ -60,11 +69,7 @@ fn a_member_acknowledges_nothing_once_its_directory_is_taken_from_it() {
         ("sled", "mv 1 aside && mkdir 1"),
     ];
     for (backend, mishap) in mishaps {
-        let mut group = Group::default();
-        group.add(None).flags.push(format!("--raft-backend={backend}"));
-        group.start(&[1]);
-        group.must(&format!("member bootstrap {}", group.listed(&[1])));
-        group.agreed();
+        let mut group = alone_on(backend);
         let (mut keys, put) = (group.keys(1), PutRequest { key: "k".into(), ..Default::default() });
         group.runtime.block_on(keys.put(put.clone())).unwrap();
         // The member may add a file of events while this runs.
@@ -78,6 +83,45 @@ fn a_member_acknowledges_nothing_once_its_directory_is_taken_from_it() {
 }
 
 #[test]
+fn a_member_acknowledges_nothing_once_its_files_are_overwritten_in_place() {
+    // With the number of large values that are put after the copy. 20 begin a new file.
+    let mishaps = [
+        ("journal", 0, "cp -a old/. 1/"),
+        ("journal", 0, "cp old/journal/0* 1/journal/"),
+        // As `rsync --inplace` does, this never shortens the file.
+        ("journal", 0, "dd conv=notrunc if=$(ls old/journal/0*) of=$(ls 1/journal/0*)"),
+        ("journal", 0, "truncate -s 0 1/journal/0*"),
+        ("journal", 1, "truncate -s 500K 1/journal/0*"),
+        ("journal", 20, "test -e 1/journal/*2.journal && cp -a old/. 1/"),
+        ("sled", 0, "cp -a old/. 1/"),
+    ];
+    let mut unnoticed = Vec::new();
+    for (backend, large, mishap) in mishaps {
+        let mut group = alone_on(backend);
+        let mut keys = group.keys(1);
+        let mut put = |group: &Group, bytes| {
+            let value = vec![7; bytes].into();
+            let put = PutRequest { key: "k".into(), value, ..Default::default() };
+            group.runtime.block_on(keys.put(put))
+        };
+        // The member may rename a file while this runs.
+        shell(&group, "cp -a 1 old; test -e old/high-water", 0, "");
+        for bytes in std::iter::repeat_n(1_000_000, large).chain([1]) {
+            put(&group, bytes).unwrap();
+        }
+        shell(&group, mishap, 0, "");
+        if put(&group, 1).is_ok() {
+            unnoticed.push((backend, mishap));
+            continue;
+        }
+        wait_for("the member to stop", || group.member(1).ended().is_some());
+        let log = group.member(1).log();
+        assert!(log.contains("was overwritten or cut short"), "{mishap}: {log}");
+    }
+    assert!(unnoticed.is_empty(), "acknowledged after {unnoticed:#?}");
+}
+
+#[test]
 fn idle_members_without_their_files_stop_and_are_named() {
     let mut group = Group::found(None, |_| {});
     shell(&group, "rm -r 2; rm 3/journal/0*", 0, "");
@@ -86,4 +130,12 @@ fn idle_members_without_their_files_stop_and_are_named() {
     }
     assert!(!group.run("health --timeout 2s").status.success());
     assert!(!group.run("member may-stop 1 --timeout 2s").status.success());
+}
+
+#[test]
+fn an_idle_member_stops_once_its_journal_is_cut_short() {
+    let mut group = alone_on("journal");
+    shell(&group, "truncate -s 4096 1/journal/0*", 0, "");
+    wait_for("the member to stop", || group.member(1).ended().is_some());
+    assert!(group.member(1).log().contains("was overwritten or cut short"));
 }

@@ -374,6 +374,7 @@ async fn open_store(
         if matches!(kind, BackendKind::Journal | BackendKind::Sled) && !host::is_simulated() {
             let place =
                 Place::of(data.path(), &path).map_err(|it| start_error(&path, it.into()))?;
+            place.follow(&*backend).map_err(|it| start_error(&path, it))?;
             opened.place = Some(Arc::new(place));
         }
         let (read_ms, bytes) = (ms(begun) - opened_ms, backend.size_bytes());

@@ -10,13 +10,14 @@ use parking_lot::Mutex;
 
 use crate::log::backend::{LogBackend, LogError};
 use crate::log::data_dir::lock_file;
+use crate::log::trace::Trace;
 
 /// Where a running member has its data.
 pub(crate) struct Place {
     lock: Anchor,
     log: Anchor,
-    /// The file of the log that was written last.
-    written: Mutex<Option<Anchor>>,
+    /// The file of the log that was written last, and the end of that write.
+    written: Mutex<Option<(Anchor, Trace)>>,
 }
 
 /// A file or directory, and the path at which it was opened.
@@ -35,21 +36,26 @@ impl Place {
     /// Cheap enough for every sync.
     pub(crate) fn check(&self) -> Result<(), LogError> {
         let written = self.written.lock();
-        [&self.lock, &self.log].into_iter().chain(&*written).try_for_each(Anchor::check)
+        let written = written.iter().map(|(anchor, _)| anchor);
+        [&self.lock, &self.log].into_iter().chain(written).try_for_each(Anchor::check)
     }
 
-    /// Notes the file that is being written.
+    /// Notes the last write, if the one that was noted before is still there. To be called after
+    /// each sync: before it, a copy could land in between, and the new write would hide that.
     pub(crate) fn follow(&self, backend: &dyn LogBackend) -> Result<(), LogError> {
-        let (path, mut written) = (backend.written_file(), self.written.lock());
-        let path = path.map(|name| self.log.path.join(name));
-        if written.as_ref().map(|it| &it.path) == path.as_ref() {
-            return Ok(());
+        let Some((name, trace)) = backend.written_file() else { return Ok(()) };
+        let (path, mut written) = (self.log.path.join(name), self.written.lock());
+        if let Some((anchor, noted)) = written.as_mut() {
+            noted.check(&anchor.file, &anchor.path)?;
+            if anchor.path == path {
+                *noted = trace;
+                return Ok(());
+            }
         }
         *written = None;
-        let Some(path) = path else { return Ok(()) };
         match Anchor::at(&path) {
             Err(error) if is_absence(&error) => return Err(LogError::Displaced(path)),
-            opened => *written = opened.ok(),
+            opened => *written = opened.ok().map(|anchor| (anchor, trace)),
         }
         Ok(())
     }

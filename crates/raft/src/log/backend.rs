@@ -10,6 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::log::record::{Ballot, Position};
+use crate::log::trace::Trace;
 
 /// A log cannot be written or read.
 #[derive(Debug, thiserror::Error)]
@@ -28,6 +29,13 @@ pub(crate) enum LogError {
         .0.display()
     )]
     Displaced(PathBuf),
+    #[error(
+        "{} was overwritten or cut short while this member ran, so its data may lack writes that \
+         it has acknowledged. Move the data directory aside: a member of a group rejoins when it \
+         starts empty, and a group of one needs its backup",
+        .0.display()
+    )]
+    Overwritten(PathBuf),
     #[error("its previous owner still holds it")]
     Busy,
     #[error("the store panicked: {0}")]
@@ -93,8 +101,8 @@ pub(crate) trait LogBackend: Send + Sync + 'static {
     /// the system may show writes that never reached the disk.
     fn renew(&self) -> Result<(), LogError>;
     fn size_bytes(&self) -> u64;
-    /// The name of the file that is being written.
-    fn written_file(&self) -> Option<String> {
+    /// The name of the file that is being written, and the end of its last write.
+    fn written_file(&self) -> Option<(String, Trace)> {
         None
     }
     /// How long a sync takes in a simulation, where it must not block; `None`: there is no room.
@@ -127,5 +135,9 @@ pub(crate) trait MarkStore: Send + 'static {
     /// or a power loss could tear both copies of the mark.
     fn start_write(&mut self, mark: &Mark) -> Result<Option<MarkSync>, LogError> {
         self.write(mark).map(|()| None)
+    }
+    /// Fails if somebody else has overwritten the mark.
+    fn check(&self) -> Result<(), LogError> {
+        Ok(())
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crate::log::backend::{LogError, Mark, MarkStore, MarkSync};
 use crate::log::record::{HEADER, Kind, decode_small, encode_small, head};
+use crate::log::trace::Trace;
 
 const SLOT: u64 = 4096;
 const SLOT_MAX: usize = 512;
@@ -22,6 +23,9 @@ pub(crate) struct HighWater {
     file: Arc<File>,
     /// The synced slot that holds the older mark.
     older: u64,
+    /// Of the last synced mark, and of the noted one. A copy of the whole directory takes them back
+    /// even if it is too old to have the file of the log that is being written.
+    traces: [Trace; 2],
 }
 
 impl HighWater {
@@ -34,21 +38,27 @@ impl HighWater {
         if let Some(parent) = path.parent() {
             File::open(parent)?.sync_all()?;
         }
-        Ok(Self { path: path.to_owned(), file: file.into(), older: 0 })
+        Ok(Self::of(path, file))
     }
 
     /// Reads the mark of a file that may not be there, and never makes it.
     pub(crate) fn peek(path: &Path) -> Result<Option<Mark>, LogError> {
         match File::open(path) {
-            Ok(file) => Self { path: path.to_owned(), file: file.into(), older: 0 }.read(),
+            Ok(file) => Self::of(path, file).read(),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error.into()),
         }
     }
 
-    fn put(&self, slot: u64, mark: &Mark) -> Result<(), LogError> {
+    fn of(path: &Path, file: File) -> Self {
+        Self { path: path.to_owned(), file: file.into(), older: 0, traces: Default::default() }
+    }
+
+    fn put(&mut self, slot: u64, mark: &Mark) -> Result<(), LogError> {
         let record = encode_small(Kind::MARK, mark);
-        self.file.write_all_at(&record, slot * SLOT).map_err(LogError::of_write)
+        self.file.write_all_at(&record, slot * SLOT).map_err(LogError::of_write)?;
+        self.traces[usize::from(slot == NOTED)] = Trace::of(slot * SLOT, &record);
+        Ok(())
     }
 
     fn slot(&self, slot: u64) -> Result<Option<Mark>, LogError> {
@@ -102,5 +112,9 @@ impl MarkStore for HighWater {
         self.older = 1 - self.older;
         let file = Arc::clone(&self.file);
         Ok(Some(Arc::new(move || file.sync_data())))
+    }
+
+    fn check(&self) -> Result<(), LogError> {
+        self.traces.iter().try_for_each(|trace| trace.check(&self.file, &self.path))
     }
 }

@@ -18,5 +18,6 @@ pub(crate) mod sled;
 pub(crate) mod stall;
 pub(crate) mod store;
 pub(crate) mod stores;
+mod trace;
 mod votes;
 pub(crate) mod writer;

@@ -161,6 +161,8 @@ pub(crate) fn start_error(dir: &Path, error: LogError) -> StartError {
         }
         LogError::Busy => StartError::Locked { dir: dir.to_owned() },
         LogError::Damaged(detail) => damaged(dir, &detail),
-        LogError::Panicked(_) | LogError::Displaced(_) => damaged(dir, &error.to_string()),
+        LogError::Panicked(_) | LogError::Displaced(_) | LogError::Overwritten(_) => {
+            damaged(dir, &error.to_string())
+        }
     }
 }

@@ -217,7 +217,6 @@ impl Writer {
             self.save_committed()?;
         }
         self.sync()?;
-        self.check_place()?;
         if purged.is_some() || must_mark {
             self.write_mark(self.due_mark())?;
         } else if self.is_mark_behind() {
@@ -275,12 +274,14 @@ impl Writer {
         self.meters.sync_times.observe(took);
         self.meters.recent_syncs.lock().note(took);
         self.meters.sync_max_us.max(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
-        Ok(())
+        self.check_place()
     }
 
     fn check_place(&mut self) -> Result<(), LogError> {
         let Some(place) = &self.place else { return Ok(()) };
-        place.follow(&*self.backend).and_then(|()| place.check())
+        place.follow(&*self.backend)?;
+        place.check()?;
+        self.marks.check()
     }
 
     fn save_committed(&mut self) -> Result<(), LogError> {

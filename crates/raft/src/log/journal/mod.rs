@@ -27,6 +27,7 @@ use self::walk::{Reader, walk};
 use crate::log::backend::{LogBackend, LogError, MetaKey, Visit};
 use crate::log::disk::is_full;
 use crate::log::sled::SledLog;
+use crate::log::trace::Trace;
 use crate::simulation::Disk;
 
 /// A file is closed once it has this size: what is purged is given back by whole files.
@@ -411,8 +412,8 @@ impl LogBackend for Journal {
         self.state().files.values().map(|file| file.length).sum()
     }
 
-    fn written_file(&self) -> Option<String> {
-        Some(segment::name(self.tail().as_ref()?.number()))
+    fn written_file(&self) -> Option<(String, Trace)> {
+        self.tail().as_ref().map(|tail| (segment::name(tail.number()), tail.trace.clone()))
     }
 
     fn sync_delay(&self) -> Option<Duration> {

@@ -12,6 +12,7 @@ use super::files::{Blocks, Folder};
 use super::frame::{self, ALIGN, FrameId};
 use crate::log::backend::LogError;
 use crate::log::record::{HEADER, Kind, decode_small, encode_small, head};
+use crate::log::trace::Trace;
 
 /// Frames begin here: a torn write of the first one cannot hurt the head.
 const FRAMES: u64 = 4096;
@@ -47,6 +48,8 @@ pub(super) struct Segment {
     length: u64,
     /// A write at `end` that a crash cut short, in bytes.
     pub(super) torn: Option<u64>,
+    /// Of the last frame, or else of the head.
+    pub(super) trace: Trace,
 }
 
 /// What a file holds behind its head.
@@ -93,7 +96,8 @@ impl Segment {
         file.write(0, &block)?;
         file.sync()?;
         folder.sync()?;
-        Ok(Self { file, head, end: FRAMES, last: None, length: FRAMES, torn: None })
+        let trace = Trace::of(0, &block);
+        Ok(Self { file, head, end: FRAMES, last: None, length: FRAMES, torn: None, trace })
     }
 
     /// Opens a file and finds its frames. `None` when it was never finished, so that nothing was
@@ -114,8 +118,11 @@ impl Segment {
             }
             return Err(LogError::Damaged(format!("{name}: its head is not what was written")));
         };
-        let mut segment = Self { file, head, end: FRAMES, last: None, length, torn: None };
+        let trace = Trace::default();
+        let mut segment = Self { file, head, end: FRAMES, last: None, length, torn: None, trace };
         let pieces = segment.find_frames(&bytes, frames);
+        let end = usize::try_from(segment.end).unwrap_or(usize::MAX);
+        segment.trace = Trace::of(0, bytes.get(..end).unwrap_or_default());
         Ok(Some((segment, Contents { bytes, pieces })))
     }
 
@@ -204,6 +211,7 @@ impl Segment {
         {
             self.file.evict(bytes);
         }
+        self.trace = Trace::of(self.end, frame);
         self.last = Some(self.end);
         self.end = end;
         Ok(())
