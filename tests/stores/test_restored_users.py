@@ -153,3 +153,36 @@ def test_a_stranger_does_not_open_the_volume(processes: Processes, work: Path) -
     group.stop()
     group.restoring(source, "--replace-volume").fails("has the login on", "--users-of-backup")
     group.restoring(source, "--replace-volume", "--users-of-backup").succeeds()
+
+
+@pytest.mark.parametrize("target", ["members", "volume"])
+def test_a_stranger_does_not_open_what_only_the_backup_is_left_of(
+    target: str, processes: Processes, work: Path
+) -> None:
+    store, source = Store(processes, work / "store"), work / "etcd.db"
+    group = (Three if target == "members" else One)(processes, work / "group")
+    if isinstance(group, Three):
+        group.variables = dict(store.variables)
+        group.settings["QUORATE_BACKUP__TO"] = store.location("group")
+    keys = dict(group.variables)
+    group.start()
+    ctl(group.endpoints, "put", "key", "old")
+    ctl(group.endpoint(1), "snapshot", "save", str(source))
+    close_later(group, work)
+    backed_up(group)
+    group.variables = keys
+    group.wipe()
+    group.restoring(source).fails("has the login on", "--users-of-backup")
+    if isinstance(group, Three):
+        group.variables = keys | {"AWS_SECRET_ACCESS_KEY": "wrong"}
+        group.restoring(source).fails("cannot be read from here", "--users-of-backup")
+        group.variables = keys
+    group.restoring(source, "--users-of-backup").succeeds()
+    group.start()
+    assert "" in readers(group)
+
+    # The closed group's backup is still there, but is no longer the newest.
+    backed_up(group)
+    group.order("backup", "save", f"{work}/open.snap")
+    group.wipe()
+    group.restoring(work / "open.snap").succeeds()

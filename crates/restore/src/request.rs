@@ -1,7 +1,7 @@
 //! From what the operator has typed to a plan: reads the source, looks for newer backups wherever
 //! some may be, and hands the facts to `plan`. Every target begins here.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use backup::{Location, Repository, Until};
 use console::{Code, Failure, Moment, Output, Progress};
@@ -11,7 +11,7 @@ use proto::v1::FindBackupsResponse;
 use crate::contents::Reach;
 use crate::files;
 use crate::generation::Record;
-use crate::known::{Known, mark_copies};
+use crate::known::{Known, mark_copies, newest};
 use crate::listing::{Listing, is_blank, is_same};
 use crate::outlook::Outlook;
 use crate::plan::{Facts, Kind, Wanted};
@@ -77,6 +77,7 @@ impl Request {
         let own = read.beside.iter().map(|it| it.catalog.generation).max();
         facts.used_generation = noted.max(own.unwrap_or(0));
         let listings = gather(read, places, &mut facts).await;
+        let stranger = places.newest_stranger(&facts);
         if read.later.is_none() {
             // Names promise more than damage has left.
             facts.known.retain(|it| {
@@ -102,8 +103,8 @@ impl Request {
         let mut users =
             Users::follow(&mut read.backup, later.as_ref(), self.keeps_own_users, &mut around)
                 .await;
-        if let Some(replaced) = places.replaced.as_ref().filter(|_| !self.keeps_own_users) {
-            users.mind_login_of(replaced, &read.backup).await;
+        if !self.keeps_own_users {
+            users.mind_login_of(places.replaced.as_ref(), stranger.as_ref(), &read.backup).await;
         }
         let (warnings, mark) = (around.warnings, read.backup.mark());
         Ok(Outlook::of(read, Facts { users, warnings, mark, ..facts }.plan()?))
@@ -152,6 +153,29 @@ impl Request {
             confirmed: self.confirmed.clone(),
             ..Facts::default()
         }
+    }
+}
+
+impl Places {
+    /// The newest backup of the target, if it has nothing to do with the source. A survivor and an
+    /// etcd that is taken over keep the clients that they have, and so open nothing.
+    fn newest_stranger(&self, facts: &Facts) -> Option<Known> {
+        if matches!(facts.wanted, Wanted::Survivor | Wanted::TakeOver) {
+            return None;
+        }
+        let all = || facts.known.iter().filter(|it| it.position.index.is_some() && self.has(it));
+        let last = newest(all().filter(|it| !facts.is_aside(it))).or_else(|| newest(all()));
+        last.filter(|it| !it.position.is_related_to(&facts.position)).cloned()
+    }
+
+    fn has(&self, known: &Known) -> bool {
+        let place = match known.timeline {
+            Some(_) => known.source.parse().ok(),
+            None => Path::new(&known.source).parent().map(|dir| Location::Directory(dir.into())),
+        };
+        let mut reported = self.reported.iter().flat_map(|it| &it.backups);
+        reported.any(|it| it.source == known.source)
+            || place.is_some_and(|place| self.locations.iter().any(|it| is_same(it, &place)))
     }
 }
 

@@ -74,15 +74,27 @@ impl Users {
         users
     }
 
-    /// The users of a stranger are never taken, but its volume is not opened unasked either.
-    pub(crate) async fn mind_login_of(&mut self, replaced: &Known, backup: &Backup) {
+    /// The users of a stranger are never taken, but its place is not opened unasked either. The
+    /// volume that is `replaced` may well be damaged; its `newest` backup has to be readable.
+    pub(crate) async fn mind_login_of(
+        &mut self,
+        replaced: Option<&Known>,
+        newest: Option<&Known>,
+        backup: &Backup,
+    ) {
         let has_login = |it: &Backup| it.state().auth().status().is_enabled;
-        if !has_login(backup) && read(replaced).await.is_ok_and(|it| has_login(&it)) {
-            self.objection = Some(format!(
-                "{} has the login on, and this source has it off: to serve everybody until you \
-                 turn it on again, add {OWN_USERS}",
-                replaced.source
-            ));
+        for known in [replaced, newest].into_iter().flatten().filter(|_| !has_login(backup)) {
+            let objection = match read(known).await {
+                Ok(state) if has_login(&state) => format!(
+                    "{} has the login on, and this source has it off: to serve everybody until you \
+                     turn it on again, add {OWN_USERS}",
+                    known.name()
+                ),
+                Err(why) if Some(known) == newest => unreadable(&known.name(), &why),
+                Ok(_) | Err(_) => continue,
+            };
+            self.objection = Some(objection);
+            return;
         }
     }
 
