@@ -58,6 +58,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("backup/users", Light, "stores test_restored_users.py"),
     ("backup/sources", Light, "stores test_restores.py"),
     ("backup/bucket", Light, "milvus bucket"),
+    ("backup/restarts", Light, "milvus restarts"),
     ("backup/woodpecker", Light, "milvus woodpecker"),
 
     // Each starts a Kubernetes cluster.

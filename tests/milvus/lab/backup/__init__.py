@@ -8,7 +8,7 @@ from harness.checks import Failed, require
 from harness.options import positive
 from harness.processes import Processes
 
-COMMANDS = ["wipes", "bucket", "woodpecker", "advice"]
+COMMANDS = ["wipes", "bucket", "restarts", "woodpecker", "advice"]
 Case = Callable[[Processes, Path], object]
 
 
@@ -19,6 +19,8 @@ def add_commands(plain: Callable[[str, str], argparse.ArgumentParser]) -> None:
     flag("--bucket", action="store_true", help="back up to MinIO, not to a directory")
     flag("--calm", action="store_true", help="no compaction in the last 2 s before a loss")
     flag("--seed", type=int, default=1, help="draws the moments of the losses")
+    flag = plain("restarts", "restarts group and Milvus beside a MinIO that fails").add_argument
+    flag("--times", type=positive, default=2, help="how often for each state of the bucket")
     bucket = plain("bucket", "backs up to a MinIO that fails, and restores from it")
     woodpecker = plain("woodpecker", "restores old keys under the write-ahead log of Milvus 2.6")
     advice = plain("advice", "loses data under a Milvus, and runs the remedy that is printed")
@@ -28,10 +30,12 @@ def add_commands(plain: Callable[[str, str], argparse.ArgumentParser]) -> None:
 
 def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
     # Only now: they need packages that are not installed where help is read.
-    from lab.backup import advice, bucket, wipes, woodpecker
+    from lab.backup import advice, bucket, restarts, wipes, woodpecker
 
     if options.command == "wipes":
         wipes.run(options, data, found)
+    elif options.command == "restarts":
+        restarts.run(options.times, data, found)
     elif options.command == "advice":
         run_each(advice.CASES, options.case or list(advice.CASES), data, found)
     else:

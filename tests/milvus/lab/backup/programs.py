@@ -25,7 +25,7 @@ def install(options: argparse.Namespace) -> None:
     """To be called while there is still a network."""
     if options.command != "wipes" or options.bucket:
         install_minio()
-    if options.command not in ("wipes", "advice"):
+    if options.command not in ("wipes", "restarts", "advice"):
         install_faketime()
     if options.command == "woodpecker":
         install_woodpecker()

@@ -35,9 +35,10 @@ class Three(Quorate):
         return [*super().command(member), "--backup-to", self.data / "backups"]
 
 
-def has_sessions(store: Group) -> bool:
+def until_sessions_end(store: Group) -> None:
     """Beside them is the counter of server ids."""
-    return len(Client(store.endpoint(1)).prefix(b"by-dev/meta/session/")) > 1
+    client = Client.connected(store.endpoint(1))
+    wait_for("its sessions to end", 30, lambda: len(client.prefix(b"by-dev/meta/session/")) <= 1)
 
 
 class Guards:
@@ -69,7 +70,7 @@ class Guards:
         self.group.start()
         self.milvus.settings["ETCD_ENDPOINTS"] = self.group.endpoints
         advice = self.held("empty")
-        wait_for("its sessions to end", 30, lambda: not has_sessions(self.etcd))
+        until_sessions_end(self.etcd)
         self.follow(advice, "quorate etcd import", ADDRESSES=self.etcd.endpoints)
         self.start()
         self.whole("empty")
@@ -151,7 +152,7 @@ class Guards:
 
     def start(self) -> None:
         """Milvus would send a load to the query node of a session that has not expired."""
-        wait_for("its sessions to end", 30, lambda: not has_sessions(self.group))
+        until_sessions_end(self.group)
         self.milvus.start()
 
     def fill(self) -> None:
@@ -223,7 +224,7 @@ class Guards:
         if is_silent:
             self.silence()
         self.group.start()
-        wait_for("its sessions to end", 30, lambda: not has_sessions(self.group))
+        until_sessions_end(self.group)
         begin = time.monotonic()
         self.milvus.start()
         return round(time.monotonic() - begin, 1)

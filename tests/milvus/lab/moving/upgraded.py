@@ -10,7 +10,7 @@ from lab import story
 from lab.living.table import Table
 from lab.living.upgrade import LEVEL, Mixed
 from lab.milvus import BRISK, Standalone
-from lab.moving.guards import has_sessions
+from lab.moving.guards import until_sessions_end
 
 SETTINGS = """
 [milvus]
@@ -67,7 +67,7 @@ class Upgraded:
     def restart(self, table: Table) -> None:
         table.flush()
         self.milvus.stop()
-        wait_for("its sessions to end", 30, lambda: not has_sessions(self.group))
+        until_sessions_end(self.group)
         self.milvus.start()
         wait_for("all rows", 60, table.readable)
         findings = json.loads(self.group.ask("health", "-o", "json").stdout)["findings"]
