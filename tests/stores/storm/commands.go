@@ -41,7 +41,7 @@ func (w wave) run(program string, arguments ...string) error {
 	switch code, reason := command.ProcessState.ExitCode(), lines[len(lines)-1]; {
 	case code <= 0:
 		return err
-	case program == plan.Quorate && (code == 2 || code >= 7):
+	case program == plan.Quorate && (code == 2 || code >= 7) && !bytes.HasSuffix(reason, []byte("(PAST_GONE)")):
 		return mistake(reason)
 	default:
 		return refusal(reason)
