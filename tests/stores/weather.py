@@ -117,15 +117,19 @@ class Clients:
         def used() -> float:
             return group.metric(self.members[0], "quorate_key_bytes")
 
+        def room() -> float:
+            """It depends on what the present keys weigh in memory."""
+            return group.metric(self.members[0], "quorate_key_quota_bytes")
+
         self.fill(1)
-        room, each = group.metric(self.members[0], "quorate_key_quota_bytes"), value_bytes + 200.0
-        for share in (0.2, 0.95):
+        each = value_bytes + 200.0
+        for share in (0.2, 0.7, 0.88, 0.95):
             before = used()
-            keys = int((room * share - before) / each)
+            keys = int((room() * share - before) / each)
             self.fill(keys)
             each = (used() - before) / keys
-        print(f"{self.keys} keys take {used() / MIB:.0f} of {room / MIB:.0f} MiB")
-        assert 0.92 < used() / room < 0.97
+        print(f"{self.keys} keys take {used() / MIB:.0f} of {room() / MIB:.0f} MiB")
+        assert 0.92 < used() / room() < 0.97
 
     def stand_by(self, member: int) -> Process:
         command = self.command("bystander", [member], From=f"127.200.0.{member}")

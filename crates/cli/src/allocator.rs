@@ -5,9 +5,10 @@
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ffi::c_long;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use libmimalloc_sys::{mi_collect, mi_malloc, mi_option_set, mi_option_t, mi_realloc, mi_zalloc};
-use memory::heap::{self, Allocator, Scope};
+use memory::heap::{self, Allocator, Scope, When};
 use mimalloc::MiMalloc;
 
 #[global_allocator]
@@ -19,6 +20,11 @@ const PURGE_DELAY: mi_option_t = 15;
 const PURGE_DELAY_MS: c_long = 30_000;
 /// The kernel counts freed memory against the limit until it is purged.
 const SCARCE_PURGE_DELAY_MS: c_long = 10;
+/// A smaller block has hardly a page to itself.
+const DISCARDED_FROM_BYTES: usize = 12 << 10;
+
+/// The size of a page while large blocks go back to the system as they are freed, or else 0.
+static DISCARDED_PAGE_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 /// The crate's own wrapper names an alignment in every call. For that mimalloc takes a slow path
 /// and the next size of block: 64 bytes for a key of 48.
@@ -55,6 +61,21 @@ fn prefetch_next(block: *mut u8, size: usize) {
     for offset in (0..size).step_by(CACHE_LINE_BYTES) {
         // SAFETY: a prefetch takes any address, and never faults.
         unsafe { _mm_prefetch::<_MM_HINT_T0>(next.wrapping_add(offset).cast()) };
+    }
+}
+
+/// Gives back the pages that lie wholly within a block, but for its first byte's: mimalloc links
+/// its free blocks there.
+///
+/// # Safety
+/// The block must be the caller's, with contents that nobody needs any more.
+unsafe fn discard(block: *mut u8, size: usize) {
+    let page = DISCARDED_PAGE_BYTES.load(Ordering::Relaxed);
+    let Some(skipped) = block.addr().checked_rem(page).map(|into| page - into) else { return };
+    let bytes = size.saturating_sub(skipped) / page * page;
+    if bytes > 0 {
+        // SAFETY: the range is within the block. If it fails, the pages only stay.
+        unsafe { libc::madvise(block.add(skipped).cast(), bytes, libc::MADV_DONTNEED) };
     }
 }
 
@@ -96,6 +117,9 @@ unsafe impl GlobalAlloc for Tight {
             if is_apart(layout.size(), layout.align()) {
                 System.dealloc(block, layout);
             } else {
+                if layout.size() >= DISCARDED_FROM_BYTES {
+                    discard(block, layout.size());
+                }
                 MiMalloc.dealloc(block, layout);
             }
         }
@@ -125,11 +149,14 @@ pub(crate) fn hand_over() {
     heap::set(Allocator {
         // SAFETY: any thread may call it at any time.
         collect: |scope| unsafe { mi_collect(scope == Scope::Process) },
-        keep_freed: |may| {
+        give_back: |when| {
+            let page_bytes = if when == When::AtOnce { rustix::param::page_size() } else { 0 };
+            DISCARDED_PAGE_BYTES.store(page_bytes, Ordering::Relaxed);
             if std::env::var_os("MIMALLOC_PURGE_DELAY").is_none() {
-                let delay_ms = if may { PURGE_DELAY_MS } else { SCARCE_PURGE_DELAY_MS };
+                let delay =
+                    if when == When::Later { PURGE_DELAY_MS } else { SCARCE_PURGE_DELAY_MS };
                 // SAFETY: the option is one word, and either value is right for whoever reads it.
-                unsafe { mi_option_set(PURGE_DELAY, delay_ms) };
+                unsafe { mi_option_set(PURGE_DELAY, delay) };
             }
         },
     });
@@ -168,6 +195,16 @@ mod tests {
             let is_mimalloc =
                 unsafe { libmimalloc_sys::mi_is_in_heap_region(words.as_ptr().cast()) };
             assert_eq!(is_mimalloc, length != 65_536);
+        }
+    }
+
+    #[test]
+    fn a_block_that_is_given_back_at_once_leaves_its_neighbours_whole() {
+        DISCARDED_PAGE_BYTES.store(rustix::param::page_size(), Ordering::Relaxed);
+        for size in [DISCARDED_FROM_BYTES, 14_336, 20_001, 100_000] {
+            let mut blocks = Vec::from_iter((0..64).map(|number| (number, vec![7_u8; size])));
+            blocks.retain(|(number, _)| number % 2 == 0);
+            assert!(blocks.iter().all(|(_, block)| *block == vec![7; size]), "{size}");
         }
     }
 

@@ -65,7 +65,10 @@ pub(crate) fn start(command: &Command) -> io::Result<Runtimes> {
     }
     // A member's budget decides that by its size.
     huge_pages::allow(aside.is_none());
-    Ok(Runtimes { aside, main: main.enable_all().build()? })
+    let main = main.enable_all().build()?;
+    // A thread that is always busy never parks.
+    (0..main.metrics().num_workers()).for_each(|_| drop(main.spawn(heap::follow())));
+    Ok(Runtimes { aside, main })
 }
 
 /// tokio would read the variable itself, and panic unless it is a number.

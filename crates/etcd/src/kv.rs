@@ -46,7 +46,8 @@ impl Etcd {
             out.pace.step(asked.len() / 64).await;
             elements = request::count_encoded(&asked)?;
         }
-        out.keep(asked.len() + elements * ELEMENT_BYTES).await?;
+        let kept = out.keep(asked.len() + elements * ELEMENT_BYTES).await;
+        kept.map_err(|shortage| self.lacks_memory(shortage))?;
         // Boxed, or every call would allocate and copy what the largest needs.
         let answering = match method {
             "Range" => self.range(decode(asked, &mut out.pace).await?, remote).boxed(),

@@ -99,7 +99,8 @@ impl Etcd {
         let _stale_otherwise = tokio::time::timeout(LIST_WAIT, self.fresh()).await;
         let (state, mut pace) = (self.present()?.state, self.turns.pace());
         self.confirm()?;
-        for some in Vec::from_iter(state.keys().leases().map(|(lease, _)| *lease)).chunks(256) {
+        let mut all = state.keys().leases().map(|(lease, _)| *lease);
+        while let some @ [_, ..] = &*Vec::from_iter(all.by_ref().take(256)) {
             self.check(&state, |rights| some.iter().all(|lease| rights.may_read_lease(*lease)))?;
             pace.step(some.len()).await;
         }

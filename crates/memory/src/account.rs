@@ -18,7 +18,7 @@ use crate::share::{Ledger, Owner};
 use crate::{Budget, KIB, MIB, Purpose, Share, Shortage};
 
 /// What HTTP/2 and TLS keep for a connection, about.
-const CONNECTION_BYTES: usize = 32 * KIB;
+const CONNECTION_BYTES: usize = 48 * KIB;
 /// A caller that holds no more for a purpose is not the one that makes memory short.
 const MODEST_BYTES: usize = 2 * MIB;
 /// Nobody announces that the process has shrunk, so who waits looks again.
@@ -46,6 +46,8 @@ pub(crate) struct Line {
     caller: Arc<Ledger>,
     held: Ledger,
     pub(crate) sent: Notify,
+    /// A lease or a session has depended on it.
+    is_vital: AtomicBool,
     is_closed: AtomicBool,
     task: AtomicWaker,
 }
@@ -79,6 +81,7 @@ impl Budget {
                 caller: Arc::clone(&caller.held),
                 held: Ledger::default(),
                 sent: Notify::new(),
+                is_vital: AtomicBool::new(false),
                 is_closed: AtomicBool::new(false),
                 task: AtomicWaker::new(),
             };
@@ -89,16 +92,24 @@ impl Budget {
         connection.share.resize(CONNECTION_BYTES).map(|()| connection)
     }
 
-    /// Closes some connections of the caller that holds most: its largest, then its newest.
+    /// Closes some connections of the caller that holds most: its largest, then its newest, and
+    /// those with a session last.
     pub(crate) fn close_greediest(&self) {
         let weight = |ledger: &Ledger| ledger.of(&Purpose::STUCK);
-        if weight(&self.0.held) <= self.marks().kept() {
+        let marks = self.marks();
+        let kept = if self.used() > marks.ceiling { marks.kept() / 2 } else { marks.kept() };
+        if weight(&self.0.held) <= kept {
             return;
         }
         let all = self.0.callers.all.lock();
-        let Some(greediest) = all.values().max_by_key(|it| weight(&it.held)) else { return };
-        let mut lines = Vec::from_iter(greediest.lines.values().map(|it| (weight(&it.held), it)));
-        lines.sort_by_key(|(bytes, _)| *bytes);
+        let is_spared = |caller: &Caller, line: &Line| {
+            line.is_vital.load(Ordering::Relaxed) && weight(&caller.held) <= MODEST_BYTES
+        };
+        let callers = all.values().filter(|it| it.lines.values().any(|line| !is_spared(it, line)));
+        let Some(greediest) = callers.max_by_key(|it| weight(&it.held)) else { return };
+        let lines = greediest.lines.values().filter(|line| !is_spared(greediest, line));
+        let mut lines = Vec::from_iter(lines.map(|it| (weight(&it.held), it)));
+        lines.sort_by_key(|(bytes, line)| (!line.is_vital.load(Ordering::Relaxed), *bytes));
         let mut left = (weight(&greediest.held) / 2).clamp(1, MIB);
         while left > 0
             && let Some((bytes, line)) = lines.pop()
@@ -151,20 +162,26 @@ impl Line {
         let [line, caller, all] = self.ledgers().map(|ledger| ledger.of(&[purpose]));
         let (marks, is_lasting) = (self.budget.marks(), Purpose::LASTING.contains(&purpose));
         let committed = if is_lasting { self.budget.used() } else { self.budget.committed() };
+        let bound = purpose.bound(marks.limit);
         // A caller may hold as much as it leaves to the others, and one share may have any size.
-        let is_fair = all + caller <= purpose.bound(marks.limit) || all == bytes;
+        let is_fair = all + caller <= bound || all == bytes;
         let is_modest = caller <= MODEST_BYTES || line <= Account::OWN_BYTES;
-        let is_vital = is_vital || caller <= purpose.vital();
-        let (for_anybody, for_modest) = match is_lasting {
-            false => (marks.common, marks.ceiling),
-            // The greediest are closed until this holds, so it leaves the others a way in.
-            true if all <= marks.kept() + marks.step() => (marks.tight, marks.last),
-            true => (marks.tight, marks.common),
+        // A member whose state has outgrown its limit has to take the deletes that mend it.
+        let is_vital = (is_vital || caller <= purpose.vital())
+            && (committed <= marks.last || all <= marks.step());
+        let has_room = if is_lasting {
+            // The greediest are closed down to what is kept, which leaves the others a way in.
+            let is_within = |steps: usize| all <= marks.kept() + marks.step() * steps / 4;
+            ((is_fair || is_modest) && committed <= marks.tight)
+                || (is_modest && is_within(1) && committed <= marks.ceiling)
+                || (is_vital && is_within(3))
+        } else {
+            (is_fair && committed <= marks.common)
+                || (is_modest && all <= bound + marks.step() && committed <= marks.ceiling)
+                || is_vital
+                // Less than its connection takes anyway.
+                || caller <= Account::OWN_BYTES
         };
-        let has_room = (is_fair && committed <= for_anybody)
-            || (is_modest && committed <= for_modest)
-            // A member whose state has outgrown its limit has to take the deletes that mend it.
-            || (is_vital && (committed <= marks.last || all <= marks.step()));
         if has_room { Ok(()) } else { Err(self.budget.shortage(purpose, bytes)) }
     }
 }
@@ -177,6 +194,10 @@ impl Account {
 
     /// A share of nothing, to be resized. `is_vital`: a lease or a session depends on it.
     pub fn empty(&self, purpose: Purpose, is_vital: bool) -> Share {
+        self.0
+            .iter()
+            .filter(|_| is_vital)
+            .for_each(|it| it.is_vital.store(true, Ordering::Relaxed));
         let owner = self.0.clone().map(|line| Owner::Connection(line, purpose, is_vital));
         Share { owner: owner.unwrap_or_default(), bytes: 0 }
     }

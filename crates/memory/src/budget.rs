@@ -73,6 +73,12 @@ impl Budget {
         self.limit().map(|_| wide(self.marks().ceiling.saturating_sub(self.used())))
     }
 
+    /// Whether stalled readers and greedy callers have to make room.
+    #[must_use]
+    pub fn is_tight(&self) -> bool {
+        self.used() > self.marks().tight
+    }
+
     /// Memory for work that will allocate it soon.
     ///
     /// # Errors

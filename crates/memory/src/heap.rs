@@ -20,8 +20,18 @@ pub enum Scope {
 #[derive(Debug, Clone, Copy)]
 pub struct Allocator {
     pub collect: fn(Scope),
-    /// Whether it may keep freed memory for a while, which is faster.
-    pub keep_freed: fn(bool),
+    pub give_back: fn(When),
+}
+
+/// When freed memory goes back to the system. The later, the faster the process is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum When {
+    Later,
+    /// Once all blocks beside it are free too.
+    Soon,
+    /// A large block goes back as it is freed. Otherwise a few that stay would keep the memory of
+    /// many that have gone, in each size and for each thread.
+    AtOnce,
 }
 
 static ALLOCATOR: OnceLock<Allocator> = OnceLock::new();
@@ -31,15 +41,15 @@ static ASKED: Notify = Notify::const_new();
 /// For this process. Without it, nothing is measured or given back here.
 pub fn set(allocator: Allocator) {
     ALLOCATOR.get_or_init(|| allocator);
-    keep_freed(false);
+    give_back(When::Soon);
 }
 
 pub(crate) fn is_set() -> bool {
     ALLOCATOR.get().is_some()
 }
 
-pub(crate) fn keep_freed(may: bool) {
-    ALLOCATOR.get().inspect(|it| (it.keep_freed)(may));
+pub(crate) fn give_back(when: When) {
+    ALLOCATOR.get().inspect(|it| (it.give_back)(when));
 }
 
 /// Gives back what is free, and has the other threads free their pages for the next time. Blocks.

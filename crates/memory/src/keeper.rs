@@ -9,13 +9,14 @@ use std::time::{Duration, Instant};
 
 use tracing::{info, warn};
 
+use crate::heap::When;
 use crate::system::{self, System};
 use crate::{Budget, MIB, heap, huge_pages, narrow, wide};
 
 const LOOK_EVERY_MS: (usize, usize) = (10, 250);
 /// Faster than a process can fill memory.
 const BYTES_PER_MS: usize = 2 * MIB;
-/// For the limit, the allocator's settings, and freed memory while there is room.
+/// For the limit, huge pages, and freed memory while there is room.
 const TEND_EVERY: Duration = Duration::from_secs(1);
 const RELEASE_WHILE_TIGHT_EVERY: Duration = Duration::from_millis(100);
 const WARN_EVERY: Duration = Duration::from_mins(1);
@@ -39,6 +40,7 @@ pub(crate) struct Rounds {
     sockets: Option<PathBuf>,
     pub(crate) begun: Instant,
     released: Instant,
+    gives_back: When,
     warned: Option<Instant>,
     /// At the last tending: work done, readers finished, and those that were ended or closed.
     seen: [u64; 3],
@@ -81,8 +83,8 @@ impl Budget {
 impl Rounds {
     pub(crate) fn new(budget: Budget, system: System, follows_system: bool) -> Self {
         let (sockets, begun) = (system.socket_statistics(), Instant::now());
-        let (released, warned, seen) = (begun, None, [0; 3]);
-        Self { budget, system, follows_system, sockets, begun, released, warned, seen }
+        let (released, gives_back, warned, seen) = (begun, When::Soon, None, [0; 3]);
+        Self { budget, system, follows_system, sockets, begun, released, gives_back, warned, seen }
     }
 
     /// Returns how long the next look can wait.
@@ -91,6 +93,14 @@ impl Rounds {
         let used = narrow(self.system.anonymous_bytes().unwrap_or(0) + sockets.unwrap_or(0));
         self.budget.0.used.store(used, Ordering::Relaxed);
         let marks = self.budget.marks();
+        let when = match wide(marks.limit) {
+            AMPLE_BYTES.. if used < marks.limit / 2 => When::Later,
+            _ if used < marks.tight - marks.kept() * 2 => When::Soon,
+            _ => When::AtOnce,
+        };
+        if std::mem::replace(&mut self.gives_back, when) != when {
+            heap::give_back(when);
+        }
         let now_ms = now.duration_since(self.begun).as_millis().try_into().unwrap_or(u64::MAX);
         let has_ended_readers = self.budget.end_oldest_readers(now_ms);
         if used > marks.tight {
@@ -114,9 +124,7 @@ impl Rounds {
             self.sockets = self.system.socket_statistics();
         }
         let (usage, marks, used) = (self.budget.usage(), self.budget.marks(), self.budget.used());
-        let is_ample = wide(marks.limit) >= AMPLE_BYTES && used < marks.limit / 2;
-        heap::keep_freed(is_ample);
-        huge_pages::allow(is_ample && used >= HUGE_PAGES_FROM_BYTES);
+        huge_pages::allow(self.gives_back == When::Later && used >= HUGE_PAGES_FROM_BYTES);
         let finished = self.budget.0.readers.finished.load(Ordering::Relaxed);
         let ended = usage.readers_ended + usage.connections_closed;
         let before = std::mem::replace(&mut self.seen, [work, finished, ended]);

@@ -20,7 +20,7 @@ pub(crate) struct Marks {
 impl Marks {
     pub(crate) fn of(limit: usize) -> Self {
         // The fixed parts must leave something of a very small limit.
-        let reserve = (16 * MIB + limit / 32).min(limit / 8);
+        let reserve = (24 * MIB + limit / 32).min(limit / 6);
         let ceiling = limit - reserve;
         Self {
             tight: limit - (36 * MIB + limit / 32 * 3).min(limit / 3),

@@ -102,10 +102,8 @@ fn however_many_callers_take_all_they_get_the_sum_fits_and_a_session_goes_on() {
         }
         let sum = used * MIB + held.len() * bytes;
         assert!(!held.is_empty() && sum <= 256 * MIB, "{used} {callers}: {}", sum / MIB);
-        if callers < 100 {
-            for purpose in [Purpose::Requests, Purpose::Streams, Purpose::Answers] {
-                drop(bystander[0].account().take(purpose, 8 * KIB).unwrap());
-            }
+        for purpose in [Purpose::Requests, Purpose::Streams, Purpose::Answers] {
+            drop(bystander[0].account().take(purpose, 8 * KIB).unwrap());
         }
         drop(held);
         assert_eq!(machine.budget.usage().held_bytes, before);
@@ -145,9 +143,23 @@ fn connections_make_room_for_the_state_beginning_with_the_greediest_caller() {
         machine.uses(200, 0);
         greedy.retain(|it| !is_closed(it));
     }
-    assert!((400..512).contains(&greedy.len()), "{}", greedy.len());
+    assert!((280..340).contains(&greedy.len()), "{}", greedy.len());
     assert!(!modest.iter().any(is_closed));
     assert_eq!([2, 3].map(|host| machine.connect(host, 1).len()), [0, 1]);
+}
+
+#[test]
+fn among_callers_that_hold_equally_little_those_with_a_session_keep_their_connections() {
+    let machine = Machine::new();
+    let mut all = Vec::from_iter((0..600).flat_map(|host| machine.connect(host, 1)));
+    let renew = |it: &Connection| it.account().empty(Purpose::Streams, true);
+    let _sessions = Vec::from_iter(all.iter().step_by(10).map(renew));
+    let sessions = Vec::from_iter((0..60).rev().map(|at| all.remove(at * 10)));
+    for _ in 0..600 {
+        machine.uses(230, 0);
+        all.retain(|it| !is_closed(it));
+    }
+    assert!(all.len() < 200 && !sessions.iter().any(is_closed), "{}", all.len());
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn connections_are_refused_with_the_cause_while_others_are_served() {
     assert_eq!(refusal.code(), Code::ResourceExhausted);
     assert!(refusal.message().contains("too little memory for connections"), "{refusal}");
     group.runtime.block_on(kv(&early).put(put("k", 10))).unwrap();
-    group.says("health", 0, "too little memory for connections");
+    assert!(group.must("health").to_string().contains("too little memory for connections"));
 }
 
 /// Until the leader no longer has the log that this member needs.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body::Frame;
-use memory::{Account, Purpose, Reader, Share};
+use memory::{Account, Purpose, Reader, Share, Shortage};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::Status;
@@ -23,6 +23,8 @@ pub(crate) const SMALL_BYTES: usize = 4_096;
 const CHUNK_BYTES: [usize; 2] = [64 << 10, Account::OWN_BYTES / 2];
 /// A read keeps its keys in memory, even deleted ones, so it cannot wait for its client forever.
 const STALL_MAX: Duration = Duration::from_secs(60);
+/// A request that waits holds its message meanwhile.
+const KEEP_WAIT_MAX: Duration = Duration::from_secs(10);
 
 type Sent = Result<Bytes, Status>;
 
@@ -56,9 +58,13 @@ impl Outgoing {
     }
 
     /// Waits for room for what is made of the request, which counts until the answer is sent.
-    pub(crate) async fn keep(&mut self, bytes: usize) -> Result<(), Status> {
-        self.kept = self.share(Purpose::Decoding, bytes).await?;
-        self.rest();
+    pub(crate) async fn keep(&mut self, bytes: usize) -> Result<(), Shortage> {
+        if bytes <= SMALL_BYTES {
+            return Ok(());
+        }
+        let (account, sizes) = (&self.account, [bytes]);
+        let waited = Box::pin(timeout(KEEP_WAIT_MAX, account.wait_for(Purpose::Decoding, &sizes)));
+        self.kept = waited.await.or_else(|_| account.take(Purpose::Decoding, bytes))?;
         Ok(())
     }
 

@@ -61,8 +61,8 @@ async fn run(replica: &Arc<Replica>) -> Option<()> {
         if applied != replica.status.applied() {
             (applied, quiet_since) = (replica.status.applied(), Instant::now());
         }
-        // Not once writes would have to wait for the snapshot.
-        let has_room = low.is_none() && headroom.is_none();
+        // Not once writes would have to wait for the snapshot, or its old state fills the memory.
+        let has_room = low.is_none() && headroom.is_none() && !options.budget.is_tight();
         replica.snapshots.yield_to_log(has_room && quiet_since.elapsed() < BUSY);
         let is_quiet = quiet_since.elapsed() >= options.snapshot_quiet;
         let mut due_bytes = due_bytes(replica, low.is_some(), is_quiet, snapshot_at.elapsed());
