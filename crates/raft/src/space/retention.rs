@@ -16,10 +16,10 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// For so long after a write, the next is expected.
 const BUSY: Duration = Duration::from_millis(500);
 /// A large state is written again only after so much log that this is worth it: a share of its
-/// bytes, or entries that take about as long to replay as it takes to read.
+/// bytes, or so many entries that it adds a quarter to the page that the sync of each may write.
 const BUSY_SHARE: u64 = 2;
 const QUIET_SHARE: u64 = 16;
-const SNAPSHOT_BYTES_PER_ENTRY: u64 = 4_096;
+const SNAPSHOT_BYTES_PER_ENTRY: u64 = 1_024;
 /// For so long after a snapshot, the next waits for twice its bytes, up to so many times the least
 /// interval. Many writes would otherwise leave no pause between them.
 const RECENT: Duration = Duration::from_secs(20);
@@ -111,7 +111,11 @@ fn has_enough_entries(replica: &Replica) -> bool {
     let newest = replica.snapshots.newest();
     let (index, bytes) = newest.map_or((0, 0), |file| (file.info.index, file.info.bytes));
     let entries = replica.status.applied().map_or(0, |at| at.index).saturating_sub(index);
-    entries >= replica.options.snapshot_every_entries.max(bytes / SNAPSHOT_BYTES_PER_ENTRY).max(1)
+    entries >= due_entries(replica.options.snapshot_every_entries, bytes)
+}
+
+fn due_entries(least: u64, snapshot: u64) -> u64 {
+    least.max(snapshot / SNAPSHOT_BYTES_PER_ENTRY).max(1)
 }
 
 /// None unless the disk is low.
@@ -166,4 +170,20 @@ fn purge_upto(replica: &Replica, low: Option<Usage>) -> Option<u64> {
     let least = first.saturating_sub(1).max(beyond(wanted.min(room / 2)).unwrap_or(0));
     let needed = replica.peers.followers.need_after(least);
     Some(upto.min(needed.unwrap_or(u64::MAX))).filter(|upto| *upto >= first.max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn snapshots_add_little_to_a_small_write_however_large_the_state_is() {
+        for snapshot in [1 << 20, 1 << 27, 1 << 29, 4 << 30] {
+            for entry_bytes in [100, 500] {
+                let by_bytes = busy_bytes(32 << 20, snapshot, false) / entry_bytes;
+                let entries = due_entries(100_000, snapshot).min(by_bytes);
+                assert!(snapshot / entries <= 1_024, "{snapshot} bytes after {entries} entries");
+            }
+        }
+    }
 }

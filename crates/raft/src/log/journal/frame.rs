@@ -11,6 +11,10 @@ const HEAD: usize = 32;
 const CHECKED_FROM: usize = 8;
 /// Frames begin at multiples of this, so that a search for the next one is quick.
 pub(super) const ALIGN: usize = 8;
+/// A sync writes every page that its frame touches, whole.
+const PAGE: u64 = 4096;
+/// So padding takes at most an eighth of a file.
+const PADDING_MAX: usize = 512;
 
 const ENTRY: u8 = 1;
 const TRUNCATE: u8 = 2;
@@ -75,7 +79,7 @@ impl Frame {
 
     /// Fills the head: the bytes to write at that place.
     pub(super) fn seal(mut self, id: &FrameId) -> Vec<u8> {
-        self.bytes.resize(self.bytes.len().next_multiple_of(ALIGN), 0);
+        self.bytes.resize(padded(id.at, self.bytes.len()), 0);
         let length = u32::try_from(self.bytes.len()).unwrap_or(u32::MAX);
         let mut head = Vec::with_capacity(HEAD);
         head.put_slice(&MAGIC);
@@ -106,6 +110,15 @@ impl Frame {
         self.bytes.put_slice(record);
         self.bytes.len().saturating_sub(record.len())
     }
+}
+
+/// The length of a frame at that place. It takes the rest of its page if another frame like it
+/// would not fit there, so that the next sync writes one page and not two.
+fn padded(at: u64, bytes: usize) -> usize {
+    let bytes = bytes.next_multiple_of(ALIGN);
+    let end = at.saturating_add(u64::try_from(bytes).unwrap_or(u64::MAX));
+    let rest = usize::try_from((PAGE - end % PAGE) % PAGE).unwrap_or(0);
+    bytes.saturating_add(if rest < bytes.min(PADDING_MAX) { rest } else { 0 })
 }
 
 fn checksum(id: &FrameId, frame: &[u8]) -> u32 {
@@ -163,4 +176,28 @@ fn record<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (record, after) = rest.split_at_checked(length)?;
     *rest = after;
     Some(record)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sync_of_a_small_frame_writes_one_page() {
+        for record_bytes in 0..=PADDING_MAX - 2 * HEAD {
+            let mut id = FrameId { segment: 1, at: PAGE, secret: [7; 16] };
+            for index in 0..100 {
+                let mut frame = Frame::default();
+                frame.entry(index, &vec![1; record_bytes]);
+                let sealed = frame.seal(&id);
+                let mut writes = 0;
+                visit(read(&sealed, &id).unwrap(), |_| writes += 1).unwrap();
+                let end = id.at + u64::try_from(sealed.len()).unwrap();
+                assert_eq!((writes, id.at / PAGE), (1, (end - 1) / PAGE), "{record_bytes}");
+                id.at = end;
+            }
+            let unpadded = u64::try_from(100 * (record_bytes + 2 * HEAD)).unwrap();
+            assert!(id.at - PAGE <= unpadded + unpadded / 7, "{record_bytes}");
+        }
+    }
 }
