@@ -6,8 +6,9 @@ use crate::timeline::{Timeline, rank};
 
 /// Before compression. The newest small piece is written again by each merge until it is larger.
 const SMALL_BYTES: u64 = 512 << 10;
-/// A merge holds about three times as much in memory.
-const MERGED_BYTES_MAX: u64 = 4 << 20;
+/// The least with which a full merge is no longer small. Each thread that has helped with a merge
+/// keeps buffers of this size for a while.
+const MERGED_BYTES_MAX: u64 = 2 * SMALL_BYTES;
 const MERGED_PIECES_MIN: usize = 16;
 /// So much log is replayed in some ten seconds.
 const CHAIN_BYTES: u64 = 128 << 20;
