@@ -83,7 +83,7 @@ storage:
   # Empty: the default class. "-": none.
   className: ""
 
-# For the default quota of 4 GiB. With etcd_quota_bytes=536870912, 3Gi are enough.
+# The default quota of 4 GiB needs 7Gi, or 11Gi at level 9. 1Gi holds over 600 MiB of keys.
 # A request above its limit is lowered to it. At the installation, a limit on the memory also lowers
 # the quota to what fits.
 # Set no limit on the CPU: a throttled leader misses its heartbeats.

@@ -106,7 +106,7 @@ spec:
             timeoutSeconds: 2
           # No limit on the CPU: a throttled leader misses its heartbeats.
           resources:
-            # For the default quota of 4 GiB. With etcd_quota_bytes=536870912, 3Gi are enough.
+            # The default quota of 4 GiB needs 7Gi, or 11Gi at level 9.
             requests: {cpu: 500m, memory: 11Gi}
           securityContext:
             allowPrivilegeEscalation: false

@@ -119,12 +119,12 @@ def test_the_smallest_member_sets_the_limit_until_it_has_more(
     group.begin()
     group.hand_over(1)
     group.terminate(3)
-    group.settings["QUORATE_MEMORY_BYTES"] = str(64 * MIB)
+    group.settings["QUORATE_MEMORY_BYTES"] = str(100 * MIB)
     group.start_member(3)
     group.settings.clear()
-    for number in range(6):
+    for number in range(15):
         ctl(group.endpoint(1), "put", f"large-{number}", given="x" * MIB)
-    assert "more memory" in group.remedy("quota_full", "64 MiB of memory of member 3")
+    assert "more memory" in group.remedy("quota_full", "100 MiB of memory of member 3")
     assert "space exceeded" in refusal(group, "put", "another", given="x" * MIB)
     assert group.ask("settings", "set", "member_memory_bytes=0").returncode == 2
     group.terminate(3)

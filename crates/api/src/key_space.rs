@@ -22,6 +22,7 @@ use state::keys::milvus::is_cleanup_switch;
 use state::keys::milvus::loss::root_of;
 use state::keys::record::{KeyRevision, LeaseId};
 use state::keys::{Alarm, AlarmKind, Fingerprint, Keys};
+use state::weight::Share;
 use tonic::{Request, Response, Status};
 
 use super::{ApiContext, status};
@@ -254,6 +255,11 @@ fn described(state: &State, hash_keys: bool) -> v1::DescribeKeySpaceResponse {
         leases: keys.lease_count().try_into().unwrap_or(u64::MAX),
         bytes: keys.bytes(),
         quota_bytes: state.key_quota(),
+        member_memory_bytes: state.member_memory().map_or(0, |memory| memory.0),
+        other_bytes: (state.level() >= state::level::WHOLE_STATE).then(|| {
+            let own = [Share::Keys, Share::Leases].map(|share| state.weight_of(share));
+            own.into_iter().fold(state.weight(), u64::saturating_sub)
+        }),
         frozen: keys.has_alarm(AlarmKind::Corrupt),
         phase: phase.into(),
         source: import.map_or(0, |import| import.source),

@@ -10,9 +10,11 @@ use raft::{
     EntryMeta, Fault, Machine, Reply, RestoreError, SectionReader, SectionWriter, SnapshotError,
     SnapshotJob,
 };
+use state::codec::CodecError;
 use state::command::{Command, Request};
 use state::epoch::{Term, Timestamp};
 use state::keys::command::KeysCommand;
+use state::keys::memory::{Memory, Shortage};
 use state::outcome::Outcome;
 use state::serving::command::QueryCommand;
 use state::snapshot::DigestMismatch;
@@ -38,6 +40,7 @@ pub struct StateMachine {
     publisher: Publisher,
     history: Arc<History>,
     level: Arc<AtomicU32>,
+    budget: memory::Budget,
 }
 
 impl StateMachine {
@@ -52,7 +55,14 @@ impl StateMachine {
             publisher,
             history,
             level: Arc::default(),
+            budget: memory::Budget::default(),
         }
+    }
+
+    /// It stops rather than take a state that cannot be in this memory.
+    #[must_use]
+    pub fn within(self, budget: memory::Budget) -> Self {
+        Self { budget, ..self }
     }
 
     /// Follows the level of the state.
@@ -147,6 +157,8 @@ impl Machine for StateMachine {
             let detail = format!("while applying {count} commands");
             Fault::Panicked { index: meta.index, detail }
         })?;
+        let fits = self.budget.limit().map_or(Ok(()), |it| self.state.fits(Memory(it)));
+        fits.map_err(|shortage| Fault::Memory(too_large(shortage)))?;
         let outcomes = Arc::new(Outcomes(outcomes));
         self.unpublished.push((meta.index, Arc::clone(&outcomes)));
         Ok(Reply(outcomes))
@@ -191,7 +203,7 @@ impl Machine for StateMachine {
         term: u64,
         sections: &mut dyn SectionReader,
     ) -> Result<(), RestoreError> {
-        self.state = read_state(sections)?;
+        self.state = read_within(sections, self.budget.limit().map(Memory))?;
         self.unpublished.clear();
         self.is_keys_only = false;
         self.history.restored(self.state.revision());
@@ -219,11 +231,26 @@ const fn context_of(meta: &EntryMeta) -> Context {
 /// # Errors
 /// [`RestoreError`] when a section cannot be read, or the state in them is not sound.
 pub fn read_state(sections: &mut dyn SectionReader) -> Result<State, RestoreError> {
-    let mut restore = state::snapshot::Restore::new();
+    read_within(sections, memory::system::limit_bytes().map(Memory))
+}
+
+fn read_within(
+    sections: &mut dyn SectionReader,
+    memory: Option<Memory>,
+) -> Result<State, RestoreError> {
+    let refused = |error| match error {
+        CodecError::Memory(shortage) => RestoreError::Memory(too_large(shortage)),
+        other => RestoreError::Refused(other.to_string()),
+    };
+    let mut restore = state::snapshot::Restore::within(memory);
     while let Some((kind, bytes)) = sections.section()? {
-        restore.section(kind, &bytes).map_err(|error| RestoreError::Refused(error.to_string()))?;
+        restore.section(kind, &bytes).map_err(refused)?;
     }
-    restore.finish().map_err(|error| RestoreError::Refused(error.to_string()))
+    restore.finish().map_err(refused)
+}
+
+fn too_large(shortage: Shortage) -> String {
+    format!("{shortage}: give this process more memory")
 }
 
 /// Joins what can go wrong on the side of the state with what can on the side of the file.

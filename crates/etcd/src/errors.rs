@@ -130,7 +130,13 @@ pub(crate) fn rejected(rejection: &Rejection) -> Status {
         Rejection::UserExists { .. } => {
             Status::failed_precondition("etcdserver: user name already exists")
         }
+        Rejection::Limit { what: "leases", max, .. } => Status::resource_exhausted(format!(
+            "the group holds at most {max} such leases: revoke some, or let them expire"
+        )),
         Rejection::Limit { .. } => too_many_requests(),
+        Rejection::Full { bytes, max, .. } => {
+            keys(&KeysRejection::NoSpace { bytes: *bytes, max: *max })
+        }
         other => Status::failed_precondition(other.to_string()),
     }
 }
@@ -163,6 +169,7 @@ pub(crate) fn keys(rejection: &KeysRejection) -> Status {
         KeysRejection::Importing => return Status::unavailable(rejection.to_string()),
         KeysRejection::Import(_)
         | KeysRejection::Undo(_)
+        | KeysRejection::DeleteTooLarge { .. }
         | KeysRejection::Parts
         | KeysRejection::PlaceTaken => {
             return Status::failed_precondition(rejection.to_string());

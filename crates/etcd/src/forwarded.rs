@@ -190,8 +190,7 @@ impl Door for EtcdDoor {
 #[tonic::async_trait]
 impl Check for EtcdDoor {
     async fn judge(&self, core: &Core, state: &State, verdict: &mut Verdict) -> Loads {
-        let least = crate::memory::least(&core.raft.probed());
-        space::judge(state, least, verdict);
+        space::judge(state, &core.raft.probed(), verdict);
         if state.keys().is_importing() {
             importing::judge(state.keys(), verdict);
         }
@@ -199,7 +198,7 @@ impl Check for EtcdDoor {
     }
 
     async fn judge_past(&self, _: &Core, view: &View, verdict: &mut Verdict) -> Loads {
-        space::judge(&view.state, None, verdict);
+        space::judge(&view.state, &raft::Probed::default(), verdict);
         if view.state.keys().is_importing() {
             importing::judge(view.state.keys(), verdict);
         }

@@ -46,6 +46,13 @@ fn to_log(state: &State, told: Option<Memory>, all_have_answered: bool) -> Optio
 
 /// For the start of a member.
 pub fn warn_unless_quota_fits(state: &State, memory_bytes: Option<u64>) {
+    let needed = Memory::to_hold(state.weight(), state.level());
+    if let Some(Err(shortage)) = memory_bytes.map(|it| Memory(it).covers(needed)) {
+        warn!(
+            "{shortage}. The group refuses all growth until this member has more, or data is gone"
+        );
+        return;
+    }
     let quota = state.number(Setting::EtcdQuotaBytes);
     let level = if state.awaits_first_level() { state::level::KNOWN } else { state.level() };
     let Some(memory) = memory_bytes.map(Memory).filter(|it| it.room(level) < quota) else { return };

@@ -5,13 +5,21 @@ coordinator::reasons! {
 
     QuotaFull "quota_full" Unwell {
         meaning: "The keys have used up their quota, or what fits into the \
-            [memory](etcd-space.md#memory) of the smallest member. Writes that add data fail with \
-            `mvcc: database space exceeded`, while reads, deletes and lease renewals go on.",
+            [memory](etcd-space.md#memory) of the smallest member; the finding says if something \
+            else has filled that. Writes that add data fail with `mvcc: database space exceeded` \
+            or `STATE_FULL`, while reads, deletes, overwrites and sessions go on.",
         advice: "See what takes the room with `quorate milvus space` or `quorate keys list \
             --by-size`. If all members have enough memory, raise the quota, as in `quorate \
             settings set etcd_quota_bytes=8GiB`. Otherwise delete keys that you do not need, but \
             never Milvus' own by hand. Writes resume by themselves. See \
             [quota](etcd-space.md#quota).",
+    }
+
+    SessionsRefused "sessions_refused" Unwell {
+        meaning: "Leases or sessions have used up even the reserve that is kept for them, so a \
+            Milvus process or a worker that starts now may be unable to register.",
+        advice: "Stop the client that makes so many, and let them expire or revoke them. If the \
+            finding names the memory, you can also give the members more of it.",
     }
 
     AlarmRaised "alarm_raised" Unwell {
@@ -45,11 +53,17 @@ coordinator::reasons! {
     }
 
     MemoryLow "memory_low" Warning {
-        meaning: "The keys and their history could need 80 % or more of the memory of the \
-            smallest member. They count twice, because a member that receives a snapshot holds \
-            two copies for a moment.",
-        advice: "Give the members more memory, delete keys that you do not need, or lower the \
-            setting `etcd_history_max_bytes`.",
+        meaning: "The state takes 80 % or more of its room in the [memory](etcd-space.md#memory) \
+            of a member, or a member that is to rejoin has too little memory for it. The finding \
+            names the member, and what takes the most.",
+        advice: "Give the members more memory, or remove what you do not need.",
+    }
+
+    LeasesLow "leases_low" Warning {
+        meaning: "The group has 80 % or more of the 200,000 leases that it can hold. Beyond \
+            those it grants only 20,000 more of at most ten minutes, so that sessions can begin.",
+        advice: "Find the client that grants leases and leaves them behind, and mend it. Let its \
+            leases expire, or revoke them.",
     }
 
     Importing "importing" Warning {

@@ -337,6 +337,8 @@ pub(crate) async fn follow<'a>(
     let each = Fingerprint::of_key(&[], &[], [0; 4]).bytes;
     let most =
         Span::ALL.count(source).await?.0.saturating_mul(each).saturating_add(source.file_bytes);
+    // What keys take of the memory, only their sizes tell.
+    let most = most.saturating_mul(if group.member_memory_bytes > 0 { 4 } else { 1 });
     let has_room = most <= group.quota_bytes && source.file_bytes <= Sizes::PAIR_BYTES_MAX;
     if !has_room && !is_importing(&group) {
         check_room(&group, &Survey::take(source, &[Span::ALL], None, output).await?)?;

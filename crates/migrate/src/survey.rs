@@ -20,6 +20,8 @@ const TELL_EVERY: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub(crate) struct Survey {
     pub(crate) keys: Fingerprint,
+    /// What they take of a member's memory.
+    pub(crate) weight: u64,
     pub(crate) revision: i64,
     /// Meta roots.
     pub(crate) milvus: BTreeSet<Vec<u8>>,
@@ -53,6 +55,7 @@ impl Survey {
 
     pub(crate) fn add(&mut self, pair: &KeyValue) {
         self.keys = self.keys.with(fingerprint(pair));
+        self.weight = self.weight.saturating_add(weight(pair));
         self.sizes.add(&pair.key, pair.value.len());
         self.milvus.extend(meta_root(&pair.key).map(Vec::from));
         if pair.lease != 0 {
@@ -62,6 +65,7 @@ impl Survey {
 
     pub(crate) fn remove(&mut self, pair: &KeyValue) {
         self.keys = self.keys.without(fingerprint(pair));
+        self.weight = self.weight.saturating_sub(weight(pair));
         if let Some(root) = meta_root(&pair.key) {
             self.milvus.remove(root);
         }
@@ -94,6 +98,10 @@ pub(crate) fn check_size(pair: &KeyValue) -> Result<(), Failure> {
     let mut sizes = Sizes::default();
     sizes.add(&pair.key, pair.value.len());
     check_sizes(&sizes)
+}
+
+fn weight(pair: &KeyValue) -> u64 {
+    state::weight::of_key(&pair.key, &pair.value, pair.lease != 0)
 }
 
 fn fingerprint(pair: &KeyValue) -> Fingerprint {

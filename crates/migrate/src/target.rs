@@ -15,6 +15,8 @@ use proto::etcdserverpb::AuthenticateRequest;
 use proto::mvccpb::KeyValue;
 use state::keys::Fingerprint;
 use state::keys::import::{CHANGES_MAX, ttl_s};
+use state::keys::memory::Memory;
+use state::level;
 use state::limits::LEASES_MAX;
 use state::settings::Setting;
 
@@ -298,6 +300,15 @@ pub(crate) fn check_leases(count: usize) -> Result<(), Failure> {
 pub(crate) fn check_room(group: &KeySpace, survey: &Survey) -> Result<(), Failure> {
     check_sizes(&survey.sizes)?;
     let keys = survey.keys;
+    let needed = group.other_bytes.map_or(Memory::to_grow(keys.bytes, level::SERVED), |other| {
+        let leases = state::weight::of_leases(survey.leases().count());
+        Memory::to_grow(survey.weight.saturating_add(leases).saturating_add(other), level::KNOWN)
+    });
+    if let (1.., Err(shortage)) =
+        (group.member_memory_bytes, Memory(group.member_memory_bytes).covers(needed))
+    {
+        return Err(conflict(format!("{shortage}: give every member that much")));
+    }
     if keys.bytes <= group.quota_bytes {
         return Ok(());
     }

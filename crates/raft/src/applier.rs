@@ -233,6 +233,7 @@ impl Applier {
         let applied = catch_unwind(AssertUnwindSafe(|| machine.apply(&meta, &proposal.body)));
         let fault = match applied {
             Ok(Ok(reply)) => return Ok(reply),
+            Ok(Err(fault @ Fault::Memory(_))) => return Err(fault.into()),
             Ok(Err(fault)) => fault,
             Err(panic) => Fault::Panicked { index, detail: panic_text(panic.as_ref()) },
         };

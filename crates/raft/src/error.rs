@@ -162,12 +162,15 @@ pub enum Fault {
     /// The machine found itself in a state that must not exist.
     #[error("the state machine is broken: {0}")]
     Machine(String),
+    /// The state does not fit into memory.
+    #[error("{0}")]
+    Memory(String),
 }
 
 impl Fault {
     /// True when the state or the stored bytes cannot be trusted any more.
     pub fn is_integrity(&self) -> bool {
-        !matches!(self, Self::Log(_) | Self::Snapshot(_))
+        !matches!(self, Self::Log(_) | Self::Snapshot(_) | Self::Memory(_))
     }
 }
 

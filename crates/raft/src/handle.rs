@@ -254,12 +254,15 @@ impl Handle {
         bootstrap::bootstrap(&self.replica, members).await
     }
 
-    /// Fails where [`Handle::restore`] would refuse these members; changes nothing.
+    /// Fails where [`Handle::restore`] would refuse these members; changes nothing. Returns the
+    /// least memory that one of them has told.
     ///
     /// # Errors
     /// As [`Handle::bootstrap`].
-    pub async fn check_founders(&self, members: &[Member]) -> Result<(), BootstrapError> {
-        bootstrap::check_founders(&self.replica, members).await.map(drop)
+    pub async fn check_founders(&self, members: &[Member]) -> Result<Option<u64>, BootstrapError> {
+        let answers = bootstrap::check_founders(&self.replica, members).await?;
+        let others = answers.iter().map(|told| told.memory_bytes).filter(|bytes| *bytes > 0);
+        Ok(others.chain(self.memory_bytes()).min())
     }
 
     /// Founds a group that begins with a given state.

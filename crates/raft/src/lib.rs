@@ -55,7 +55,7 @@ pub use membership::rejoin::Rejoin;
 pub use membership::releases::release_of;
 pub use membership::trouble::Trouble;
 pub use membership::{MemberChange, Requirements};
-pub use options::{BackendKind, Options, Timers};
+pub use options::{BackendKind, NeededMemory, Options, Timers};
 pub use snapshot::export::Export;
 pub use snapshot::past::{AppliedEntry, PastError, Reach, Replay};
 pub use start::start;

@@ -146,4 +146,7 @@ pub enum RestoreError {
     /// The machine does not understand or does not accept the sections.
     #[error("the snapshot cannot be restored: {0}")]
     Refused(String),
+    /// It is sound, but does not fit into memory.
+    #[error("{0}")]
+    Memory(String),
 }

@@ -117,6 +117,8 @@ pub struct Options {
     pub budget: memory::Budget,
     /// From this level on a follower tells its leader how much memory it has left.
     pub headroom_level: u32,
+    /// How much a member needs that is to get the machine's state.
+    pub needed_memory: NeededMemory,
     /// Bytes of entries kept in memory.
     pub cache_bytes: usize,
     /// Proposals that may be under way at once on this member.
@@ -131,7 +133,25 @@ pub struct Options {
     pub faults: Faults,
 }
 
+/// Tells a number of bytes.
+#[derive(Clone)]
+pub struct NeededMemory(pub Arc<dyn Fn() -> u64 + Send + Sync>);
+
+impl std::fmt::Debug for NeededMemory {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("NeededMemory")
+    }
+}
+
 impl Options {
+    /// The bytes that a member with so many would need, if it has too few. One that has as many as
+    /// this member can always take a place, however full the group is.
+    pub(crate) fn lacks_memory(&self, told_bytes: u64) -> Option<u64> {
+        let needed = (self.needed_memory.0)();
+        let enough = needed.min(self.budget.limit().unwrap_or(u64::MAX));
+        (told_bytes > 0 && told_bytes.div_ceil(1 << 20) < enough >> 20).then_some(needed)
+    }
+
     /// Options with the defaults of the product.
     pub fn new(data_dir: impl Into<PathBuf>, member: u64, peer_listen: SocketAddr) -> Self {
         Self {
@@ -162,6 +182,7 @@ impl Options {
             disk_low_bytes: 256 << 20,
             budget: memory::Budget::default(),
             headroom_level: 0,
+            needed_memory: NeededMemory(Arc::new(|| 0)),
             cache_bytes: 16 << 20,
             proposals_max: 8192,
             body_max_bytes: 16 << 20,

@@ -347,6 +347,10 @@ async fn restore_newest(
                 snapshots.set_newest(file.clone());
                 return Ok(Some(file));
             }
+            // An older one would only grow to the same size.
+            Err(crate::RestoreError::Memory(why)) => {
+                return Err(StartError::Fault(crate::Fault::Memory(why)));
+            }
             Err(error) => {
                 tracing::error!(path = %path.display(), %error, "a snapshot was not restored");
             }

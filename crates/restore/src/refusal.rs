@@ -91,11 +91,13 @@ pub enum Refusal {
     NotReadBack { draft: PathBuf, why: Box<dyn std::error::Error + Send + Sync> },
     #[error(
         "etcd's keys take {needed_mib} MiB, more than the quota of {quota_mib} MiB: add \
-         `--take-over-quota {}MiB` if this machine has twice that in memory, or delete keys with \
+         `--take-over-quota {}MiB` if this machine has the memory for that, or delete keys with \
          etcd on a copy of its directory",
         .needed_mib + .needed_mib.div_ceil(2)
     )]
     Quota { needed_mib: u64, quota_mib: u64 },
+    #[error("nothing was changed: {0}. Give Quorate more memory")]
+    Shortage(state::keys::memory::Shortage),
     #[error("cannot take over etcd's data: {0}. Correct that with etcd on a copy of its directory")]
     Rejected(String),
     #[error(

@@ -176,7 +176,7 @@ impl Coordinator {
         let (publisher, views) = Publisher::new(State::new(0));
         let machine = StateMachine::new(State::new(0), publisher, Arc::clone(&history));
         let mut options = options(config, client.address, backend);
-        options.level = machine.level();
+        (options.level, options.needed_memory) = (machine.level(), crate::memory::needed(&views));
         options.refuses_unreachable_growth = standalone.is_some();
         if let Some(etcd) = &etcd {
             let told = config.told_etcd(etcd.address);
@@ -186,6 +186,7 @@ impl Coordinator {
         options.tls.clone_from(&tls);
         private::close_data(&config.data_dir);
         let keeper = keep_memory(config, &options.budget, views.clone())?;
+        let machine = machine.within(options.budget.clone());
         let (raft, log) = raft::start(options, Box::new(machine)).await?;
         let gate =
             Arc::new(Gate::new(&config.access, config.insecure, tls, raft.clone(), views.clone()));

@@ -46,14 +46,14 @@ pub mod serving;
 pub mod settings;
 mod workers;
 
-pub use base::{codec, epoch, ids, limits, octets};
+pub use base::{codec, epoch, ids, limits, octets, weight};
 pub use channels::{channel, decision};
 pub use machine::{command, event, level, outcome, snapshot};
 pub use workers::node;
 
-pub(crate) use base::{digest, maps, tree, weight};
+pub(crate) use base::{digest, maps, tree};
 pub(crate) use channels::{ack, deadline, directive, effect, index, place, release, watch};
-pub(crate) use machine::{invariants, retry, state, tx};
+pub(crate) use machine::{growth, invariants, retry, state, tx};
 pub(crate) use workers::{cleaner, freeze, session};
 
 pub use cleaner::subscription_name;

@@ -11,6 +11,7 @@ mod milvus_26;
 mod new_group;
 mod newcomers;
 mod restores;
+mod small_members;
 mod snapshots;
 mod space;
 mod standalone;

@@ -39,6 +39,7 @@ impl MaintenanceService for Maintenance {
             member: place.member,
             cluster_id: place.cluster_id.map(|id| id.to_string()).unwrap_or_default(),
             generation: self.0.core.views.now().state.revision().generation().into(),
+            memory_bytes: self.0.core.raft.memory_bytes().unwrap_or_default(),
         }))
     }
 

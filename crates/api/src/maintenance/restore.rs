@@ -8,7 +8,9 @@ use coordinator::replay::seed;
 use net::host::spawn_blocking;
 use proto::v1;
 use state::State;
+use state::codec::CodecError;
 use state::epoch::Revision;
+use state::keys::memory::{Memory, Shortage};
 use state::snapshot::Restore;
 use tokio::time::timeout;
 use tonic::{Status, Streaming};
@@ -32,9 +34,11 @@ pub(super) async fn found(
     let v1::RestoreRequest { members, generation, .. } =
         next(&mut upload).await?.unwrap_or_default();
     let members = members.into_iter().map(checked).collect::<Result<Vec<_>, _>>()?;
-    api.core.raft.check_founders(&members).await.map_err(|error| bootstrap_error(&error))?;
+    let least = api.core.raft.check_founders(&members).await;
+    let least = least.map_err(|error| bootstrap_error(&error))?.map(Memory);
     let _turn = api.forecast_turn().await?;
-    let (state, groups) = receive(upload).await?;
+    let (state, groups) = receive(upload, least).await?;
+    least.map_or(Ok(()), |it| it.covers(state.needed_memory())).map_err(too_small)?;
     let backup = state.revision();
     let seed = spawn_blocking(move || seed(state, generation.try_into().ok()?, groups));
     let seed = seed.await.map_err(|_| status::stopping())?.ok_or_else(|| {
@@ -80,9 +84,12 @@ async fn next(upload: &mut Upload) -> Result<Option<v1::RestoreRequest>, Status>
 }
 
 /// The state, and the groups that have had it.
-async fn receive(mut upload: Upload) -> Result<(State, Vec<String>), Status> {
+async fn receive(
+    mut upload: Upload,
+    memory: Option<Memory>,
+) -> Result<(State, Vec<String>), Status> {
     let unsound = |why: &dyn ToString| status::bad_field("section", "the backup", &why.to_string());
-    let (mut restore, mut bytes, mut groups) = (Restore::new(), 0_u64, Vec::new());
+    let (mut restore, mut bytes, mut groups) = (Restore::within(memory), 0_u64, Vec::new());
     while let Some(v1::RestoreRequest { section_kind, section, .. }) = next(&mut upload).await? {
         bytes = bytes.saturating_add(u64::try_from(section.len()).unwrap_or(u64::MAX));
         if bytes > STATE_BYTES_MAX {
@@ -94,5 +101,13 @@ async fn receive(mut upload: Upload) -> Result<(State, Vec<String>), Status> {
         restore = taken.await.map_err(|_| status::stopping())?.map_err(|error| unsound(&error))?;
     }
     let state = spawn_blocking(move || restore.finish()).await;
-    Ok((state.map_err(|_| status::stopping())?.map_err(|error| unsound(&error))?, groups))
+    match state.map_err(|_| status::stopping())? {
+        Ok(state) => Ok((state, groups)),
+        Err(CodecError::Memory(shortage)) => Err(too_small(shortage)),
+        Err(error) => Err(unsound(&error)),
+    }
+}
+
+fn too_small(shortage: Shortage) -> Status {
+    status::precondition("MEMBER_REFUSED", format!("{shortage}: give every member that much"))
 }

@@ -159,6 +159,7 @@ impl EtcdFlags {
             skips_hash_check: false,
             may_skip: self.skip_unstorable,
             quota_bytes: self.take_over_quota,
+            memory_bytes: None,
             drops_tls: false,
             variables,
         }

@@ -12044,6 +12044,12 @@ pub struct DescribeKeySpaceResponse {
     /// For each Milvus that has lost keys or lacks writes of the backup, a sentence about that.
     #[prost(string, repeated, tag = "19")]
     pub losses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The memory of the smallest member; 0: it limits nothing.
+    #[prost(uint64, tag = "20")]
+    pub member_memory_bytes: u64,
+    /// What the state takes of that beside keys and leases. Absent: only keys count, as at level 9.
+    #[prost(uint64, optional, tag = "21")]
+    pub other_bytes: ::core::option::Option<u64>,
 }
 /// A setting of Milvus' garbage collection that a restore has switched off.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -13252,6 +13258,9 @@ pub struct IdentifyResponse {
     /// Rises with each restore and each recovery.
     #[prost(uint32, tag = "3")]
     pub generation: u32,
+    /// How much memory it may use; 0: not known.
+    #[prost(uint64, tag = "4")]
+    pub memory_bytes: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeMembersRequest {

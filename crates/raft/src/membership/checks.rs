@@ -146,6 +146,13 @@ impl Leader<'_> {
         if told.known_level < requirements.level {
             return refused(format!("member {new} runs a version that is too old for this group"));
         }
+        if let Some(needed) = self.replica.options.lacks_memory(told.memory_bytes) {
+            return refused(format!(
+                "member {new} has {} MiB of memory, and the data needs at least {} MiB",
+                told.memory_bytes >> 20,
+                needed >> 20
+            ));
+        }
         self.check_unclaimed(new).await?;
         if told.disk_low && !told.has_room {
             return refused(format!("the disk of member {new} is nearly full"));

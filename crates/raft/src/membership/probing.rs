@@ -57,6 +57,8 @@ pub struct Probed {
     pub older: BTreeMap<u64, u32>,
     /// How much memory each member may use, as far as it tells.
     pub memory_bytes: BTreeMap<u64, u64>,
+    /// Members without data that have too little memory for it: their bytes, and those needed.
+    pub too_small: BTreeMap<u64, (u64, u64)>,
 }
 
 impl Probed {
@@ -191,6 +193,11 @@ async fn round(replica: &Replica) {
     let after_ms = (replica.options.wall_ms)();
     fence::judge(replica, &answers, &mut stored).await;
     let mut probed = of_members(replica, &answers, after_ms);
+    for (asked, told) in answers.iter().filter(|(asked, told)| !replica.peers.is_ours(asked, told))
+    {
+        let needed = replica.options.lacks_memory(told.memory_bytes).filter(|_| !told.has_data);
+        probed.too_small.extend(needed.map(|needed| (asked.member, (told.memory_bytes, needed))));
+    }
     answers.retain(|(asked, told)| replica.peers.is_ours(asked, told));
     *replica.probes.answers.lock() =
         answers.iter().map(|(_, it)| (it.member, it.clone())).collect();

@@ -140,6 +140,10 @@ fn unusable(snapshot: &Path, error: RestoreError) -> OfflineError {
             damaged(snapshot, "it ends too early".into())
         }
         RestoreError::Io(source) => OfflineError::Io { file: snapshot.to_owned(), source },
+        RestoreError::Memory(why) => {
+            let source = io::Error::new(io::ErrorKind::OutOfMemory, why);
+            OfflineError::Io { file: snapshot.to_owned(), source }
+        }
         RestoreError::Damaged(detail) => damaged(snapshot, detail),
         RestoreError::Refused(_) => damaged(snapshot, error.to_string()),
     }

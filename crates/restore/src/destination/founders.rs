@@ -8,6 +8,7 @@ use client::proto::{
 };
 use console::{Code, Failure, Global, Output};
 use futures::future::join_all;
+use state::keys::memory::Memory;
 
 /// The addresses may include machines that are gone.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
@@ -19,6 +20,8 @@ pub struct Answers {
     pub(crate) in_a_group: Vec<Operator>,
     /// What each of the others sees at its `backup.to`.
     pub reported: Vec<FindBackupsResponse>,
+    /// The least memory among them, and whose it is.
+    pub(crate) smallest: Option<(Memory, u64)>,
 }
 
 impl Answers {
@@ -30,15 +33,19 @@ impl Answers {
             members.iter().any(|it| it.member == told.member).then_some(())?;
             let is_empty = told.cluster_id.is_empty();
             let found = if is_empty { one.find_backups().await.ok() } else { None };
-            Some(((!is_empty).then_some(one), found.filter(|it| !it.location.is_empty())))
+            let memory =
+                (told.memory_bytes > 0).then_some((Memory(told.memory_bytes), told.member));
+            Some(((!is_empty).then_some(one), found.filter(|it| !it.location.is_empty()), memory))
         };
         let mut all = join_all(members.iter().map(|it| ask(&it.client_address))).await;
         if all.iter().all(Option::is_none) {
             all = join_all(global.coordinators.iter().map(|address| ask(address))).await;
         }
-        let (grouped, found): (Vec<_>, Vec<_>) = all.into_iter().flatten().unzip();
+        let (grouped, found, memories): (Vec<_>, Vec<_>, Vec<_>) =
+            all.into_iter().flatten().collect();
         let in_a_group = grouped.into_iter().flatten().collect();
-        Self { in_a_group, reported: found.into_iter().flatten().collect() }
+        let smallest = memories.into_iter().flatten().min();
+        Self { in_a_group, reported: found.into_iter().flatten().collect(), smallest }
     }
 }
 

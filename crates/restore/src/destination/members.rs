@@ -86,6 +86,12 @@ pub async fn restore(
         output.note(DONE_BEFORE);
         return output.show(&shown, |it| format!("{}\n\n{}", it.outlook.contents(), it.result()));
     }
+    if let Some((memory, member)) = answers.smallest {
+        memory.covers(read.backup.state().needed_memory()).map_err(|shortage| {
+            let reason = format!("{shortage} on member {member}: give every member that much");
+            Failure::new(Code::Conflict, reason)
+        })?;
+    }
     let places = Places { reported: answers.reported, ..Places::default() };
     let outlook = request.plan(&mut read, &places, &record, output).await?;
     outlook.announce(is_last, output)?;

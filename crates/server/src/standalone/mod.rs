@@ -101,7 +101,7 @@ pub async fn run(
 ///
 /// # Errors
 /// When the configuration would keep nothing on a volume.
-pub fn setup(config: &Config, request: Request) -> Result<Setup, Refusal> {
+pub fn setup(config: &Config, mut request: Request) -> Result<Setup, Refusal> {
     if config.raft.backend == Backend::Memory {
         return Err(Refusal::Memory);
     }
@@ -110,6 +110,7 @@ pub fn setup(config: &Config, request: Request) -> Result<Setup, Refusal> {
         (_, true) => Access::Login,
         (_, false) => Access::Open,
     };
+    request.etcd.memory_bytes = config.memory_bytes;
     let me = membership::advertised(config, config.peer_listen, config.client_listen);
     let (root, backup_to) = (config.data_dir.clone(), config.backup.to.clone());
     Ok(Setup { root, me, backup_to, access, has_tls: config.tls.is_some(), request })

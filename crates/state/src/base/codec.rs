@@ -101,6 +101,9 @@ pub enum CodecError {
     /// Bytes after the payload.
     #[error("{bytes} bytes after the payload")]
     Trailing { bytes: usize },
+    /// A state that does not fit into the memory of its reader.
+    #[error(transparent)]
+    Memory(#[from] crate::keys::memory::Shortage),
     /// Well encoded, but not a state: an order, a count, a digest or an invariant does not hold.
     #[error("not a state: {problem}")]
     NotAState { problem: String },

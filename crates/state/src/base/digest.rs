@@ -11,6 +11,8 @@ use crate::codec;
 use crate::epoch::{Revision, Timestamp};
 use crate::event::Event;
 use crate::legacy;
+use crate::maps::Change;
+use crate::weight::Weights;
 
 macro_rules! hash {
     ($(#[$doc:meta])* $name:ident) => {
@@ -129,19 +131,22 @@ impl Table {
 pub struct Sum {
     total: u128,
     algorithm: Algorithm,
+    /// No part of the digest, but every record passes here.
+    pub(crate) weights: Weights,
 }
 
 impl Sum {
     /// Of no records, in a state of this level.
-    pub(crate) const fn at_level(level: u32) -> Self {
-        Self { total: 0, algorithm: Algorithm::at_level(level) }
+    pub(crate) fn at_level(level: u32) -> Self {
+        Self { algorithm: Algorithm::at_level(level), ..Self::default() }
     }
 
     pub(crate) fn add<T: Serialize>(&mut self, table: Table, record: &T) {
         self.total = self.total.wrapping_add(self.hash(table, record));
+        self.weights.count(table, record, Change::Add);
     }
 
-    /// Adds a record that is encoded already.
+    /// Adds a record that is encoded already, without weighing it.
     pub(crate) fn add_encoded(&mut self, table: Table, record: &[u8]) {
         self.total = self.total.wrapping_add(self.hash_encoded(table, record));
     }
@@ -152,6 +157,7 @@ impl Sum {
 
     pub(crate) fn take<T: Serialize>(&mut self, table: Table, record: &T) {
         self.total = self.total.wrapping_sub(self.hash(table, record));
+        self.weights.count(table, record, Change::Remove);
     }
 
     /// The digest of the records summed up so far with these scalars.

@@ -127,6 +127,10 @@ pub const KEY_CHANGES_MAX: usize = 100_000;
 pub const KEY_HISTORY_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Leases at a time.
 pub const LEASES_MAX: usize = 200_000;
+/// The same with the short ones that are granted beyond that, so that sessions can still begin.
+pub const ALL_LEASES_MAX: usize = LEASES_MAX + 20_000;
+/// Longest time of a lease that counts as that of a session, in seconds.
+pub const SHORT_LEASE_TTL_S_MAX: i64 = 600;
 /// Shortest time of a lease, in seconds: a shorter one is made as long.
 pub const LEASE_TTL_S_MIN: u64 = 2;
 /// Longest time of a lease, in seconds, as in etcd.
@@ -141,6 +145,10 @@ pub const SECTION_BYTES_MAX: usize = 16 * MIB;
 pub const SECTION_BYTES_AIM: usize = MIB;
 /// Longest election timeout of the group, in milliseconds.
 pub const ELECTION_TIMEOUT_MS_MAX: u64 = 800;
+
+pub(crate) const fn is_short_lease(ttl_s: i64) -> bool {
+    ttl_s <= SHORT_LEASE_TTL_S_MAX
+}
 
 const MIB: usize = 1024 * 1024;
 

@@ -8,4 +8,4 @@ pub mod limits;
 pub(crate) mod maps;
 pub mod octets;
 pub(crate) mod tree;
-pub(crate) mod weight;
+pub mod weight;

@@ -46,10 +46,12 @@ impl History {
     }
 
     /// Both lists ascend by key.
-    pub(super) fn of_lean(changes: Vec<LeanChange>, entries: &[(Octets, Arc<Entry>)]) -> Self {
+    pub(super) fn of_lean<'a>(
+        changes: Vec<LeanChange>,
+        entries: impl Iterator<Item = &'a (Octets, Arc<Entry>)>,
+    ) -> Self {
         let mut in_order = Vec::with_capacity(changes.len());
-        let (mut changes, mut entries) =
-            (changes.into_iter().peekable(), entries.iter().peekable());
+        let (mut changes, mut entries) = (changes.into_iter().peekable(), entries.peekable());
         let indexed = core::iter::from_fn(|| {
             let ((key, at), (before, exists)) = changes.next()?;
             while entries.next_if(|(other, _)| *other < key).is_some() {}
@@ -79,7 +81,7 @@ impl History {
         let [before, after] = [&change.before, &change.after]
             .map(|entry| entry.as_ref().map_or(&[][..], |entry| &entry.value));
         if self.is_lean {
-            size(&[&change.key, before]).saturating_add(INDEXED_BYTES)
+            lean_size(&change.key, change.before.as_deref())
         } else {
             size(&[&change.key, before, after])
         }
@@ -207,6 +209,11 @@ impl History {
         let sorted = self.is_lean.then(|| self.by_key());
         sorted.into_iter().flatten().map(|(at, change)| lean(at, change))
     }
+}
+
+/// What a change counts for in a lean history, in bytes.
+pub(super) fn lean_size(key: &[u8], before: Option<&Entry>) -> u64 {
+    size(&[key, before.map_or(&[], |entry| &entry.value)]).saturating_add(INDEXED_BYTES)
 }
 
 const fn lean(at: ChangeId, change: &Change) -> LeanRef<'_> {

@@ -29,8 +29,7 @@ pub(super) fn hold(
     }
     let at = next_change(keys);
     let put = |tx: &mut Tx<'_>| write(tx, &mut at.clone(), key, value.clone(), (None, true));
-    quota::check(tx, tables::size(&[key, value]), put)?;
-    put(tx);
+    quota::within(tx, tables::size(&[key, value]), put)?;
     Ok(Verdict::DoneKeys(KeysAnswer::Done(at.revision)))
 }
 

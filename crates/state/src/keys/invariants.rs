@@ -95,7 +95,7 @@ fn bounds_of_keys_hold(state: &State, out: &mut Vec<String>) {
     if over && has_older && !keys.history.is_lean {
         out.push(format!("{changes} changes with {bytes} bytes are kept"));
     }
-    if keys.lease_count() > limits::LEASES_MAX {
+    if keys.lease_count() > limits::ALL_LEASES_MAX {
         out.push(format!("{} leases", keys.lease_count()));
     }
 }

@@ -13,10 +13,10 @@ use super::tables::Keys;
 use super::transact::{delete, next_change};
 use crate::epoch::Term;
 use crate::event::Event;
-use crate::limits;
 use crate::outcome::limit_len;
 use crate::session::check_leader;
 use crate::tx::{ALREADY, Handled, Tx, Verdict};
+use crate::{level, limits};
 
 impl Keys {
     /// Exactly this life of a lease, if it goes on.
@@ -33,7 +33,9 @@ pub(super) fn grant(tx: &mut Tx<'_>, wanted: LeaseId, ttl_s: i64) -> Handled {
         return Err(KeysRejection::TtlTooLarge { ttl_s, max_s }.into());
     }
     let keys = tx.state().keys();
-    limit_len("leases", keys.lease_count().saturating_add(1), limits::LEASES_MAX)?;
+    let has_reserve = limits::is_short_lease(ttl_s) && tx.state().level() >= level::WHOLE_STATE;
+    let max = if has_reserve { limits::ALL_LEASES_MAX } else { limits::LEASES_MAX };
+    limit_len("leases", keys.lease_count().saturating_add(1), max)?;
     let lease = match wanted {
         LeaseId(0) => unused(tx),
         wanted if keys.lease(wanted).is_some() => {
@@ -84,8 +86,8 @@ pub(super) fn observed(
     silent: &[(LeaseRef, u64)],
     renewed: &[LeaseRef],
 ) -> Handled {
-    limit_len("silent leases", silent.len(), limits::LEASES_MAX)?;
-    limit_len("renewed leases", renewed.len(), limits::LEASES_MAX)?;
+    limit_len("silent leases", silent.len(), limits::ALL_LEASES_MAX)?;
+    limit_len("renewed leases", renewed.len(), limits::ALL_LEASES_MAX)?;
     check_leader(tx, leader_term)?;
     let keys = tx.state().keys();
     if (leader_term.0, seq) <= keys.last_report() {
@@ -114,7 +116,7 @@ pub(super) fn observed(
 
 /// Those that came back meanwhile, or were not silent for long enough, go on.
 pub(super) fn expire(tx: &mut Tx<'_>, leader_term: Term, leases: &[LeaseRef]) -> Handled {
-    limit_len("leases to expire", leases.len(), limits::LEASES_MAX)?;
+    limit_len("leases to expire", leases.len(), limits::ALL_LEASES_MAX)?;
     check_leader(tx, leader_term)?;
     for lease in leases {
         let live = tx.state().keys().live_lease(*lease);

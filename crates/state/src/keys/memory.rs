@@ -3,10 +3,13 @@
 use crate::level;
 use crate::settings::Setting;
 use crate::state::State;
+use crate::weight::{self, Share};
 
 const MIB: u64 = 1 << 20;
 /// The program itself, and the fixed part of what is kept free for callers.
 const FIXED_BYTES: u64 = 61 * MIB;
+/// A member needs so much beside its state to serve at all.
+const BARE_BYTES: u64 = 40 * MIB;
 /// The most that the cache of the log holds.
 const LOG_CACHE_BYTES_MAX: u64 = 16 * MIB;
 const DEFAULT_QUOTA_BYTES: u64 = 4_096 * MIB;
@@ -15,13 +18,59 @@ const DEFAULT_QUOTA_BYTES: u64 = 4_096 * MIB;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Memory(pub u64);
 
+/// A member has too little memory for a state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the data needs at least {} MiB of memory, and the limit is {} MiB",
+    .needed.0 / MIB, .present.0 / MIB
+)]
+pub struct Shortage {
+    pub needed: Memory,
+    pub present: Memory,
+}
+
 impl Memory {
-    /// The least whole number of MiB that has room for a state of this [weight](State::weight).
+    /// The least with which a state of this [weight](State::weight) can still grow.
     #[must_use]
-    pub fn needed_for(weight: u64, level: u32) -> Self {
+    pub fn to_grow(weight: u64, level: u32) -> Self {
+        let wanted = weight.saturating_add((weight / 7).min(2 * MIB));
+        Self::least(|memory| memory.room(level) > wanted)
+    }
+
+    /// The least that keeps its room for callers beside such a state. A member of a group that is
+    /// full has that, so that one like it can take its place.
+    #[must_use]
+    pub fn to_hold(weight: u64, level: u32) -> Self {
+        Self::least(|it| it.room(level).saturating_add(it.room(level) / 32) >= weight)
+    }
+
+    /// # Errors
+    /// When it is less than that.
+    pub const fn covers(self, needed: Self) -> Result<(), Shortage> {
+        // A limit need not be whole MiB.
+        if self.0.div_ceil(MIB) < needed.0 / MIB {
+            return Err(Shortage { needed, present: self });
+        }
+        Ok(())
+    }
+
+    /// Whether a state with its history can be in it at all. One that is only too large to grow
+    /// has to be served, so that its owner can make it smaller.
+    pub(crate) fn loads(self, weight: u64, history_bytes: u64) -> Result<(), Shortage> {
+        let bytes = weight.saturating_add(history_bytes);
+        let loads = |memory: Self| bytes <= memory.0.saturating_sub(BARE_BYTES).max(memory.0 / 2);
+        if loads(self) {
+            return Ok(());
+        }
+        let needed = Self::least(loads).max(Self::to_hold(weight, level::KNOWN));
+        Err(Shortage { needed, present: self })
+    }
+
+    /// In whole MiB.
+    fn least(suffices: impl Fn(Self) -> bool) -> Self {
         let mib = (0..40).rev().fold(0_u64, |too_few, bit| {
             let more = too_few | 1_u64.wrapping_shl(bit);
-            if Self(more.saturating_mul(MIB)).room(level) < weight { more } else { too_few }
+            if suffices(Self(more.saturating_mul(MIB))) { too_few } else { more }
         });
         Self(mib.saturating_add(1).saturating_mul(MIB))
     }
@@ -32,7 +81,8 @@ impl Memory {
         if level < level::WHOLE_STATE {
             return self.room_for_keys_held_twice();
         }
-        let with_reserve = self.for_state().saturating_sub(on_heap(self.history_bytes_min()));
+        let with_reserve =
+            self.for_state().saturating_sub(weight::at_most(self.history_bytes_min()));
         (with_reserve / 33).saturating_mul(32).max(self.0 / 8)
     }
 
@@ -79,11 +129,6 @@ impl Memory {
     }
 }
 
-/// The most that the allocator takes for so many bytes.
-const fn on_heap(bytes: u64) -> u64 {
-    bytes.saturating_add(bytes / 3)
-}
-
 impl State {
     /// The least memory of a member, as the leader has logged it; none: it limits nothing.
     #[must_use]
@@ -94,7 +139,48 @@ impl State {
     /// The bytes that count towards the [room](Memory::room). The history is not among them.
     #[must_use]
     pub fn weight(&self) -> u64 {
-        if self.level() < level::WHOLE_STATE { self.keys().bytes() } else { self.keys().weight() }
+        if self.level() < level::WHOLE_STATE { self.keys().bytes() } else { self.whole_weight() }
+    }
+
+    /// The same as it is counted at the newest level.
+    #[must_use]
+    pub fn whole_weight(&self) -> u64 {
+        self.keys().weight().saturating_add(self.weights().total())
+    }
+
+    /// One part of that.
+    #[must_use]
+    pub fn weight_of(&self, share: Share) -> u64 {
+        if share == Share::Keys { self.keys().weight() } else { self.weights().of(share) }
+    }
+
+    /// The largest part.
+    #[must_use]
+    pub fn heaviest(&self) -> Share {
+        Share::ALL.into_iter().max_by_key(|it| self.weight_of(*it)).unwrap_or(Share::Keys)
+    }
+
+    /// The least memory of a member that is to be given this state.
+    #[must_use]
+    pub fn needed_memory(&self) -> Memory {
+        let held = Memory::to_hold(self.whole_weight(), level::KNOWN);
+        self.fits(held).map_or_else(|shortage| shortage.needed, |()| held)
+    }
+
+    /// Whether it can be in so much memory at all.
+    ///
+    /// # Errors
+    /// With the memory that it should have.
+    pub fn fits(&self, memory: Memory) -> Result<(), Shortage> {
+        memory.loads(self.whole_weight(), self.keys().history_size().1)
+    }
+
+    /// What the deletes of one write may allocate; none: any amount.
+    pub(super) fn free_for_deletes(&self) -> Option<u64> {
+        let memory = self.member_memory().filter(|_| self.level() >= level::WHOLE_STATE)?;
+        let taken = self.weight().saturating_add(self.keys().history_size().1);
+        // A full store must be able to shrink, for which it borrows from the callers.
+        Some(memory.for_state().saturating_sub(taken).saturating_add(memory.0 / 16))
     }
 
     /// The [room](Memory::room) in the smallest member.

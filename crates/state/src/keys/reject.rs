@@ -75,6 +75,12 @@ pub enum KeysRejection {
     /// An undo is not written.
     #[error(transparent)]
     Undo(UndoRejection),
+    /// The changes of one delete would not fit into memory.
+    #[error(
+        "the members' memory has room to delete {fitting} of these keys at once: delete them in \
+         parts, first those before {end}"
+    )]
+    DeleteTooLarge { fitting: usize, end: Octets },
 }
 
 /// Why an undo is not written.
@@ -153,7 +159,7 @@ impl KeysRejection {
             Self::LeaseNotFound { .. } => "LEASE_NOT_FOUND",
             Self::LeaseExists { .. } => "LEASE_EXISTS",
             Self::TtlTooLarge { .. } => "LEASE_TTL",
-            Self::TooLarge { .. } => "WRITE_TOO_LARGE",
+            Self::TooLarge { .. } | Self::DeleteTooLarge { .. } => "WRITE_TOO_LARGE",
             Self::NoSpace { .. } => "KEYS_FULL",
             Self::PlaceTaken => "PLACE_TAKEN",
             Self::Held => "KEY_HELD",

@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::changes::ChangeIndex;
-use super::history::{History, LeanChange};
+use super::history::{History, LeanChange, lean_size};
 use super::milvus::diary::{Note, NoteId};
 use super::milvus::loss::Loss;
 use super::range::Found;
@@ -15,10 +15,10 @@ use super::tables::{Counter, Derived, Keys, Present};
 use super::undo::Reversal;
 use crate::codec::CodecError;
 use crate::digest::{Sum, Table};
-use crate::legacy;
 use crate::maps::FromSorted;
 use crate::octets::Octets;
 use crate::snapshot::{self, LEAN_CHANGES, LOST_KEYS, NOTES, Out, STAGED_KEYS};
+use crate::{legacy, weight};
 
 /// Shown in place of a secret value.
 const MASK: &[u8] = b"(masked)";
@@ -35,6 +35,9 @@ const COUNTERS: u16 = 35;
 /// Records of the key space of a whole state, each table ascending by key.
 #[derive(Debug, Default)]
 pub struct Records {
+    /// The entries before `entries`, section by section. One list would double as it grows, and
+    /// would be there beside the whole tree.
+    pub earlier: Vec<Vec<(Octets, Arc<Entry>)>>,
     pub entries: Vec<(Octets, Arc<Entry>)>,
     pub changes: Vec<(ChangeId, Change)>,
     pub lean_changes: Vec<LeanChange>,
@@ -45,16 +48,24 @@ pub struct Records {
     pub lost: Vec<(Octets, Loss)>,
 }
 
+/// What the records of a snapshot take in memory.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Taken {
+    pub(crate) weight: u64,
+    pub(crate) history: u64,
+}
+
 impl Keys {
     /// A key space of these records, in a state of this level.
-    pub(crate) fn from_records(records: Records, level: u32) -> Self {
+    pub(crate) fn from_records(mut records: Records, level: u32) -> Self {
         let history = if records.lean_changes.is_empty() {
-            History::of(records.changes, legacy::history_is_lean(level))
+            History::of(core::mem::take(&mut records.changes), legacy::history_is_lean(level))
         } else {
-            History::of_lean(records.lean_changes, &records.entries)
+            History::of_lean(core::mem::take(&mut records.lean_changes), records.all_entries())
         };
+        let entries = records.earlier.into_iter().flatten().chain(records.entries);
         let mut keys = Self {
-            entries: records.entries.into_iter().map(|(key, entry)| Present(key, entry)).collect(),
+            entries: entries.map(|(key, entry)| Present(key, entry)).collect(),
             history,
             leases: crate::maps::from_sorted(records.leases),
             counters: FromSorted::from_sorted(records.counters),
@@ -151,6 +162,7 @@ impl Keys {
     #[cfg(feature = "internals")]
     pub fn to_records(&self) -> Records {
         Records {
+            earlier: Vec::new(),
             entries: self.entries().map(|(key, entry)| (key.clone(), Arc::clone(entry))).collect(),
             changes: self.changes().iter().map(|(at, it)| (*at, Change::clone(it))).collect(),
             lean_changes: Vec::new(),
@@ -170,9 +182,11 @@ impl Records {
         kind: u16,
         payload: &[u8],
         sum: &mut Sum,
+        taken: &mut Taken,
     ) -> Result<bool, CodecError> {
+        let (full, lean) = (self.changes.len(), self.lean_changes.len());
         match kind {
-            ENTRIES => snapshot::records(payload, sum, Table::KeyEntries, &mut self.entries)?,
+            ENTRIES => self.more_entries(payload, sum, &mut taken.weight)?,
             CHANGES => snapshot::records(payload, sum, Table::KeyChanges, &mut self.changes)?,
             LEASES => snapshot::records(payload, sum, Table::Leases, &mut self.leases)?,
             COUNTERS => snapshot::records(payload, sum, Table::KeyCounters, &mut self.counters)?,
@@ -184,7 +198,32 @@ impl Records {
             LOST_KEYS => snapshot::records(payload, sum, Table::LostKeys, &mut self.lost)?,
             _ => return Ok(false),
         }
+        let full = self.changes.iter().skip(full).map(|(_, it)| (&it.key, &it.before));
+        let lean = self.lean_changes.iter().skip(lean).map(|((key, _), (before, _))| (key, before));
+        let sizes = full.chain(lean).map(|(key, before)| lean_size(key, before.as_deref()));
+        taken.history = sizes.fold(taken.history, u64::saturating_add);
         Ok(true)
+    }
+
+    fn more_entries(
+        &mut self,
+        payload: &[u8],
+        sum: &mut Sum,
+        total: &mut u64,
+    ) -> Result<(), CodecError> {
+        // The last one stays, since the next has to come after it.
+        let done = self.entries.len().saturating_sub(1);
+        self.earlier.push(self.entries.drain(..done).collect());
+        let weighed = self.entries.len();
+        snapshot::records(payload, sum, Table::KeyEntries, &mut self.entries)?;
+        let new = self.entries.iter().skip(weighed);
+        let weights = new.map(|(key, it)| weight::of_key(key, &it.value, it.lease().is_some()));
+        *total = weights.fold(*total, u64::saturating_add);
+        Ok(())
+    }
+
+    fn all_entries(&self) -> impl Iterator<Item = &(Octets, Arc<Entry>)> {
+        self.earlier.iter().flatten().chain(&self.entries)
     }
 
     /// Whether the history has the format of this level, and the result of every put is there.
@@ -196,7 +235,7 @@ impl Records {
         if !legacy::history_is_lean(level) {
             return self.lean_changes.is_empty() && self.notes.is_empty();
         }
-        let mut entries = self.entries.iter().map(|(key, _)| key).peekable();
+        let mut entries = self.all_entries().map(|(key, _)| key).peekable();
         let mut by_key = self.lean_changes.chunk_by(|(one, _), (other, _)| one.0 == other.0);
         self.changes.is_empty()
             && by_key.all(|changes| {

@@ -114,6 +114,7 @@ pub(crate) struct Derived {
     pub(super) held: OrdSet<Octets>,
     bytes: u64,
     weight: u64,
+    session_bytes: u64,
 }
 
 /// For readers.
@@ -196,6 +197,11 @@ impl Keys {
     #[must_use]
     pub const fn weight(&self) -> u64 {
         self.derived.weight
+    }
+
+    /// The part of [`Self::bytes`] with which the processes of Milvus register.
+    pub(super) const fn session_bytes(&self) -> u64 {
+        self.derived.session_bytes
     }
 
     /// Keys that begin so, ascending.
@@ -375,11 +381,14 @@ impl Derived {
 
     pub(super) fn entry(&mut self, key: &Octets, entry: &Entry, there: bool) {
         let bytes = size(&[key, &entry.value]);
-        let weight = weight::of_key(key, &entry.value, entry.lease().is_some()).max(bytes);
+        let weight = weight::of_key(key, &entry.value, entry.lease().is_some());
         let change = if there { maps::Change::Add } else { maps::Change::Remove };
         change.count(&mut self.bytes, bytes);
         change.count(&mut self.weight, weight);
         let is_id = super::milvus::meta_root(key).is_some();
+        if is_id || (entry.lease().is_some() || entry.is_held()) && super::milvus::is_session(key) {
+            change.count(&mut self.session_bytes, bytes);
+        }
         for (set, belongs) in [(&mut self.milvus_ids, is_id), (&mut self.held, entry.is_held())] {
             match (belongs, there) {
                 (true, true) => drop(set.insert(key.clone())),

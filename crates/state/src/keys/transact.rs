@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::answer::{Answer, KeysAnswer, Pair, TransactionAnswer};
-use super::command::{Operation, Put, PutLease, RangeQuery, Transaction};
+use super::command::{KeyRange, Operation, Put, PutLease, RangeQuery, Transaction};
 use super::compare::Survey;
 use super::events::KeysEvent;
 use super::milvus::diary_writer;
@@ -25,9 +25,11 @@ pub(super) fn transact(tx: &mut Tx<'_>, transaction: &Transaction) -> Handled {
     let keys = tx.state().keys();
     let taken = alloc::vec![false; transaction.parts.len()];
     let survey = Survey::new(keys, transaction);
-    let mut plan = Plan { keys, survey, transaction, taken, reads: Vec::new(), written: 0 };
+    let (reads, deletes) = (Vec::new(), Vec::new());
+    let mut plan = Plan { keys, survey, transaction, taken, reads, deletes, written: 0 };
     plan.add(0)?;
-    let Plan { taken, reads, written, .. } = { plan };
+    let Plan { taken, reads, deletes, written, .. } = { plan };
+    quota::check_deletes(tx.state(), &deletes)?;
     for query in &reads {
         keys.check_range(query)?;
         if query.revision < keys.compacted().0.min(0)
@@ -45,8 +47,7 @@ pub(super) fn transact(tx: &mut Tx<'_>, transaction: &Transaction) -> Handled {
     let past = needs_past.then(|| keys.clone());
     let (at, taken, past) = (next_change(keys), taken.as_slice(), past.as_ref());
     let run = |tx: &mut Tx<'_>| Run { tx, transaction, taken, past, at }.part(0);
-    quota::check(tx, written, |copy| drop(run(copy)))?;
-    let answer = KeysAnswer::Transaction(run(tx));
+    let answer = KeysAnswer::Transaction(quota::within(tx, written, run)?);
     super::milvus::loss::note(tx);
     if tx.is_empty() {
         return Ok(Verdict::NoChange(Facts::Keys(Arc::new(answer))));
@@ -67,6 +68,8 @@ struct Plan<'a> {
     transaction: &'a Transaction,
     taken: Vec<bool>,
     reads: Vec<&'a RangeQuery>,
+    /// Those of more than one key.
+    deletes: Vec<&'a KeyRange>,
     written: u64,
 }
 
@@ -82,7 +85,7 @@ impl Plan<'_> {
             match operation {
                 Operation::Range(query) => self.reads.push(query),
                 Operation::Put(put) => self.put(put)?,
-                Operation::Delete { .. } => {}
+                Operation::Delete { keys } => self.deletes.extend((!keys.is_one()).then_some(keys)),
                 Operation::Part(inner) => self.add(usize::from(*inner))?,
             }
         }

@@ -14,8 +14,8 @@ use crate::outcome::{Facts, Outcome, Receipt, Rejection};
 use crate::state::State;
 use crate::tx::{ALREADY, Context, Handled, Tx, Verdict};
 use crate::{
-    access, ack, cleaner, deadline, effect, freeze, keys, level, limits, overrides, place, release,
-    retry, serving, session, settings, watch,
+    access, ack, cleaner, deadline, effect, freeze, growth, keys, level, limits, overrides, place,
+    release, retry, serving, session, settings, watch,
 };
 
 impl State {
@@ -102,6 +102,10 @@ fn handle(tx: &mut Tx<'_>, request: &Request) -> Handled {
 
 fn dispatch(tx: &mut Tx<'_>, command: &Command) -> Handled {
     tx.state().admits(command)?;
+    growth::within_room(tx, command, |tx| hand_over(tx, command))
+}
+
+fn hand_over(tx: &mut Tx<'_>, command: &Command) -> Handled {
     match command {
         Command::LeaderStart { term, member } => session::leader_start(tx, *term, *member),
         Command::RegisterSession(registration) => session::register(tx, registration),

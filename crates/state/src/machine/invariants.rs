@@ -187,7 +187,11 @@ fn indexes_equal_recomputation(state: &State, out: &mut Vec<String>) {
 
 /// With it, "a refused command changes nothing" is a comparison of digests around it.
 fn digest_equals_recomputation(state: &State, out: &mut Vec<String>) {
-    let (kept, recomputed) = (state.digest(), state.recompute_digest());
+    let sum = state.sum_of_records();
+    let (kept, recomputed) = (state.digest(), sum.with_scalars(state.scalars()));
+    if kept == recomputed && *state.weights() != sum.weights {
+        out.push(format!("{:?} are kept, the records have {:?}", state.weights(), sum.weights));
+    }
     if kept != recomputed {
         out.push(format!("kept {kept}, recomputed {recomputed}"));
     }

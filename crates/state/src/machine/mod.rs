@@ -5,6 +5,7 @@ pub(crate) mod apply;
 pub mod command;
 mod display;
 pub mod event;
+pub(crate) mod growth;
 pub(crate) mod invariants;
 pub mod level;
 mod needs;

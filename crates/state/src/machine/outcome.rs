@@ -248,6 +248,13 @@ pub enum Rejection {
     /// About etcd's users and roles.
     #[error(transparent)]
     Auth(#[from] AuthRejection),
+    /// The state has used up its room in the smallest member.
+    #[error(
+        "the state would take {} MiB, and the members' memory has room for {} MiB; {most} take the \
+         most: remove some, or give the members more memory",
+        .bytes.div_ceil(1 << 20), .max >> 20
+    )]
+    Full { bytes: u64, max: u64, most: crate::weight::Share },
 }
 
 impl Rejection {
@@ -286,6 +293,7 @@ impl Rejection {
             Self::Query(rejection) => rejection.reason(),
             Self::Keys(rejection) => rejection.reason(),
             Self::Auth(_) => "AUTH_REFUSED",
+            Self::Full { .. } => "STATE_FULL",
         }
     }
 }

@@ -18,8 +18,10 @@ use crate::epoch::{Revision, Timestamp};
 use crate::ids::{ChannelName, NodeId, NodeName, RequestId, Text, UserName};
 use crate::invariants;
 use crate::keys;
+use crate::keys::memory::{Memory, Shortage};
 use crate::level;
 use crate::limits;
+use crate::maps::Change;
 use crate::node::Node;
 use crate::serving::Records;
 use crate::serving::tables::{LAST, METADATA, REMOVED, TRENDS, USAGES};
@@ -179,6 +181,9 @@ pub struct Restore {
     auth: auth::Records,
     /// Of the records as they are encoded: there is one encoding, so it is that of the state too.
     sum: Sum,
+    memory: Option<Memory>,
+    /// What the keys and the history so far take.
+    key_bytes: keys::stored::Taken,
 }
 
 impl Restore {
@@ -186,6 +191,13 @@ impl Restore {
     #[must_use]
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// The same for a process with so much memory. Of a state that turns out to be too large it
+    /// keeps nothing, and only weighs the rest.
+    #[must_use]
+    pub fn within(memory: Option<Memory>) -> Self {
+        Self { memory, ..Self::default() }
     }
 
     /// Takes the next section.
@@ -227,18 +239,29 @@ impl Restore {
             FOOT => self.foot = Some(single(payload)?),
             _ => {
                 let _ = self.query.section(kind, payload, sum)?
-                    || self.keys.section(kind, payload, sum)?;
+                    || self.keys.section(kind, payload, sum, &mut self.key_bytes)?;
             }
         }
+        if self.check_memory().is_err() {
+            let Self { head, last_kind, sum, memory, key_bytes, .. } = core::mem::take(self);
+            *self = Self { head, last_kind, sum, memory, key_bytes, ..Self::default() };
+        }
         Ok(())
+    }
+
+    fn check_memory(&self) -> Result<(), Shortage> {
+        let weight = self.key_bytes.weight.saturating_add(self.sum.weights.total());
+        self.memory.map_or(Ok(()), |memory| memory.loads(weight, self.key_bytes.history))
     }
 
     /// The state, after all sections.
     ///
     /// # Errors
     /// [`CodecError::NotAState`] if something is missing, the digest differs, an invariant does
-    /// not hold, or the level is beyond what this program knows.
+    /// not hold, or the level is beyond what this program knows. [`CodecError::Memory`] if it does
+    /// not fit.
     pub fn finish(self) -> Result<State, CodecError> {
+        self.check_memory()?;
         let found = self.counts();
         let missing = |what: &str| not_a_state(format!("the {what} is missing"));
         let Foot { counts, digest } = self.foot.ok_or_else(|| missing("foot"))?;
@@ -322,7 +345,7 @@ fn single<T: DeserializeOwned>(payload: &[u8]) -> Result<T, CodecError> {
 
 /// Decodes records to the end of the section and adds them to the sum; keys must ascend over all
 /// sections of a table.
-pub(crate) fn records<K: DeserializeOwned + Ord, V: DeserializeOwned>(
+pub(crate) fn records<K: DeserializeOwned + Serialize + Ord, V: DeserializeOwned + Serialize>(
     mut payload: &[u8],
     sum: &mut Sum,
     table: Table,
@@ -334,6 +357,7 @@ pub(crate) fn records<K: DeserializeOwned + Ord, V: DeserializeOwned>(
             let problem = "records are not in the order of their keys".to_string();
             return Err(CodecError::NotAState { problem });
         }
+        sum.weights.count(table, &(&key, &value), Change::Add);
         into.push((key, value));
         let (record, rest) = payload.split_at_checked(read).unwrap_or_default();
         sum.add_encoded(table, record);

@@ -435,6 +435,10 @@ impl State {
         &self.index
     }
 
+    pub(crate) const fn weights(&self) -> &crate::weight::Weights {
+        &self.sum.weights
+    }
+
     pub(crate) const fn scalars(&self) -> &Scalars {
         &self.scalars
     }

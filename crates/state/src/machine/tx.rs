@@ -68,6 +68,22 @@ impl<'a> Tx<'a> {
         }
     }
 
+    /// Does something, and takes it back unless the states before and after it pass a check.
+    pub(crate) fn attempt<T, E>(
+        &mut self,
+        change: impl FnOnce(&mut Self) -> Result<T, E>,
+        check: impl FnOnce(&State, &State) -> Result<(), E>,
+    ) -> Result<T, E> {
+        let (before, events, changes) =
+            (self.state.clone(), self.events.len(), self.key_changes.len());
+        let done = change(self)?;
+        check(&before, self.state).map(|()| done).inspect_err(|_| {
+            *self.state = before;
+            self.events.truncate(events);
+            self.key_changes.truncate(changes);
+        })
+    }
+
     pub(crate) const fn state(&self) -> &State {
         self.state
     }

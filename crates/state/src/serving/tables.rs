@@ -109,11 +109,11 @@ macro_rules! tables {
             pub(crate) counts: Counts,
         }
 
-        struct Tags {
-            $($field: Table,)*
+        pub(crate) struct Tags {
+            $(pub(crate) $field: Table,)*
         }
 
-        const TAGS: Tags = Tags { $($field: Table::Serving($tag),)* };
+        pub(crate) const TAGS: Tags = Tags { $($field: Table::Serving($tag),)* };
 
         /// The highest section of these tables.
         pub(crate) const LAST: u16 = {
@@ -222,6 +222,15 @@ macro_rules! tables {
             }
         }
     };
+}
+
+impl Tags {
+    /// Those of the catalogue and its garbage, but for the sealed segments.
+    pub(crate) const fn of_catalogue(&self) -> [Table; 8] {
+        let Self { databases, collections, growing, metadata, published, .. } = *self;
+        let Self { removed, former_indexes, trims, .. } = *self;
+        [databases, collections, growing, metadata, published, removed, former_indexes, trims]
+    }
 }
 
 tables! {

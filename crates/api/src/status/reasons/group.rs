@@ -76,6 +76,12 @@ errors! {
         "Split the request, or remove things that you no longer need. These \
          [limits](run.md#limits) cannot be configured.";
 
+    "STATE_FULL" FailedPrecondition:
+        "The state has used up its room in the [memory](etcd-space.md#memory) of the smallest \
+         member. The message names what takes the most.",
+        "Remove what you no longer need, or give every member more memory. Then repeat the \
+         request.";
+
     "REQUEST_TOO_OLD" InvalidArgument:
         "The request id is more than ten minutes old, so the group no longer knows whether it has \
          applied this request.",

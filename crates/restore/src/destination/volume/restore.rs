@@ -44,6 +44,7 @@ pub async fn restore(
     volume.as_ref().map_or(Ok(()), |volume| volume.check_restore(replaces))?;
     let mut read = request.read(output).await?;
     volume.as_ref().map_or(Ok(()), |volume| volume.check_abandoned(&read.backup.members))?;
+    request.etcd.check_memory(read.backup.state().needed_memory())?;
     let dir = Location::Directory(backup_dir.to_owned());
     let record = Record::at(&dir);
     let locations = [dir].into_iter().chain(setup.backup_to.clone()).collect();

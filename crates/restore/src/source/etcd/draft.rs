@@ -10,6 +10,7 @@ use state::epoch::{Term, Timestamp};
 use state::ids::Text;
 use state::keys::command::KeysCommand;
 use state::keys::import::{self, ImportCommand, Step};
+use state::keys::memory::Memory;
 use state::keys::record::{KeyRevision, LeaseId};
 use state::outcome::Outcome;
 use state::settings::Setting;
@@ -22,6 +23,8 @@ use crate::Refusal;
 use crate::guards::Reserve;
 
 const KEYS_PER_STEP: usize = 1_000;
+/// The events of a step are encoded whole, beside the state.
+const BYTES_PER_STEP: usize = 1 << 20;
 const TERM: Term = Term(1);
 const NO_SPACE: &str = "etcd's alarm NOSPACE is not taken over: the keys fit into etcd_quota_bytes";
 
@@ -54,6 +57,7 @@ impl Copied {
     ) -> Result<Self, Refusal> {
         let survey = Survey::of(store, options.may_skip)?;
         survey.sizes.check().map_err(Refusal::Unstorable)?;
+        options.check_memory(Memory::to_grow(survey.weight, level::KNOWN))?;
         let mut draft = Draft::new(match clock {
             Clock::Now => wall_ms(),
             Clock::OfWoodpecker => survey.logs.newest_ms().min(wall_ms()),
@@ -158,15 +162,17 @@ impl Draft {
         keys: impl Iterator<Item = Result<Key, etcd_file::Error>>,
         through: KeyRevision,
     ) -> Result<(), Refusal> {
-        let mut changes = Vec::new();
+        let (mut changes, mut bytes) = (Vec::new(), 0);
         for found in keys {
             let Key { key, value, created, modified, version, lease } =
                 found.map_err(Refusal::of_etcd)?;
             if Sizes::fits(&key, value.len()) {
                 let numbers = [created, modified, version, lease];
                 changes.push(import::Copied::new(&key, Some(&value), numbers, 0));
+                bytes += key.len() + value.len();
             }
-            if changes.len() == KEYS_PER_STEP {
+            if changes.len() == KEYS_PER_STEP || bytes >= BYTES_PER_STEP {
+                bytes = 0;
                 self.step(Step::Copy { changes: std::mem::take(&mut changes), through })?;
             }
         }

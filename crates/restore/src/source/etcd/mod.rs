@@ -11,12 +11,13 @@ use std::path::{Path, PathBuf};
 use console::{Code, Failure};
 use etcd_file::{Directory, Error, Lock, Report, Store};
 use serde::Serialize;
+use state::keys::memory::Memory;
 
 use self::draft::{Clock, Copied};
 pub use self::variables::Variables;
 use super::Read;
 use crate::plan::Kind;
-use crate::{Backup, Request};
+use crate::{Backup, Refusal, Request};
 
 const TAKEN_OVER: &str = "`quorate standalone` has taken these files over, and they lack every \
     write since: use `quorate backup restore` with one of its backups instead";
@@ -36,9 +37,17 @@ pub struct Options {
     pub may_skip: bool,
     /// The setting `etcd_quota_bytes`; none: etcd's, or our default if that is more.
     pub quota_bytes: Option<u64>,
+    /// The memory of the member that is to get the data, if that is this process.
+    pub memory_bytes: Option<u64>,
     /// Whether a take-over may serve without the TLS that etcd had.
     pub drops_tls: bool,
     pub variables: Variables,
+}
+
+impl Options {
+    pub(crate) fn check_memory(&self, needed: Memory) -> Result<(), Refusal> {
+        self.memory_bytes.map_or(Ok(()), |it| Memory(it).covers(needed)).map_err(Refusal::Shortage)
+    }
 }
 
 /// What could be read.

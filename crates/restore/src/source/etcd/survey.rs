@@ -4,6 +4,7 @@
 use etcd_file::{Key, Sizes, Store};
 use state::keys::milvus::woodpecker::Logs;
 use state::settings::Setting;
+use state::weight;
 
 use crate::Refusal;
 
@@ -15,6 +16,8 @@ const MILVUS_CLOCK_AHEAD_MS: u64 = 3_000;
 pub(crate) struct Survey {
     /// As the quota counts them.
     pub(super) bytes: u64,
+    /// With the leases, as the memory counts them.
+    pub(super) weight: u64,
     pub(super) sizes: Sizes,
     pub(crate) logs: Logs,
     /// About the time of the last write, as far as a Milvus has noted it; 0: none has.
@@ -30,13 +33,14 @@ impl Survey {
     pub(super) fn of(store: &Store, may_skip: bool) -> Result<Self, Refusal> {
         let (mut survey, mut writes) = (Self::default(), Vec::with_capacity(store.key_count()));
         for found in store.keys() {
-            let Key { key, value, modified, .. } = found.map_err(Refusal::of_etcd)?;
+            let Key { key, value, modified, lease, .. } = found.map_err(Refusal::of_etcd)?;
             writes.push((modified, key.len() + value.len()));
             if may_skip && !Sizes::fits(&key, value.len()) {
                 survey.skipped.push(Sizes::name(&key));
                 continue;
             }
             survey.bytes += state::keys::size(&[&key, &value]);
+            survey.weight += weight::of_key(&key, &value, lease != 0);
             survey.sizes.add(&key, value.len());
             survey.logs.add(&key, &value);
             if let Some(ns) =
@@ -46,6 +50,7 @@ impl Survey {
                 survey.written_ms = survey.written_ms.max(ms);
             }
         }
+        survey.weight += weight::of_leases(store.leases().len());
         writes.sort_unstable_by_key(|(revision, _)| *revision);
         for write in writes.chunk_by(|one, other| one.0 == other.0) {
             survey.write_keys = survey.write_keys.max(write.len());

@@ -72,6 +72,11 @@ impl<K: Ord + Clone + Debug, V: Clone> DenseMap<K, V> {
         Records(self.0.range(start..end))
     }
 
+    /// How many records these keys have, without walking them.
+    pub(crate) fn count(&self, keys: core::ops::RangeInclusive<K>) -> usize {
+        self.through(keys.end()).0.saturating_sub(self.0.seek(|other| other < keys.start()).0)
+    }
+
     /// Returns the value that it replaces.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         let (end, old) = self.through(&key);

@@ -54,6 +54,12 @@ pub fn meta_root(key: &[u8]) -> Option<&[u8]> {
     key.strip_suffix(b"/session/id")
 }
 
+/// Whether this key is in the folder in which the processes of a Milvus register.
+pub(super) fn is_session(key: &[u8]) -> bool {
+    const FOLDER: &[u8] = b"/session/";
+    key.windows(FOLDER.len()).any(|part| part == FOLDER)
+}
+
 /// `by-dev/` for `by-dev/meta`.
 #[must_use]
 pub fn root_path(meta_root: &[u8]) -> &[u8] {

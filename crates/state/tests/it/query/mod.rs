@@ -8,6 +8,7 @@ mod defects;
 mod edits;
 mod faults;
 mod fixture;
+mod full;
 mod garbage;
 mod generate;
 mod golden;
