@@ -44,6 +44,8 @@ pub(crate) struct Rounds {
     warned: Option<Instant>,
     /// At the last tending: work done, readers finished, and those that were ended or closed.
     seen: [u64; 3],
+    /// The least that it has used since freed memory was last given back.
+    least_used: usize,
 }
 
 impl Budget {
@@ -84,7 +86,18 @@ impl Rounds {
     pub(crate) fn new(budget: Budget, system: System, follows_system: bool) -> Self {
         let (sockets, begun) = (system.socket_statistics(), Instant::now());
         let (released, gives_back, warned, seen) = (begun, When::Soon, None, [0; 3]);
-        Self { budget, system, follows_system, sockets, begun, released, gives_back, warned, seen }
+        Self {
+            budget,
+            system,
+            follows_system,
+            sockets,
+            begun,
+            released,
+            gives_back,
+            warned,
+            seen,
+            least_used: 0,
+        }
     }
 
     /// Returns how long the next look can wait.
@@ -128,8 +141,12 @@ impl Rounds {
         let finished = self.budget.0.readers.finished.load(Ordering::Relaxed);
         let ended = usage.readers_ended + usage.connections_closed;
         let before = std::mem::replace(&mut self.seen, [work, finished, ended]);
-        // A reader may have had the last reference to an old state.
-        if work.saturating_sub(before[0]) <= QUIET_WORK_MAX || finished > before[1] {
+        self.least_used = self.least_used.min(used);
+        // Growth may be no more than the freed buffers of some long work, and a reader may have had
+        // the last reference to an old state.
+        let has_grown = used > self.least_used + self.least_used / 32 + 4 * MIB;
+        if work.saturating_sub(before[0]) <= QUIET_WORK_MAX || has_grown || finished > before[1] {
+            self.least_used = used;
             heap::release();
         }
         let is_news = self.warned.is_none_or(|at| at.elapsed() >= WARN_EVERY);
