@@ -67,7 +67,7 @@ pub struct ApiContext {
     pub impossible_capacity_reports: AtomicU64,
     /// What query nodes that are served here say they have and that cannot be, in words.
     pub ignored: Mutex<BTreeMap<NodeId, String>>,
-    /// Outlooks and replays, which may take as much memory as the state: one at a time.
+    /// Outlooks, backups and undos, which may read the whole state: one at a time.
     pub forecast_permit: Arc<Semaphore>,
     /// Nodes whose sets are compared at a time. After a failover all come at once; whoever waits
     /// for the new leader would queue behind all of them.
@@ -107,7 +107,15 @@ impl ApiContext {
         }
     }
 
-    /// Waits for the turn of an outlook or a replay; to be held by whatever thread works on it.
+    /// Does work that keeps an old state alive, unless this member needs that memory.
+    async fn as_reader<T>(
+        &self,
+        work: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        read::until_ended(&self.core.budget.reader(), work).await
+    }
+
+    /// Waits for the turn of such work; to be held by whatever thread works on it.
     ///
     /// # Errors
     /// STOPPING.

@@ -33,6 +33,12 @@ impl Room {
         Self { is_empty: true, rows, bytes: MESSAGE_BYTES_AIM }
     }
 
+    /// The same for one of many pages that a caller reads in a row.
+    #[must_use]
+    pub const fn for_piece(rows: usize) -> Self {
+        Self { is_empty: true, rows, bytes: PIECE_BYTES_AIM }
+    }
+
     /// Whether a row of this size still goes in; the first always does.
     pub fn takes(&mut self, bytes: usize) -> bool {
         let bytes = bytes.saturating_add(ROW_HEAD_BYTES);
@@ -72,8 +78,7 @@ pub fn page_of<T>(
 /// The rows of one piece of a stream, and whether there are more.
 pub fn piece<T: Message>(found: impl Iterator<Item = T>) -> (Vec<T>, bool) {
     let mut found = found.peekable();
-    let room = Room { is_empty: true, rows: PIECE_ROWS_MAX, bytes: PIECE_BYTES_AIM };
-    let piece = fill(&mut found, room, T::encoded_len);
+    let piece = fill(&mut found, Room::for_piece(PIECE_ROWS_MAX), T::encoded_len);
     (piece, found.peek().is_some())
 }
 

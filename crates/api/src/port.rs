@@ -79,7 +79,7 @@ pub(crate) fn services(api: &Arc<ApiContext>) -> Routes {
     let max = limits::CLIENT_MESSAGE_BYTES_MAX;
     let nodes = NodeServiceServer::new(nodes::Nodes(Arc::clone(api)));
     let channels = ChannelServiceServer::new(channels::Channels(Arc::clone(api)));
-    let events = EventServiceServer::new(events::Events(Arc::clone(api)));
+    let events = EventServiceServer::new(events::Events::new(Arc::clone(api)));
     let collections = CollectionServiceServer::new(collections::Collections(Arc::clone(api)));
     let groups = ResourceGroupServiceServer::new(resource_groups::ResourceGroups(Arc::clone(api)));
     let placement = PlacementServiceServer::new(placement::Placement(Arc::clone(api)));

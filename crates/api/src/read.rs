@@ -140,6 +140,18 @@ impl Reads {
     }
 }
 
+/// Drops the work, with all that it holds, once the reader is ended.
+pub(crate) async fn until_ended<T>(
+    reader: &memory::Reader,
+    work: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    tokio::select! {
+        biased;
+        () = reader.ended() => Err(status::reader_ended()),
+        done = work => done,
+    }
+}
+
 /// How many rows a page has.
 ///
 /// # Errors

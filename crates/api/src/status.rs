@@ -281,6 +281,16 @@ pub fn past_gone(revision: Revision, why: &str) -> Status {
     with_reason(Code::OutOfRange, "PAST_GONE", message, Vec::new())
 }
 
+/// Work for which a member has too little memory.
+pub fn memory_short(message: impl Into<String>) -> Status {
+    with_reason(Code::ResourceExhausted, "MEMORY_SHORT", message, Vec::new())
+}
+
+/// The member has taken back the old state that a call was reading.
+pub fn reader_ended() -> Status {
+    memory_short(format!("{}; repeat the command", memory::Reader::ENDED))
+}
+
 /// An operator action on the group that is not possible now.
 pub fn precondition(reason: &str, message: impl Into<String>) -> Status {
     with_reason(Code::FailedPrecondition, reason, message, Vec::new())

@@ -18,7 +18,6 @@ use state::serving::event::{PlacedItem, QueryEvent};
 use tonic::Status;
 
 use super::status::query::{self, REPLICA_NOT_FOUND};
-use crate::events::past;
 use crate::placement::{distribution, transfers};
 use crate::{ApiContext, collections, convert, nodes, status};
 
@@ -40,7 +39,7 @@ pub async fn explain(
         past if view.past.is_some() => {
             return Err(status::bad_field("revision", past, "not together with quorate-at"));
         }
-        past => past::state_at(api, Revision(past)).await?,
+        past => api.reads.archive.state(Revision(past)).await?,
     };
     let what = request.what.ok_or_else(|| {
         status::bad_field("what", "none", "an item, a collection, a replica or a node")
@@ -157,10 +156,9 @@ impl Asked<'_> {
         let mut steps = vec![step(record, placed.to_string())];
         let collection = explained.collection;
         let led = move |record: &EventRecord| {
-            record.revision < decided
-                && record.events.iter().any(|event| leads_to(event, &placed, collection))
+            record.events.iter().any(|event| leads_to(event, &placed, collection))
         };
-        let origin = self.api.newest_where(led).await;
+        let origin = self.api.newest_where(decided, led).await;
         steps.extend(origin.iter().map(|entry| {
             let event = entry.record.events.iter().find(|e| leads_to(e, &placed, collection));
             step(entry, event.map(ToString::to_string).unwrap_or_default())

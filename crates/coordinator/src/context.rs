@@ -220,7 +220,9 @@ impl Core {
         };
         tasks.spawn(leader::follow(Arc::clone(&core), parts, phases, stop.child_token()).boxed());
         let (history, files) = (Arc::clone(history), Arc::clone(files));
-        tasks.spawn(records::keep(history, files, views.clone(), stop.clone()).boxed());
+        tasks.spawn(
+            records::keep(history, files, views.clone(), core.budget.clone(), stop.clone()).boxed(),
+        );
         let audited = Arc::clone(&core);
         let audit = async move { audited.gate.attempts.record(&audited).await };
         tasks.spawn(stop.clone().run_until_cancelled_owned(audit).map(drop).boxed());

@@ -1,11 +1,13 @@
 //! States that are not the running one: of the past, replayed from a snapshot and the log, and what
 //! a new group begins with.
 
+mod beside;
+
 use raft::{EntryMeta, Fault, Lineage, Replay, RestoreError, SectionReader, Seed};
 use state::State;
 use state::epoch::{Revision, Timestamp};
-use tokio::sync::OwnedSemaphorePermit;
 
+pub use self::beside::{Allowance, Beside, Stop};
 use crate::clock::wall_ms;
 use crate::machine::{decode, job, read_state};
 
@@ -15,15 +17,13 @@ pub struct Past {
     /// As far as it has come.
     pub state: State,
     until: Revision,
-    /// Given back when this ends, also if the caller has gone meanwhile.
-    _turn: Option<OwnedSemaphorePermit>,
 }
 
 impl Past {
-    /// An empty state, to be brought to this revision while `turn` is held.
+    /// An empty state, to be brought to this revision.
     #[must_use]
-    pub fn until(until: Revision, turn: Option<OwnedSemaphorePermit>) -> Self {
-        Self { state: State::new(0), until, _turn: turn }
+    pub fn until(until: Revision) -> Self {
+        Self { state: State::new(0), until }
     }
 }
 

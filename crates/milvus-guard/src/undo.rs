@@ -15,6 +15,8 @@ use state::keys::milvus::catalogue::{Path, has_rows};
 use state::keys::milvus::{is_cleanup_switch, root_path};
 use state::keys::record::Entry;
 use state::keys::reject::UndoRejection;
+use state::keys::size;
+use state::keys::staged::{Needs, Staged};
 use state::keys::undo::{BYTES_MAX, KEYS_MAX, Reversal, STEP_KEYS_MAX, is_protected};
 use state::octets::Octets;
 
@@ -30,13 +32,16 @@ const ROWS_MAX: usize = 20;
 /// A step ends once it has so many, so that other writes get their turn.
 const STEP_BYTES_AIM: u64 = 1 << 20;
 
+/// A key in the lists of a plan, while they grow and are sorted.
+const PLANNED_BYTES: u64 = 96;
+
 /// What an undo would do.
 #[derive(Debug, Default)]
 pub struct Plan {
     /// For the operator.
     pub summary: UndoPlan,
     overwrites: bool,
-    changes: Vec<(Octets, Reversal)>,
+    changes: Vec<(Octets, Staged)>,
 }
 
 /// The two moments, and what is looked up in them for every key.
@@ -56,7 +61,9 @@ impl Plan {
     /// of the revision that is undone, or the present.
     #[must_use]
     pub fn new(scope: &UndoScope, then: &Keys, after: &Keys, present: &State) -> Self {
-        let (now, touched) = (present.keys(), differing(then, after, &scope.prefix));
+        let [one, other] = [then, after].map(|keys| keys.only_under(&scope.prefix));
+        let touched = Vec::from_iter(one.differences(&other).map(|(key, ..)| key));
+        let now = present.keys();
         let sides = Sides::new(scope, then, present, &touched);
         let counters = sides.counters(&touched);
         let mut plan = Self { overwrites: scope.overwrite, ..Self::default() };
@@ -79,13 +86,13 @@ impl Plan {
                 plan.summary.retired += 1;
             } else if !scope.overwrite && sides.is_lost_after(key, first) {
                 // Milvus may have added files to it before that delete.
-                match now.history_of(key).next_back().and_then(|(_, last)| last.before.as_deref()) {
+                match now.history_of(key).next_back().and_then(|(_, last)| last.before.as_ref()) {
                     None => deferred += 1,
-                    last => plan.add(key, last.map(|it| it.value.to_octets()), is),
+                    last => plan.add(key, Staged::of(last, is), is),
                 }
             } else {
                 newer += u64::from(is != after.get(key).map(Arc::as_ref));
-                plan.add(key, was.map(|it| it.value.to_octets()), is);
+                plan.add(key, Staged::of(then.get(key), is), is);
             }
         }
         let written = sides.roots.keys().filter(|root| plan.writes_under(&names::key(root, "")));
@@ -106,22 +113,41 @@ impl Plan {
         plan
     }
 
-    /// The steps that carry it out; none if it changes nothing.
-    pub fn steps(&self, reason: &str) -> impl Iterator<Item = Step> {
+    /// What [`Self::new`] allocates, in bytes, about.
+    #[must_use]
+    pub fn planning_bytes(scope: &UndoScope, then: &Keys, after: &Keys) -> u64 {
+        let [one, other] = [then, after].map(|keys| keys.only_under(&scope.prefix));
+        let each = one.differences(&other).enumerate().map(|(number, (_, was, is))| {
+            // A value that overwrites another is copied.
+            let copied =
+                was.filter(|_| is.is_some() && scope.overwrite).map(|it| size(&[&it.value]));
+            if number < KEYS_MAX { PLANNED_BYTES + copied.unwrap_or(0).min(2 << 10) } else { 16 }
+        });
+        each.sum()
+    }
+
+    /// The memory that it takes to carry it out.
+    #[must_use]
+    pub fn needs(&self, now: &Keys) -> Needs {
+        now.undo_needs(&self.changes)
+    }
+
+    /// The steps that carry it out; none if it changes nothing. Each lets go of its values.
+    pub fn into_steps(self, reason: &str) -> impl Iterator<Item = Step> + use<> {
         let commit = (!self.changes.is_empty()).then(|| Commit {
             count: u64::try_from(self.changes.len()).unwrap_or(u64::MAX),
             overwrite: self.overwrites,
             subject: self.summary.subject.clone(),
             reason: reason.into(),
         });
-        let mut rest = self.changes.iter();
+        let mut rest = self.changes.into_iter().map(|(key, it)| (key, it.reversal()));
         let stages = std::iter::from_fn(move || {
             let (mut changes, mut bytes) = (Vec::new(), 0);
             while bytes < STEP_BYTES_AIM
                 && changes.len() < STEP_KEYS_MAX
                 && let Some((key, reversal)) = rest.next()
             {
-                bytes += reversal.bytes(key);
+                bytes += reversal.bytes(&key);
                 changes.push(UndoChange {
                     key: key.to_vec().into(),
                     value: reversal.value.as_ref().map(|value| value.to_vec().into()),
@@ -137,16 +163,17 @@ impl Plan {
     fn complete(&mut self, sides: &Sides<'_>, counters: BTreeMap<Octets, i64>) {
         for (key, next) in counters {
             let is = sides.now.get(&key).map(Arc::as_ref);
-            self.add(&key, Some(next.to_string().as_bytes().into()), is);
+            let value = Some(next.to_string().as_bytes().into());
+            self.add(&key, Reversal { value, replaces: is.map(|it| it.modified) }.into(), is);
         }
         let given_up = sides.lost_but_newer().map(Octets::clone);
-        self.changes.extend(given_up.map(|key| (key, Reversal { value: None, replaces: None })));
+        self.changes.extend(given_up.map(|key| (key, Staged::of(None, None))));
         self.changes.sort_by(|one, other| one.0.cmp(&other.0));
     }
 
-    fn add(&mut self, key: &Octets, value: Option<Octets>, is: Option<&Entry>) {
+    fn add(&mut self, key: &Octets, staged: Staged, is: Option<&Entry>) {
         let summary = &mut self.summary;
-        let (count, action) = match (&value, is) {
+        let (count, action) = match (staged.value(), is) {
             (_, None) => (&mut summary.put_back, "put back"),
             (Some(_), Some(_)) => (&mut summary.overwritten, "overwrite"),
             (None, Some(_)) => (&mut summary.deleted, "delete"),
@@ -155,10 +182,9 @@ impl Plan {
         if summary.rows.len() < ROWS_MAX {
             summary.rows.push(UndoRow { key: shown(key), action: action.into() });
         }
-        let reversal = Reversal { value, replaces: is.map(|entry| entry.modified) };
-        summary.bytes += reversal.bytes(key);
+        summary.bytes += size(&[key, staged.value().unwrap_or_default()]);
         if self.changes.len() <= KEYS_MAX && summary.bytes <= BYTES_MAX {
-            self.changes.push((key.clone(), reversal));
+            self.changes.push((key.clone(), staged));
         }
     }
 
@@ -235,9 +261,7 @@ impl<'a> Sides<'a> {
             touched.get(first).is_some_and(|key| key.starts_with(root_path(root)))
         });
         let roots = roots.map(|root| (root, now.living_collections(root).into_keys().collect()));
-        let all = then.with_prefix(b"").chain(now.with_prefix(b""));
-        let logs = all.filter_map(|(key, _)| key.strip_suffix(b"logidgen"));
-        let logs = logs.filter(|prefix| prefix.ends_with(b"/")).collect();
+        let logs = then.woodpecker_folders().chain(now.woodpecker_folders()).collect();
         Self { scope, present, then, now, roots: roots.collect(), logs }
     }
 
@@ -313,19 +337,6 @@ fn unregistered(keys: &Keys, root: &[u8]) -> Option<String> {
         shown(root),
         listed(names.into_iter(), ROWS_MAX)
     ))
-}
-
-/// Ascending.
-fn differing<'a>(one: &'a Keys, other: &'a Keys, prefix: &'a [u8]) -> Vec<&'a Octets> {
-    let (mut found, mut others) = (Vec::new(), other.with_prefix(prefix).peekable());
-    for (key, entry) in one.with_prefix(prefix) {
-        found.extend(std::iter::from_fn(|| others.next_if(|it| it.0 < key)).map(|it| it.0));
-        if others.next_if(|it| it.0 == key).is_none_or(|it| it.1 != entry) {
-            found.push(key);
-        }
-    }
-    found.extend(others.map(|it| it.0));
-    found
 }
 
 fn subject(UndoScope { revision, back_to, prefix, .. }: &UndoScope) -> String {

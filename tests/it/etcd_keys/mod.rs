@@ -10,6 +10,7 @@ mod memory;
 mod milvus_26;
 mod new_group;
 mod newcomers;
+mod past;
 mod restores;
 mod small_members;
 mod snapshots;

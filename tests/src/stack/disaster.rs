@@ -322,7 +322,7 @@ fn damage(dir: &Path, key: &[u8]) {
 
 /// See [`Planted::UncheckedHole`]. Returns the number of keys.
 fn replay_over_holes(dir: &Path, sections: &mut Sections) -> usize {
-    let (mut past, mut next) = (Past::until(Revision(u64::MAX), None), 0);
+    let (mut past, mut next) = (Past::until(Revision(u64::MAX)), 0);
     if let Some((path, _)) = offline::list_snapshots(dir).unwrap().first() {
         let mut snapshot = offline::open_snapshot(path).unwrap();
         past.restore(&mut snapshot).unwrap();

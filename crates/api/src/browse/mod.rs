@@ -14,6 +14,9 @@ pub(crate) use self::rates::Rates;
 use crate::placement::distribution;
 use crate::{ApiContext, read, status};
 
+/// A scan copies no key but those of its page.
+const LISTING_BYTES: u64 = 2 << 20;
+
 /// Serves BrowseService.
 #[derive(Debug)]
 pub(crate) struct Browse(pub(crate) Arc<ApiContext>);
@@ -29,12 +32,17 @@ impl BrowseService for Browse {
         let view =
             self.0.reads.view_of(&KeyRange::prefix(&asked.prefix), asked.read.as_ref()).await?;
         let header = Some(self.0.reads.header(&view));
-        let turn = Arc::clone(&self.0.key_scans).acquire_owned().await;
-        let listed = net::host::spawn_blocking(move || {
-            let _turn = turn;
-            keys::list(view.state.keys(), &asked, most)
+        let listed = self.0.as_reader(async {
+            let turn = Arc::clone(&self.0.key_scans).acquire_owned().await;
+            let share = self.0.core.budget.take_for_job(LISTING_BYTES);
+            let share = share.map_err(|shortage| status::memory_short(shortage.to_string()))?;
+            let listed = net::host::spawn_blocking(move || {
+                let _held = (turn, share);
+                keys::list(view.state.keys(), &asked, most)
+            });
+            listed.await.map_err(|_| status::stopping())
         });
-        let listed = listed.await.map_err(|_| status::stopping())?;
+        let listed = listed.await?;
         Ok(Response::new(v1::ListKeysResponse { header, ..listed }))
     }
 

@@ -4,10 +4,10 @@
 mod asked;
 mod catalog;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use coordinator::history::Recorded;
-use coordinator::view::View;
+use parking_lot::Mutex;
 use prost::Message;
 use proto::v1;
 use state::State;
@@ -25,11 +25,13 @@ use state::serving::event::QueryEvent;
 pub(crate) use self::asked::is_asked;
 use self::catalog::Catalog;
 use super::kept::Kept;
+use crate::convert;
 use crate::pages::Room;
-use crate::{ApiContext, convert};
 
-/// Records read at a time: a search reads everything that is kept.
-const RECORDS: usize = 8_192;
+/// Audits whose next page is prepared, and what they may take together, in bytes, about.
+const BOOKMARKS_MAX: usize = 32;
+const BOOKMARKS_BYTES_MAX: usize = 4 << 20;
+const FACT_BYTES: usize = 160;
 /// Changes told of one record; its events count the others.
 const CHANGES_MAX: usize = 100;
 
@@ -45,21 +47,59 @@ struct Audit {
     catalog: Catalog,
 }
 
+/// Where pages have ended, oldest first. Without one, a page reads all records before it again.
+#[derive(Debug, Default)]
+pub(super) struct Bookmarks(Mutex<VecDeque<Bookmark>>);
+
+/// The first record of the next page, which the audit has taken in already.
+#[derive(Debug)]
+struct Bookmark(v1::EventRecord, Audit);
+
+impl Bookmarks {
+    fn take(&self, revision: Revision) -> Option<Bookmark> {
+        let mut all = self.0.lock();
+        let at = all.iter().position(|Bookmark(next, _)| next.revision == revision.0)?;
+        all.remove(at)
+    }
+
+    fn keep(&self, bookmark: Bookmark) {
+        let bytes = |Bookmark(next, audit): &Bookmark| {
+            let facts = audit.values.len() + audit.names.len() + audit.catalog.len();
+            next.encoded_len() + facts * FACT_BYTES
+        };
+        let mut all = self.0.lock();
+        all.push_back(bookmark);
+        while all.len() > BOOKMARKS_MAX
+            || all.iter().map(bytes).sum::<usize>() > BOOKMARKS_BYTES_MAX
+        {
+            all.pop_front();
+        }
+    }
+}
+
 /// Records that people asked for, from a revision on.
-pub async fn page(
-    api: &ApiContext,
-    view: &View,
+pub(super) async fn page(
+    bookmarks: &Bookmarks,
+    mut kept: Kept<'_>,
+    oldest: Revision,
     from: Revision,
     rows: usize,
 ) -> v1::ListEventsResponse {
-    let oldest = api.core.oldest_kept();
-    let settings = State::new(0).settings().into_iter();
-    let defaults = settings.map(|info| (info.name, info.default)).collect();
-    let mut audit = Audit { complete: oldest.0 <= 1, defaults, ..Audit::default() };
-    let (mut kept, mut gaps) = (Kept::from(&api.core, view, oldest), 0);
-    let (mut answer, mut room) = (v1::ListEventsResponse::default(), Room::for_rows(rows));
-    let mut until = view.state.revision();
-    'kept: while let Some(records) = kept.next(RECORDS).await {
+    let (mut answer, mut room) = (v1::ListEventsResponse::default(), Room::for_piece(rows));
+    let (mut until, mut gaps) = (kept.until(), 0);
+    let mut audit =
+        if let Some(Bookmark(first, audit)) = bookmarks.take(from).filter(|_| from <= until) {
+            room.takes(first.encoded_len());
+            answer.records.push(first);
+            kept.skip(from);
+            audit
+        } else {
+            let settings = State::new(0).settings().into_iter();
+            let defaults = settings.map(|info| (info.name, info.default)).collect();
+            kept.skip(Revision(oldest.0.saturating_sub(1)));
+            Audit { complete: oldest.0 <= 1, defaults, ..Audit::default() }
+        };
+    'kept: while let Some(records) = kept.next().await {
         if kept.gaps() > gaps {
             // Whatever was set may have been set again since.
             gaps = kept.gaps();
@@ -72,6 +112,7 @@ pub async fn page(
             if !room.takes(asked.encoded_len()) {
                 answer.next_revision = revision.0;
                 until = revision;
+                bookmarks.keep(Bookmark(asked, audit));
                 break 'kept;
             }
             answer.records.push(asked);

@@ -2,7 +2,7 @@
 //! between: a file was damaged, or the member was behind. Used by lists, audits and watches.
 
 use coordinator::Core;
-use coordinator::history::Recorded;
+use coordinator::history::{BATCH_RECORDS, Recorded};
 use coordinator::view::View;
 use proto::v1;
 use state::epoch::Revision;
@@ -12,6 +12,7 @@ pub struct Kept<'a> {
     core: &'a Core,
     until: Revision,
     is_past: bool,
+    skips_routine: bool,
     position: Revision,
     missing: Vec<v1::Gap>,
 }
@@ -25,15 +26,37 @@ impl<'a> Kept<'a> {
             core,
             until: view.state.revision(),
             is_past: view.past.is_some(),
+            skips_routine: false,
             position,
             missing: Vec::new(),
         }
     }
 
+    /// The same for a reader that the daily work of etcd clients does not concern.
+    #[must_use]
+    pub const fn skipping_routine(mut self, skips_routine: bool) -> Self {
+        self.skips_routine = skips_routine;
+        self
+    }
+
+    /// The revision of its view.
+    #[must_use]
+    pub const fn until(&self) -> Revision {
+        self.until
+    }
+
+    /// Goes on behind this revision.
+    pub const fn skip(&mut self, last: Revision) {
+        self.position = last;
+    }
+
     /// The next records; none after the last.
-    pub async fn next(&mut self, most: usize) -> Option<Vec<Recorded>> {
+    pub async fn next(&mut self) -> Option<Vec<Recorded>> {
+        if self.skips_routine {
+            self.position = self.core.files.end_of_routine(self.position);
+        }
         while self.position < self.until {
-            if let Some(mut records) = self.core.records_after(self.position, most).await {
+            if let Some(mut records) = self.core.records_after(self.position, BATCH_RECORDS).await {
                 records.retain(|it| !self.is_past || it.record.revision <= self.until);
                 self.position = records.last()?.record.revision;
                 return Some(records);

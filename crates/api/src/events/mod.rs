@@ -3,14 +3,14 @@
 
 pub mod audit;
 pub mod kept;
-pub mod past;
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use coordinator::access::caller;
-use coordinator::history::Recorded;
-use coordinator::view::View;
+use coordinator::history::files::Search;
+use coordinator::history::{BATCH_RECORDS, Recorded};
 use milvus_guard::notes;
 use prost::Message;
 use proto::v1;
@@ -20,11 +20,11 @@ use state::epoch::Revision;
 use state::event::{Event, EventRecord};
 use state::ids::{ChannelName, NodeId};
 use state::keys::KeysEvent;
-use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::{sleep, timeout};
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 
 use self::kept::Kept;
 use super::pages::Room;
@@ -34,13 +34,32 @@ use crate::past::by_then;
 use crate::{ApiContext, convert, pages, status};
 
 /// Messages waiting for one watcher.
-const WATCH_MESSAGES_MAX: usize = 64;
-/// Records read at a time.
-const WATCH_RECORDS: usize = 512;
+const WATCH_MESSAGES_MAX: usize = 4;
+/// A batch of records, and the block of a file that it comes from.
+const WATCH_BATCH_BYTES: u64 = 512 << 10;
+/// A watcher that takes nothing for so long loses its batch, and one without a share asks again.
+const WATCH_PATIENCE: Duration = Duration::from_millis(500);
+/// Pages that are made at a time, and as many of audits, which take longer. Other callers wait, and
+/// hold nothing meanwhile.
+const PAGES_AT_ONCE: usize = 2;
 
 /// Serves EventService.
 #[derive(Debug)]
-pub struct Events(pub Arc<ApiContext>);
+pub struct Events {
+    api: Arc<ApiContext>,
+    pages: Semaphore,
+    audits: Semaphore,
+    bookmarks: audit::Bookmarks,
+}
+
+impl Events {
+    /// The service of this member.
+    #[must_use]
+    pub fn new(api: Arc<ApiContext>) -> Self {
+        let [pages, audits] = [PAGES_AT_ONCE; 2].map(Semaphore::new);
+        Self { api, pages, audits, bookmarks: audit::Bookmarks::default() }
+    }
+}
 
 /// Whether a record speaks of the channel; no channel: of anything.
 pub fn speaks_of(record: &EventRecord, channel: Option<&ChannelName>) -> bool {
@@ -88,17 +107,22 @@ impl Watcher {
     async fn run(mut self) -> Result<(), Gone> {
         let mut views = self.api.core.views.subscribe();
         loop {
-            let view = views.borrow_and_update().clone();
-            if self.position > view.state.revision() {
+            let newest = views.borrow_and_update().state.revision();
+            if self.position > newest {
                 // A position of another history, or of a member that is ahead: the present state
                 // settles it.
-                self.send_present(&view).await?;
+                self.send_present().await?;
             }
-            while self.position < view.state.revision() {
-                match self.api.core.records_after(self.position, WATCH_RECORDS).await {
+            while self.position < newest {
+                drop(self.out.reserve().await.map_err(|_| Gone)?);
+                let Ok(_share) = self.api.core.budget.take_for_job(WATCH_BATCH_BYTES) else {
+                    sleep(WATCH_PATIENCE).await;
+                    continue;
+                };
+                match self.api.core.records_after(self.position, BATCH_RECORDS).await {
                     Some(records) if !records.is_empty() => self.send_records(&records).await?,
                     Some(_) => break,
-                    None => self.send_present(&view).await?,
+                    None => self.send_present().await?,
                 }
             }
             if self.until_present {
@@ -120,6 +144,11 @@ impl Watcher {
 
     async fn send_records(&mut self, records: &[Recorded]) -> Result<(), Gone> {
         for recorded in records {
+            if self.out.capacity() == 0
+                && timeout(WATCH_PATIENCE, self.out.reserve()).await.is_err()
+            {
+                break;
+            }
             self.position = recorded.record.revision;
             if speaks_of(&recorded.record, self.channel.as_ref()) {
                 let mut record = convert::record(recorded);
@@ -131,8 +160,22 @@ impl Watcher {
     }
 
     /// The present state in pieces, in place of history that is not kept.
-    async fn send_present(&mut self, view: &View) -> Result<(), Gone> {
-        let state = &view.state;
+    async fn send_present(&mut self) -> Result<(), Gone> {
+        let reader = self.api.core.budget.reader();
+        tokio::select! {
+            sent = self.send_pieces() => return sent,
+            () = reader.ended() => {}
+        }
+        drop(reader);
+        // With this reason, clients begin again where they were.
+        let ended = memory::Reader::ENDED;
+        let ended = status::with_reason(Code::ResourceExhausted, "OVERLOADED", ended, Vec::new());
+        let _unread = self.out.send(Err(ended)).await;
+        Err(Gone)
+    }
+
+    async fn send_pieces(&mut self) -> Result<(), Gone> {
+        let state = &self.api.core.views.now().state;
         self.position = state.revision();
         let piece = |last_chunk| v1::PresentState {
             at_revision: state.revision().0,
@@ -177,12 +220,12 @@ impl EventService for Events {
         let request = request.into_inner();
         let (out, messages) = mpsc::channel(WATCH_MESSAGES_MAX);
         let position = match request.from_revision {
-            None => self.0.core.views.now().state.revision(),
-            Some(0) => Revision(self.0.core.oldest_kept().0.saturating_sub(1)),
+            None => self.api.core.views.now().state.revision(),
+            Some(0) => Revision(self.api.core.oldest_kept().0.saturating_sub(1)),
             Some(from) => Revision(from),
         };
         let watcher = Watcher {
-            api: Arc::clone(&self.0),
+            api: Arc::clone(&self.api),
             channel: filter(&request.channel)?,
             position,
             until_present: request.until_present,
@@ -204,39 +247,42 @@ impl EventService for Events {
             let allowed = "not together with channel or descending";
             return Err(status::bad_field("audit", true, allowed));
         }
-        let view = self.0.reads.view(request.read.as_ref()).await?;
-        let oldest = self.0.core.oldest_kept();
+        let view = self.api.reads.view(request.read.as_ref()).await?;
+        let oldest = self.api.core.oldest_kept();
         let from = Revision(request.from_revision).max(oldest);
+        let (header, kept) =
+            (self.api.reads.header(&view), Kept::from(&self.api.core, &view, from));
+        let kept = kept.skipping_routine(request.audit || channel.is_some());
+        drop(view);
+        let _turn = if request.audit { &self.audits } else { &self.pages }.acquire().await;
         let mut answer = if request.descending {
-            let newest = newest(&self.0, rows, channel).await?;
+            let newest = newest(&self.api, rows, channel).await?;
             let (records, _) = pages::page(rows, newest.iter().map(convert::record));
             v1::ListEventsResponse { records, ..Default::default() }
         } else if request.audit {
-            audit::page(&self.0, &view, from, rows).await
+            audit::page(&self.bookmarks, kept, oldest, from, rows).await
         } else {
-            ascending(&self.0, &view, from, rows, channel).await
+            ascending(kept, rows, channel).await
         };
         if (1..oldest.0).contains(&request.from_revision) && !request.descending {
             let gap = v1::Gap { first: request.from_revision, last: oldest.0.saturating_sub(1) };
             answer.missing.insert(0, gap);
         }
-        answer.records.iter_mut().for_each(|record| redact(&self.0, record));
-        answer.header = Some(self.0.reads.header(&view));
+        answer.records.iter_mut().for_each(|record| redact(&self.api, record));
+        answer.header = Some(header);
         answer.oldest_kept = oldest.0;
         Ok(Response::new(answer))
     }
 }
 
 async fn ascending(
-    api: &ApiContext,
-    view: &View,
-    from: Revision,
+    mut kept: Kept<'_>,
     rows: usize,
     channel: Option<ChannelName>,
 ) -> v1::ListEventsResponse {
-    let (mut kept, mut room) = (Kept::from(&api.core, view, from), Room::for_rows(rows));
-    let mut answer = v1::ListEventsResponse::default();
-    while let Some(records) = kept.next(WATCH_RECORDS).await {
+    let (mut answer, mut room) = (v1::ListEventsResponse::default(), Room::for_piece(rows));
+    let until = kept.until();
+    while let Some(records) = kept.next().await {
         for recorded in records {
             if !speaks_of(&recorded.record, channel.as_ref()) {
                 continue;
@@ -250,22 +296,25 @@ async fn ascending(
             answer.records.push(record);
         }
     }
-    answer.missing = kept.missing_before(view.state.revision());
+    answer.missing = kept.missing_before(until);
     answer
 }
 
 impl ApiContext {
-    /// The newest record that `wanted` accepts, from memory or from the files.
+    /// The newest record before a revision that `wanted` accepts, from memory or from the files.
+    /// It need not see the routine of etcd clients.
     pub async fn newest_where(
         &self,
+        before: Revision,
         wanted: impl Fn(&EventRecord) -> bool + Send + 'static,
     ) -> Option<Recorded> {
-        let wanted = by_then(wanted);
+        let wanted = by_then(move |record| record.revision < before && wanted(record));
+        let search = Search { before, skips_routine: true };
         if let Some(found) = self.core.history.newest(1, &wanted).pop() {
             return Some(found);
         }
         let files = Arc::clone(&self.core.files);
-        let found = net::host::spawn_blocking(move || files.newest(1, wanted).pop());
+        let found = net::host::spawn_blocking(move || files.newest(1, search, wanted).pop());
         found.await.ok().flatten()
     }
 }
@@ -276,16 +325,15 @@ pub async fn newest(
     most: usize,
     channel: Option<ChannelName>,
 ) -> Result<Vec<Recorded>, Status> {
+    let skips_routine = channel.is_some();
     let wanted = by_then(move |record| speaks_of(record, channel.as_ref()));
     let mut found = api.core.history.newest(most, &wanted);
-    let oldest_in_memory = api.core.history.bounds().1;
+    let before = api.core.history.bounds().1.unwrap_or(Search::ALL.before);
     if found.len() < most {
         let files = Arc::clone(&api.core.files);
         let missing = most - found.len();
         let older = net::host::spawn_blocking(move || {
-            files.newest(missing, |record| {
-                oldest_in_memory.is_none_or(|oldest| record.revision < oldest) && wanted(record)
-            })
+            files.newest(missing, Search { before, skips_routine }, wanted)
         })
         .await
         .map_err(|_| status::internal("reading the event files was interrupted"))?;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use coordinator::ancestry;
-use coordinator::view::View;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
+use memory::{Reader, Share};
 use proto::v1;
 use raft::SnapshotError;
 use state::State;
@@ -18,16 +18,23 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use crate::events::past::state_at;
+use crate::read::until_ended;
 use crate::{ApiContext, status};
 
 /// It is sent in one answer.
 const KEPT_BYTES_MAX: usize = 1 << 20;
+/// A section, its compressor, and the chunks that wait.
+const SENDING_BYTES: u64 = 8 << 20;
 /// Callers give up a stream that says nothing for long.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(2);
 
 type Piece = Result<v1::SaveSnapshotResponse, Status>;
-type Chunks = BoxStream<'static, Result<Bytes, SnapshotError>>;
+
+struct File {
+    chunks: BoxStream<'static, Result<Bytes, SnapshotError>>,
+    total_bytes: u64,
+    share: Share,
+}
 
 /// A file on its way.
 pub(crate) type Pieces = ReceiverStream<Piece>;
@@ -40,38 +47,67 @@ pub(crate) async fn open(
     if view.index == 0 {
         return Err(status::precondition("NOTHING_APPLIED", "this member holds no data"));
     }
-    let (out, pieces) = mpsc::channel(4);
-    let api = Arc::clone(api);
+    let (out, pieces) = mpsc::channel(2);
+    let (api, place) = (Arc::clone(api), (view.index, view.term));
+    let present = Some(view.state).filter(|_| request.revision == 0);
+    let reader = api.core.budget.reader();
     net::host::spawn(async move {
-        let index = view.index;
-        let mut making = std::pin::pin!(file(&api, view, request.revision));
-        let made = loop {
-            if let Ok(made) = timeout(SIGN_OF_LIFE, &mut making).await {
-                break made;
-            }
-            let _unread =
-                out.try_send(Ok(v1::SaveSnapshotResponse { index, ..Default::default() }));
+        let index = place.0;
+        let sent = async {
+            let (state, reader) = match present {
+                Some(state) => (state, reader),
+                None => {
+                    drop(reader);
+                    let past = api.reads.archive.state(Revision(request.revision));
+                    (with_signs_of_life(&out, index, past).await?, api.core.budget.reader())
+                }
+            };
+            until_ended(&reader, async {
+                let file = with_signs_of_life(&out, index, file(&api, state, place, &reader));
+                send(&out, index, file.await?, &reader).await
+            })
+            .await
         };
-        // The caller may be gone.
-        let _unread = match made {
-            Ok(file) => send(&out, index, file).await,
-            Err(status) => out.send(Err(status)).await.ok(),
-        };
+        if let Err(status) = sent.await {
+            // The caller may be gone.
+            let _unread = out.send(Err(status)).await;
+        }
     });
     Ok(ReceiverStream::new(pieces))
 }
 
+async fn with_signs_of_life<T>(
+    out: &mpsc::Sender<Piece>,
+    index: u64,
+    work: impl Future<Output = T>,
+) -> T {
+    let mut work = std::pin::pin!(work);
+    loop {
+        if let Ok(done) = timeout(SIGN_OF_LIFE, &mut work).await {
+            return done;
+        }
+        let _unread = out.try_send(Ok(v1::SaveSnapshotResponse { index, ..Default::default() }));
+    }
+}
+
 /// The file and its size, which every answer states. To learn that, it is encoded once before it
 /// is sent; a small one is kept.
-async fn file(api: &ApiContext, view: View, revision: u64) -> Result<(Chunks, u64), Status> {
-    let state = if revision == 0 { view.state } else { state_at(api, Revision(revision)).await? };
+async fn file(
+    api: &ApiContext,
+    state: Arc<State>,
+    place: (u64, u64),
+    reader: &Reader,
+) -> Result<File, Status> {
     // Not while it is sent: a caller that reads slowly would hold up all others.
     let _turn = api.forecast_turn().await?;
+    let share = api.core.budget.take_for_job(SENDING_BYTES);
+    let share = share.map_err(|it| status::memory_short(format!("no backup is made: {it}")))?;
     let lineage = api.core.raft.lineage();
     let job = move || ancestry::backup(State::clone(&state), lineage.clone());
-    let export = api.core.raft.export((view.index, view.term), job);
+    let export = api.core.raft.export(place, job);
     let (mut chunks, mut kept, mut bytes) = (export.chunks(), Some(Vec::new()), 0);
     while let Some(chunk) = chunks.try_next().await.map_err(unencoded)? {
+        reader.note_progress();
         bytes += chunk.len();
         kept = kept.filter(|_| bytes <= KEPT_BYTES_MAX);
         kept.iter_mut().for_each(|kept| kept.extend_from_slice(&chunk));
@@ -80,17 +116,26 @@ async fn file(api: &ApiContext, view: View, revision: u64) -> Result<(Chunks, u6
         Some(whole) => futures::stream::iter([Ok(whole.into())]).boxed(),
         None => export.chunks(),
     };
-    Ok((chunks, u64::try_from(bytes).unwrap_or(u64::MAX)))
+    Ok(File { chunks, total_bytes: u64::try_from(bytes).unwrap_or(u64::MAX), share })
 }
 
-/// None: the caller is gone.
-async fn send(out: &mpsc::Sender<Piece>, index: u64, file: (Chunks, u64)) -> Option<()> {
-    let (mut chunks, total_bytes) = file;
-    while let Some(chunk) = chunks.next().await {
-        let piece = chunk.map(|chunk| v1::SaveSnapshotResponse { index, total_bytes, chunk });
-        out.send(piece.map_err(unencoded)).await.ok()?;
+/// Ends early if the caller is gone.
+async fn send(
+    out: &mpsc::Sender<Piece>,
+    index: u64,
+    File { mut chunks, total_bytes, mut share }: File,
+    reader: &Reader,
+) -> Result<(), Status> {
+    while let Some(chunk) = chunks.try_next().await.map_err(unencoded)? {
+        if out.capacity() == 0 {
+            share.settle();
+        }
+        if out.send(Ok(v1::SaveSnapshotResponse { index, total_bytes, chunk })).await.is_err() {
+            break;
+        }
+        reader.note_progress();
     }
-    Some(())
+    Ok(())
 }
 
 fn unencoded(error: SnapshotError) -> Status {

@@ -1,13 +1,14 @@
 //! Makes past states and keeps the time line up to date. It does nothing until somebody asks, and
 //! gives its states back soon after the last question.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use coordinator::Core;
 use coordinator::history::Recorded;
-use coordinator::replay::Past;
+use coordinator::replay::{Allowance, Beside, Stop};
 use coordinator::view::View;
+use memory::Reader;
 use net::host;
 use parking_lot::Mutex;
 use proto::v1::KeyVersion;
@@ -16,9 +17,10 @@ use state::State;
 use state::epoch::{Revision, Timestamp};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::{Code, Status};
+use tonic::Status;
 
-use super::cache::{Bounds, Cache, Moment};
+use super::cache::{Cache, Moment};
+use super::rewind;
 use super::timeline::Timeline;
 use crate::events::kept::Kept;
 use crate::status;
@@ -31,15 +33,10 @@ const IDLE: Duration = Duration::from_secs(120);
 const LAG_WAIT: Duration = Duration::from_secs(1);
 /// The first reading of the event files can take long, and a key is shown without its times then.
 const DATE_WAIT: Duration = Duration::from_secs(2);
-/// Records at a time: apply waits while those in memory are copied, and a file is read whole.
-const FROM_MEMORY: usize = 1_024;
-const FROM_FILES: usize = 65_536;
 /// A replay leaves so many checkpoints on its way.
 const LEGS: u64 = 4;
-/// No past state is kept or restored if the process would use more of its memory than this.
-const MEMORY_PERCENT: u64 = 60;
-/// A generous ratio of a state in memory to its snapshot.
-const RESTORED_FACTOR: u64 = 10;
+/// What a reader has freed is given back to the system by then, and the budget has seen that.
+const MEASURED_AFTER: Duration = Duration::from_millis(1_300);
 
 /// The past of this member.
 #[derive(Debug)]
@@ -71,17 +68,23 @@ impl Archive {
     pub(super) async fn present(self: &Arc<Self>) -> Result<View, Status> {
         self.touch();
         let view = self.catch_up().await?;
-        self.core.gate.confirm().map(|()| view).map_err(|refusal| status::not_admitted(&refusal))
+        self.admitted_view().map(|_| view)
     }
 
-    /// The same, once this member has a revision.
-    async fn reached(self: &Arc<Self>, revision: Revision) -> Result<View, Status> {
+    /// The present without the time line, whose first reading takes all event files.
+    pub(super) fn admitted_view(&self) -> Result<View, Status> {
+        self.core.gate.confirm().map_err(|refusal| status::not_admitted(&refusal))?;
+        Ok(self.core.views.now())
+    }
+
+    /// Waits until this member has a revision.
+    async fn reach(&self, revision: Revision) -> Result<(), Status> {
         if revision.0 == 0 || self.core.views.at_revision(revision, LAG_WAIT).await.is_err() {
             let newest = self.core.views.now().state.revision();
             let allowed = format!("must be from 1 to this member's present revision, {newest}");
             return Err(status::bad_field("revision", revision, &allowed));
         }
-        self.present().await
+        Ok(())
     }
 
     /// Fills in when they were written.
@@ -104,7 +107,7 @@ impl Archive {
         if let Some(at) = self.cache.lock().moment(revision).and_then(|it| it.view.past) {
             return Ok(at);
         }
-        self.reached(revision).await?;
+        self.reach(revision).await?;
         Ok(self.record(revision).await.ok_or_else(|| gone(revision))?.record.at)
     }
 
@@ -120,7 +123,8 @@ impl Archive {
         if let Some(moment) = self.cache.lock().moment(revision) {
             return Ok(moment);
         }
-        let present = self.reached(revision).await?;
+        self.reach(revision).await?;
+        self.present().await?;
         let turn = Arc::clone(&self.replaying).acquire_owned().await;
         if let Some(moment) = self.cache.lock().moment(revision) {
             return Ok(moment);
@@ -128,21 +132,44 @@ impl Archive {
         // In a task of its own, so that a caller who gives up and asks again finds the work done.
         let this = Arc::clone(self);
         let made = host::spawn(async move {
-            let made = this.make(revision, present).await;
+            let is_short = |made: &Result<_, Status>| {
+                made.as_ref().is_err_and(|it| it.code() == tonic::Code::ResourceExhausted)
+            };
+            let had_states = !this.cache.lock().checkpoints.is_empty();
+            let mut made = this.make(revision).await;
+            if is_short(&made) && had_states {
+                this.give_way().await;
+                made = this.make(revision).await;
+            }
             this.touch();
-            this.trim().await;
+            this.trim(is_short(&made)).await;
             drop(turn);
             made
         });
         made.await.map_err(|_| status::stopping())?
     }
 
-    async fn make(&self, revision: Revision, present: View) -> Result<Arc<Moment>, Status> {
+    /// The state as it was at a revision.
+    pub(crate) async fn state(self: &Arc<Self>, revision: Revision) -> Result<Arc<State>, Status> {
+        Ok(Arc::clone(&self.moment(revision).await?.view.state))
+    }
+
+    /// Lets go of all past states, for work that needs their memory.
+    pub(super) async fn give_way(self: &Arc<Self>) {
+        self.trim(true).await;
+        sleep(MEASURED_AFTER).await;
+    }
+
+    async fn make(&self, revision: Revision) -> Result<Arc<Moment>, Status> {
+        let reader = self.cache.lock().reader(&self.core.budget);
+        let present = self.core.views.now();
         let is_present = present.state.revision() == revision;
         let view = match self.record(revision).await {
             Some(Recorded { index, record }) => {
-                let state =
-                    if is_present { present.state } else { self.replay(revision, index).await? };
+                let state = match is_present {
+                    true => present.state,
+                    false => self.replay(present.state, (revision, index), &reader).await?,
+                };
                 View { state, index, term: record.term.0, past: Some(record.at) }
             }
             None if is_present => View { past: Some(present.state.now()), ..present },
@@ -151,53 +178,54 @@ impl Archive {
         let recorded = self.timeline.lock().marks.ended_until(revision);
         let ended = self.core.history.ended.until(revision, recorded);
         let moment = Arc::new(Moment { view, ended });
-        self.cache.lock().keep(&moment);
+        if let Some(cache) = self.cache.lock().of(&reader) {
+            cache.keep(&moment);
+        }
         Ok(moment)
     }
 
     /// The state at a revision, whose command is in the log entry at `index`.
-    async fn replay(&self, revision: Revision, index: u64) -> Result<Arc<State>, Status> {
-        let (mut at, mut past) = self.base(revision, index).await?;
+    async fn replay(
+        &self,
+        present: Arc<State>,
+        (revision, index): (Revision, u64),
+        reader: &Arc<Reader>,
+    ) -> Result<Arc<State>, Status> {
+        let (budget, stop) = (self.core.budget.clone(), OnceLock::new());
+        let used_bytes = budget.usage().used_bytes;
+        let allowance = Arc::new(Allowance { budget, reader: Arc::clone(reader), stop });
+        let failed = |after, error| match allowance.stop.get() {
+            Some(stop) => self.stopped(revision, *stop, used_bytes),
+            None => self.failed(revision, after, &error),
+        };
+        let (mut at, nearest) = self.base(revision, index).ok_or_else(|| gone(revision))?;
+        let like = rewind::nearest(&self.core, &present, revision).await;
+        drop(present);
+        let first = nearest.as_deref().map_or_else(|| State::new(0), State::clone);
+        let mut past = Beside::new(first, revision, like, Arc::clone(&allowance));
+        if nearest.is_none() {
+            past = self.core.raft.replay(past, at).await.map_err(|error| failed(at, error))?;
+        }
         let leg = index.saturating_sub(at).div_ceil(LEGS);
-        // The last entry may be applied only in part, so no checkpoint follows it.
+        // The last entry may be applied only in part, so no checkpoint follows it. One precedes it,
+        // because the revision before is often asked for next.
         while at < index {
-            self.checkpoint(at, Arc::new(past.state.clone()));
-            let to = at.saturating_add(leg).min(index);
+            self.checkpoint(at, past.state(), reader);
+            let to = at.saturating_add(leg).min(index - 1).max(at + 1);
             let further = self.core.raft.replay_after(past, at, to).await;
-            past = further.map_err(|error| self.failed(revision, at, &error))?;
-            at = to;
+            (past, at) = (further.map_err(|error| failed(at, error))?, to);
         }
-        if past.state.revision() == revision {
-            Ok(Arc::new(past.state))
-        } else {
-            Err(gone(revision))
-        }
+        Some(past.state()).filter(|it| it.revision() == revision).ok_or_else(|| gone(revision))
     }
 
-    /// Any checkpoint is better than a snapshot, whose state shares nothing with the others.
-    async fn base(&self, revision: Revision, index: u64) -> Result<(u64, Past), Status> {
-        let (reach, mut past) = (self.core.raft.reach(), Past::until(revision, None));
-        let nearest = {
-            let cache = self.cache.lock();
-            let mut usable = cache.checkpoints.range(reach.floor..);
-            usable.rfind(|it| it.1.revision() <= revision).map(|it| (*it.0, Arc::clone(it.1)))
-        };
-        if let Some((at, state)) = nearest {
-            past.state = State::clone(&state);
-            return Ok((at, past));
+    /// The log index at which a replay begins, and the checkpoint there. Any checkpoint is better
+    /// than a snapshot, which has to be read whole.
+    fn base(&self, revision: Revision, index: u64) -> Option<(u64, Option<Arc<State>>)> {
+        let (reach, cache) = (self.core.raft.reach(), self.cache.lock());
+        match cache.checkpoints.range(reach.floor..).rfind(|it| it.1.revision() <= revision) {
+            Some((at, state)) => Some((*at, Some(Arc::clone(state)))),
+            None => Some((reach.bases.into_iter().filter(|at| *at <= index).max()?, None)),
         }
-        let earlier = reach.bases.into_iter().filter(|at| *at <= index).max();
-        let at = earlier.ok_or_else(|| gone(revision))?;
-        let needed = reach.snapshot_bytes.saturating_mul(RESTORED_FACTOR);
-        if !host::spawn_blocking(move || has_room(needed)).await.unwrap_or(false) {
-            let text = format!(
-                "this member has too little free memory to restore revision {revision} beside its \
-                own state; choose a later moment, or give it more memory"
-            );
-            return Err(status::with_reason(Code::OutOfRange, "PAST_GONE", text, Vec::new()));
-        }
-        let restored = self.core.raft.replay(past, at).await;
-        Ok((at, restored.map_err(|error| self.failed(revision, at, &error))?))
     }
 
     /// A purge does not wait for a replay.
@@ -208,8 +236,20 @@ impl Archive {
         status::internal(format!("{error}; ask another member"))
     }
 
-    fn checkpoint(&self, index: u64, state: Arc<State>) {
-        self.cache.lock().checkpoints.entry(index).or_insert(state);
+    fn stopped(&self, revision: Revision, stop: Stop, used_bytes: u64) -> Status {
+        let Stop::Short(shortage) = stop else { return status::reader_ended() };
+        let taken_mib = self.core.budget.usage().used_bytes.saturating_sub(used_bytes) >> 20;
+        status::memory_short(format!(
+            "revision {revision} differs too much from the present to be held beside it. It had \
+             taken {taken_mib} MiB, and for its next step there is {shortage}. Choose a later \
+             moment, give this member more memory, or read the continuous backup instead"
+        ))
+    }
+
+    fn checkpoint(&self, index: u64, state: Arc<State>, reader: &Arc<Reader>) {
+        if let Some(cache) = self.cache.lock().of(reader) {
+            cache.checkpoints.entry(index).or_insert(state);
+        }
     }
 
     fn touch(self: &Arc<Self>) {
@@ -222,52 +262,63 @@ impl Archive {
     async fn follow(self: &Arc<Self>) {
         let mut due = Instant::now();
         while self.last_used.lock().take_if(|at| at.elapsed() >= IDLE).is_none() {
-            if let Ok(present) = self.catch_up().await
-                && Instant::now() >= due
-            {
+            if self.catch_up().await.is_ok() && Instant::now() >= due {
                 due = Instant::now() + CHECKPOINT_EVERY;
-                // A member without a group may yet begin with a restored state.
-                if present.state.revision().0 > 0 {
-                    self.checkpoint(present.index, present.state);
-                }
-                self.trim().await;
+                self.checkpoint_present();
+                self.trim(false).await;
             }
-            sleep(FOLLOW_EVERY).await;
+            let reader = self.cache.lock().present_reader();
+            match reader {
+                Some(reader) if timeout(FOLLOW_EVERY, reader.ended()).await.is_ok() => {
+                    self.trim(true).await;
+                    due = Instant::now() + CHECKPOINT_EVERY;
+                }
+                Some(_) => {}
+                None => sleep(FOLLOW_EVERY).await,
+            }
         }
-        self.trim().await;
+        self.trim(true).await;
     }
 
-    async fn trim(self: &Arc<Self>) {
-        let this = Arc::clone(self);
-        let trimmed = host::spawn_blocking(move || {
-            let is_used = this.last_used.lock().is_some();
-            let bounds = if is_used && has_room(0) {
-                Bounds::of(&this.core.views.now().state)
-            } else {
-                Bounds::NOTHING
-            };
-            let floor = this.core.raft.reach().floor;
-            let _freed_outside_the_lock = this.cache.lock().trim(bounds, floor);
-        });
-        let _stopping = trimmed.await;
+    fn checkpoint_present(&self) {
+        // A member without a group may yet begin with a restored state.
+        if self.core.views.now().state.revision().0 > 0 {
+            let reader = self.cache.lock().reader(&self.core.budget);
+            let present = self.core.views.now();
+            if present.state.revision().0 > 0 {
+                self.checkpoint(present.index, present.state, &reader);
+            }
+        }
+    }
+
+    /// Freeing takes time, so it is done on another thread, and outside the lock.
+    async fn trim(self: &Arc<Self>, is_whole: bool) {
+        let floor = self.core.raft.reach().floor;
+        let spare = match is_whole {
+            true => std::mem::take(&mut *self.cache.lock()),
+            false => self.cache.lock().trim(floor),
+        };
+        let _stopping = host::spawn_blocking(move || drop(spare)).await;
     }
 
     async fn catch_up(self: &Arc<Self>) -> Result<View, Status> {
         let _turn = self.reading.acquire().await;
-        let present = self.core.views.now();
         let next = || Revision(self.timeline.lock().last().0.saturating_add(1));
-        let mut kept = Kept::from(&self.core, &present, next());
+        let goal = self.core.views.now().state.revision();
         loop {
-            let in_memory = self.core.history.bounds().1.is_some_and(|oldest| oldest <= next());
-            let most = if in_memory { FROM_MEMORY } else { FROM_FILES };
-            let Some(records) = kept.next(most).await else { return Ok(present) };
+            // Anew for each batch: a state that is held keeps what later writes replace.
+            let present = self.core.views.now();
+            let Some(records) = Kept::from(&self.core, &present, next()).next().await else {
+                return Ok(present);
+            };
             let (this, state) = (Arc::clone(self), Arc::clone(&present.state));
             let taken = host::spawn_blocking(move || {
-                for some in records.chunks(FROM_MEMORY) {
-                    this.timeline.lock().take(some, &state, &this.core.history.ended);
-                }
+                this.timeline.lock().take(&records, &state, &this.core.history.ended);
             });
             taken.await.map_err(|_| status::stopping())?;
+            if next() > goal {
+                return Ok(present);
+            }
         }
     }
 }
@@ -276,14 +327,4 @@ fn gone(revision: Revision) -> Status {
     let why =
         "this member no longer has it; `quorate events --notable` says how far back it reaches";
     status::past_gone(revision, why)
-}
-
-/// Where the system does not tell, only the number of states is bounded.
-fn has_room(more_bytes: u64) -> bool {
-    memory::system::resident_bytes().zip(memory::system::limit_bytes()).is_none_or(
-        |(resident, limit)| {
-            // Another state takes no more than the process that holds the present one.
-            resident.saturating_add(more_bytes.min(resident)) <= limit / 100 * MEMORY_PERCENT
-        },
-    )
 }

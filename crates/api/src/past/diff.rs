@@ -1,10 +1,9 @@
-//! What differs between two states. Large tables are walked side by side, and only the rows that
-//! are shown are put into words.
+//! What differs between two states. Large tables are walked side by side, without what they share,
+//! and only the rows that are shown are put into words.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::Arc;
 
 use milvus_guard::{Milvus, decode, shown};
 use proto::v1::{DiffRow, DiffSection};
@@ -21,29 +20,23 @@ type Facts = BTreeMap<String, String>;
 #[must_use]
 pub fn between(was: &State, now: &State, rows: usize) -> Vec<DiffSection> {
     let pair = Pair { was, now, rows };
-    let facts = |name, of: fn(&State) -> Facts| {
-        pair.section(name, |state| of(state).into_iter(), String::eq, |_, what, how| (what, how))
-    };
-    let keys = pair.section(
-        "keys",
-        |state| state.keys().with_prefix(b""),
-        |one, other| Arc::ptr_eq(one, other) || one == other,
-        |state, key, entry| {
-            let other = if std::ptr::eq(state, was) { now } else { was };
-            (shown(key), value(key, entry, other))
-        },
-    );
     let sections = [
-        facts("nodes", nodes),
-        facts("channels", channels),
-        facts("collections", collections),
-        pair.section("items", items, Place::eq, item),
-        facts("settings", settings),
-        keys,
-        facts("milvus_processes", milvus_processes),
-        facts("milvus_channels", milvus_channels),
+        pair.facts("nodes", nodes),
+        pair.facts("channels", channels),
+        pair.facts("collections", collections),
+        pair.section("items", side_by_side(items(was), items(now)), item),
+        pair.facts("settings", settings),
+        pair.keys(),
     ];
-    sections.into_iter().filter(|section| !section.rows.is_empty()).collect()
+    sections.into_iter().chain(pair.of_milvus()).filter(|it| !it.rows.is_empty()).collect()
+}
+
+/// The same for states of which only the keys are those of their moments, and between which only
+/// keys were written. None: what they say of a Milvus has changed, which needs the whole states.
+pub(super) fn of_keys(was: &State, now: &State, rows: usize) -> Option<Vec<DiffSection>> {
+    let pair = Pair { was, now, rows };
+    let is_enough = pair.of_milvus().iter().all(|it| it.rows.is_empty());
+    is_enough.then(|| Vec::from_iter(Some(pair.keys()).filter(|it| !it.rows.is_empty())))
 }
 
 pub(super) fn counted<N: Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
@@ -56,43 +49,71 @@ struct Pair<'a> {
     rows: usize,
 }
 
-impl<'a> Pair<'a> {
-    /// `table` must ascend by its keys.
-    fn section<K: Ord, V, I: Iterator<Item = (K, V)>>(
+impl Pair<'_> {
+    fn keys(&self) -> DiffSection {
+        self.section("keys", self.was.keys().differences(self.now.keys()), |state, key, entry| {
+            let other = if std::ptr::eq(state, self.was) { self.now } else { self.was };
+            (shown(key), value(key, entry, other))
+        })
+    }
+
+    fn of_milvus(&self) -> [DiffSection; 2] {
+        [
+            self.facts("milvus_processes", milvus_processes),
+            self.facts("milvus_channels", milvus_channels),
+        ]
+    }
+
+    fn facts(&self, name: &str, of: fn(&State) -> Facts) -> DiffSection {
+        let differing = side_by_side(of(self.was).into_iter(), of(self.now).into_iter());
+        self.section(name, differing, |_, what, how| (what.clone(), how))
+    }
+
+    fn section<K, V>(
         &self,
         name: &str,
-        table: impl Fn(&'a State) -> I,
-        is_same: impl Fn(&V, &V) -> bool,
-        words: impl Fn(&State, K, V) -> (String, String),
+        differing: impl Iterator<Item = (K, Option<V>, Option<V>)>,
+        words: impl Fn(&State, &K, V) -> (String, String),
     ) -> DiffSection {
         let mut section = DiffSection { name: name.into(), ..Default::default() };
-        let (mut old, mut new) = (table(self.was).peekable(), table(self.now).peekable());
-        loop {
-            let order = match (old.peek(), new.peek()) {
-                (Some(old), Some(new)) => old.0.cmp(&new.0),
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
-                (None, None) => return section,
-            };
-            let (was, now) = (old.next_if(|_| order.is_le()), new.next_if(|_| order.is_ge()));
+        for (key, was, now) in differing {
             match (&was, &now) {
-                (Some(was), Some(now)) if is_same(&was.1, &now.1) => continue,
                 (Some(_), Some(_)) => section.changed += 1,
                 (Some(_), None) => section.removed += 1,
                 (None, _) => section.added += 1,
             }
             if section.rows.len() < self.rows {
                 let mut row = DiffRow::default();
-                if let Some((key, value)) = was {
-                    (row.what, row.was) = words(self.was, key, value);
+                if let Some(value) = was {
+                    (row.what, row.was) = words(self.was, &key, value);
                 }
-                if let Some((key, value)) = now {
-                    (row.what, row.now) = words(self.now, key, value);
+                if let Some(value) = now {
+                    (row.what, row.now) = words(self.now, &key, value);
                 }
                 section.rows.push(row);
             }
         }
+        section
     }
+}
+
+/// The keys whose values differ. Both tables must ascend by their keys.
+fn side_by_side<K: Ord, V: PartialEq, I: Iterator<Item = (K, V)>>(
+    old: I,
+    new: I,
+) -> impl Iterator<Item = (K, Option<V>, Option<V>)> {
+    let (mut old, mut new) = (old.peekable(), new.peekable());
+    let all = std::iter::from_fn(move || {
+        let order = match (old.peek(), new.peek()) {
+            (Some(old), Some(new)) => old.0.cmp(&new.0),
+            (Some(_), None) => Ordering::Less,
+            (None, _) => Ordering::Greater,
+        };
+        let (key, was) = old.next_if(|_| order.is_le()).unzip();
+        let (other, now) = new.next_if(|_| order.is_ge()).unzip();
+        Some((key.or(other)?, was, now))
+    });
+    all.filter(|(_, was, now)| was != now)
 }
 
 fn value(key: &[u8], entry: &Entry, other: &State) -> String {
@@ -150,7 +171,7 @@ fn items(state: &State) -> impl Iterator<Item = (ItemKey, Place)> {
     all.map(|(key, item)| (*key, item.place))
 }
 
-fn item(state: &State, key: ItemKey, place: Place) -> (String, String) {
+fn item(state: &State, key: &ItemKey, place: Place) -> (String, String) {
     let how = match place {
         Place::Loading { on } => format!("loading on {}", name_of(state, on)),
         Place::Serving { on } => format!("on {}", name_of(state, on)),
@@ -158,7 +179,7 @@ fn item(state: &State, key: ItemKey, place: Place) -> (String, String) {
             format!("moving from {} to {}", name_of(state, from), name_of(state, to))
         }
     };
-    (item_name(state, key), how)
+    (item_name(state, *key), how)
 }
 
 pub(super) fn item_name(state: &State, key: ItemKey) -> String {

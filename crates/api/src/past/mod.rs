@@ -6,6 +6,7 @@ mod archive;
 mod cache;
 pub(crate) mod diff;
 mod marks;
+mod rewind;
 mod service;
 mod timeline;
 mod undo;

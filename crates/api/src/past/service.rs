@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use coordinator::history::BATCH_RECORDS;
 use coordinator::view::View;
 use proto::v1;
 use proto::v1::find_moment_request::By;
@@ -9,14 +10,12 @@ use proto::v1::history_service_server::HistoryService;
 use state::epoch::Revision;
 use tonic::{Code, Request, Response, Status};
 
-use super::{diff, marks};
+use super::{diff, marks, rewind};
 use crate::{ApiContext, status};
 
 const COUNT_MAX: u16 = 1_000;
 /// By so much a caller's clock may be ahead.
 const AHEAD_MS_MAX: u64 = 60_000;
-/// Records read at a time in the search for a time.
-const RECORDS: usize = 8_192;
 
 /// Serves HistoryService.
 #[derive(Debug)]
@@ -73,8 +72,9 @@ impl HistoryService for History {
         request: Request<v1::FindMomentRequest>,
     ) -> Result<Response<v1::FindMomentResponse>, Status> {
         let archive = &self.0.reads.archive;
-        let view = archive.present().await?;
+        let view = archive.admitted_view()?;
         let (present, now_ms) = (self.moment_of(&view), self.0.core.time(&view).0);
+        drop(view);
         let moment = match request.into_inner().by {
             Some(By::Revision(revision)) if revision != present.revision => {
                 v1::Moment { revision, at_ms: archive.time_of(Revision(revision)).await?.0 }
@@ -100,22 +100,63 @@ impl HistoryService for History {
         let rows = count("max_rows", asked.max_rows, 50)?;
         // Before the states are made: those who wait must not hold any.
         let turn = Arc::clone(&archive.comparing).acquire_owned().await;
-        let was = archive.moment(Revision(asked.from_revision)).await?.view.clone();
+        if let Some(answer) = self.0.as_reader(self.compare_keys(&asked, rows.into())).await? {
+            return Ok(Response::new(answer));
+        }
+        // The later one first: its replay leaves checkpoints from which the other shares most.
         let now = match asked.to_revision {
-            0 => self.0.core.views.now(),
-            revision => archive.moment(Revision(revision)).await?.view.clone(),
+            0 => None,
+            revision => Some(archive.moment(Revision(revision)).await?.view.clone()),
         };
-        let (from, to) = (Some(self.moment_of(&was)), Some(self.moment_of(&now)));
-        let compared = net::host::spawn_blocking(move || {
-            let _turn = turn;
-            diff::between(&was.state, &now.state, rows.into())
+        let compared = self.0.as_reader(async move {
+            let was = archive.moment(Revision(asked.from_revision)).await?.view.clone();
+            let now = now.unwrap_or_else(|| self.0.core.views.now());
+            let (from, to) = (Some(self.moment_of(&was)), Some(self.moment_of(&now)));
+            let compared = net::host::spawn_blocking(move || {
+                let _turn = turn;
+                diff::between(&was.state, &now.state, rows.into())
+            });
+            let sections = compared.await.map_err(|_| status::stopping())?;
+            Ok(v1::CompareMomentsResponse { from, to, sections })
         });
-        let sections = compared.await.map_err(|_| status::stopping())?;
-        Ok(Response::new(v1::CompareMomentsResponse { from, to, sections }))
+        compared.await.map(Response::new)
     }
 }
 
 impl History {
+    /// None: more than keys has changed, or their history does not reach so far.
+    async fn compare_keys(
+        &self,
+        asked: &v1::CompareMomentsRequest,
+        rows: usize,
+    ) -> Result<Option<v1::CompareMomentsResponse>, Status> {
+        let (core, archive) = (&self.0.core, &self.0.reads.archive);
+        let present = archive.admitted_view()?.state;
+        let from = Revision(asked.from_revision);
+        let to = Some(Revision(asked.to_revision)).filter(|it| it.0 > 0);
+        let to = to.unwrap_or(present.revision());
+        let (earlier, later) = (from.min(to), from.max(to));
+        let (Some(first), Some(last)) = (archive.record(from).await, archive.record(to).await)
+        else {
+            return Ok(None);
+        };
+        if !rewind::are_writes_of_keys(core, earlier, later).await {
+            return Ok(None);
+        }
+        let Some(mut ends) = rewind::keys_at(core, &present, [later, earlier]).await? else {
+            return Ok(None);
+        };
+        if from < to {
+            ends.reverse();
+        }
+        let [was, now] = ends.map(|keys| present.with_keys(keys));
+        let compared = net::host::spawn_blocking(move || diff::of_keys(&was, &now, rows));
+        let sections = compared.await.map_err(|_| status::stopping())?;
+        let [from, to] = [first.record, last.record]
+            .map(|it| Some(v1::Moment { revision: it.revision.0, at_ms: it.at.0 }));
+        Ok(sections.map(|sections| v1::CompareMomentsResponse { from, to, sections }))
+    }
+
     /// A refused command moves a state's time without a new revision, so the record knows better.
     fn moment_of(&self, view: &View) -> v1::Moment {
         let revision = view.state.revision();
@@ -133,10 +174,11 @@ impl History {
                 `quorate events --notable` says how far back it reaches";
             status::with_reason(Code::OutOfRange, "PAST_GONE", text, Vec::new())
         };
+        self.0.reads.archive.present().await?;
         let known = self.0.reads.archive.timeline.lock().last_until(at_ms);
         let mut found = known.ok_or_else(unknown)?;
         loop {
-            let records = self.0.core.records_after(Revision(found.revision), RECORDS).await;
+            let records = self.0.core.records_after(Revision(found.revision), BATCH_RECORDS).await;
             let records = records.ok_or_else(unknown)?;
             let Some(last) = records.iter().rfind(|it| it.record.at.0 <= at_ms) else {
                 return Ok(found);

@@ -128,14 +128,15 @@ impl Undo {
             );
         }
         let (run, mut receipt) = (RandomState::new().hash_one(ours.revision), None);
-        if self.yes && plan.summary.obstacle.is_empty() {
-            for step in plan.steps(&self.reason) {
+        let summary = plan.summary.clone();
+        if self.yes && summary.obstacle.is_empty() {
+            for step in plan.into_steps(&self.reason) {
                 let asked = StageUndoRequest { write: None, run, step: Some(step) };
                 receipt = operator.stage_undo(asked).await.map_err(failure)?.receipt;
             }
         }
         let to = self.to.map(|_| proto::Moment { revision: theirs.revision, at_ms: theirs.now_ms });
-        Ok((UndoResponse { plan: Some(plan.summary), receipt }, to))
+        Ok((UndoResponse { plan: Some(summary), receipt }, to))
     }
 }
 

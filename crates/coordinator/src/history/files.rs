@@ -3,12 +3,12 @@
 //! the history, never by apply.
 
 mod frames;
+mod segment;
 
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use parking_lot::Mutex;
 use state::codec;
@@ -16,21 +16,12 @@ use state::epoch::{Revision, Timestamp};
 use state::event::EventRecord;
 use tracing::warn;
 
-use self::frames::Framing;
-use crate::history::Recorded;
+use self::segment::Segment;
+use crate::history::{BATCH_BYTES, Recorded, batch};
 use crate::limits;
 
-/// Beginnings of file names; the number of the first revision follows.
-const NAMES: [(&str, Framing); 2] = [("events-", Framing::Bare), ("history-", Framing::Checked)];
-
-#[derive(Debug, Clone)]
-struct Segment {
-    first: Revision,
-    path: PathBuf,
-    framing: Framing,
-    bytes: u64,
-    synced_bytes: u64,
-}
+/// What the newest records may take in memory, about: more than one answer can hold.
+const NEWEST_BYTES: usize = 8 << 20;
 
 #[derive(Debug, Default)]
 struct Inner {
@@ -56,51 +47,25 @@ pub enum Applied {
     NotSince(Timestamp),
 }
 
+/// Which records a search from the newest on has to see.
+#[derive(Debug, Clone, Copy)]
+pub struct Search {
+    /// Only earlier ones.
+    pub before: Revision,
+    /// Not puts, deletes of one key, compactions and leases.
+    pub skips_routine: bool,
+}
+
+impl Search {
+    /// Every one.
+    pub const ALL: Self = Self { before: Revision(u64::MAX), skips_routine: false };
+}
+
 /// The event files in one directory.
 #[derive(Debug)]
 pub struct HistoryFiles {
     dir: PathBuf,
     inner: Mutex<Inner>,
-}
-
-impl Segment {
-    fn at(path: PathBuf) -> io::Result<Option<Self>> {
-        // What was put aside has another ending.
-        let name = path.extension().is_some_and(|end| end == "bin").then(|| path.file_stem());
-        let name = name.flatten().and_then(|stem| stem.to_str()).unwrap_or_default();
-        let known = NAMES
-            .iter()
-            .find_map(|(begin, framing)| Some((name.strip_prefix(begin)?.parse().ok()?, *framing)));
-        let Some((first, framing)) = known else { return Ok(None) };
-        let bytes = fs::metadata(&path)?.len();
-        Ok(Some(Self { first: Revision(first), path, framing, bytes, synced_bytes: bytes }))
-    }
-
-    /// Its bytes; none if it cannot be read, or was deleted meanwhile.
-    fn read(&self) -> Vec<u8> {
-        fs::read(&self.path).unwrap_or_else(|error| {
-            warn!(file = %self.path.display(), %error, "an event file is passed over");
-            Vec::new()
-        })
-    }
-
-    /// Revisions of its whole records.
-    fn revisions(&self) -> Vec<Revision> {
-        let bytes = self.read();
-        let whole = frames::whole(self.framing, &bytes);
-        whole.filter_map(|(_, body)| codec::record_revision(body).ok()).collect()
-    }
-
-    /// Its whole records from a revision on.
-    fn records(&self, from: Revision, most: usize) -> Vec<Recorded> {
-        let bytes = self.read();
-        let wanted = |body: &[u8]| codec::record_revision(body).is_ok_and(|found| found >= from);
-        let whole = frames::whole(self.framing, &bytes).filter(|(_, body)| wanted(body));
-        let decoded = whole.filter_map(|(index, body)| {
-            Some(Recorded { index, record: Arc::new(codec::decode_record(body).ok()?) })
-        });
-        decoded.take(most).collect()
-    }
 }
 
 impl HistoryFiles {
@@ -232,7 +197,7 @@ impl HistoryFiles {
         writer.write_all(&body)?;
         if let Some(last) = inner.segments.back_mut() {
             let written = u64::try_from(head.len() + body.len()).unwrap_or(u64::MAX);
-            last.bytes = last.bytes.saturating_add(written);
+            last.grow(&recorded.record, written);
         }
         Ok(())
     }
@@ -247,13 +212,7 @@ impl HistoryFiles {
         }
         let file = OpenOptions::new().create(true).write(true).truncate(true).open(&path)?;
         inner.segments.retain(|segment| segment.path != path);
-        inner.segments.push_back(Segment {
-            first,
-            path,
-            framing: Framing::Checked,
-            bytes: 0,
-            synced_bytes: 0,
-        });
+        inner.segments.push_back(Segment::new(first, path));
         inner.writer = Some(BufWriter::with_capacity(64 << 10, file));
         while inner.segments.len() > limits::HISTORY_FILES_MAX {
             if let Some(oldest) = inner.segments.pop_front()
@@ -272,37 +231,41 @@ impl HistoryFiles {
         self.inner().segments.front().map(|first| first.first)
     }
 
-    /// Up to `most` records from `from` on, oldest first; some may be missing. It stops after a
-    /// full file, since decoded records take many times their size. Blocks on the disk.
+    /// Up to `most` records from `from` on, oldest first, and fewer if they are large; some may be
+    /// missing. Blocks on the disk.
     #[must_use]
     pub fn read(&self, from: Revision, most: usize) -> Vec<Recorded> {
         let segments = self.segments();
         let start = segments.partition_point(|segment| segment.first <= from).saturating_sub(1);
-        let (mut found, mut bytes) = (Vec::new(), 0_u64);
-        for segment in segments.iter().skip(start) {
-            let has_enough = bytes >= limits::HISTORY_FILE_BYTES_MAX && !found.is_empty();
-            if found.len() >= most || has_enough {
-                break;
-            }
-            bytes = bytes.saturating_add(segment.bytes);
-            found.extend(segment.records(from, most - found.len()));
-        }
-        found
+        batch(
+            segments.iter().skip(start).flat_map(|it| it.records_from(from)).take(most),
+            BATCH_BYTES,
+        )
     }
 
-    /// The newest `most` records that `wanted` accepts, newest first. Blocks on the disk.
+    /// The newest `most` records that `wanted` accepts, newest first, and fewer if they are large.
+    /// Blocks on the disk.
     #[must_use]
-    pub fn newest(&self, most: usize, wanted: impl Fn(&EventRecord) -> bool) -> Vec<Recorded> {
-        let mut found = Vec::new();
-        for segment in self.segments().iter().rev() {
-            let records = segment.records(Revision::default(), usize::MAX);
-            found.extend(records.into_iter().rev().filter(|entry| wanted(&entry.record)));
-            if found.len() >= most {
-                break;
-            }
-        }
-        found.truncate(most);
-        found
+    pub fn newest(
+        &self,
+        most: usize,
+        search: Search,
+        wanted: impl Fn(&EventRecord) -> bool,
+    ) -> Vec<Recorded> {
+        let segments = self.segments();
+        let all = segments.iter().rev().flat_map(|it| it.records_backwards(search));
+        batch(
+            all.filter(|it| it.record.revision < search.before && wanted(&it.record)).take(most),
+            NEWEST_BYTES,
+        )
+    }
+
+    /// Where a reader that has this revision, and [skips routine](Search), can go on from.
+    #[must_use]
+    pub fn end_of_routine(&self, last: Revision) -> Revision {
+        // The writer may be waiting for the disk.
+        let Some(inner) = self.inner.try_lock() else { return last };
+        inner.segments.iter().fold(last, |last, segment| segment.end_of_routine(last))
     }
 
     /// When the request that `is_it` accepts was applied, as far as the records go back from
@@ -315,8 +278,7 @@ impl HistoryFiles {
     ) -> Applied {
         let (mut first, mut since) = (later, at);
         for segment in self.segments().iter().rev() {
-            let records = segment.records(Revision::default(), usize::MAX);
-            for Recorded { record, .. } in records.into_iter().rev() {
+            for Recorded { record, .. } in segment.records_backwards(Search::ALL) {
                 if is_it(&record) {
                     return Applied::At(record.at);
                 }

@@ -13,9 +13,14 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use state::epoch::Revision;
 use state::event::{Event, EventRecord};
+use tokio::sync::Notify;
 
 use crate::history::ended::EndedSessions;
 use crate::limits;
+
+/// Records that a reader takes at a time, and what they may take in memory, in bytes, about.
+pub const BATCH_RECORDS: usize = 1_024;
+const BATCH_BYTES: usize = 256 << 10;
 
 /// An event record and the log entry that held its command.
 #[derive(Debug, Clone)]
@@ -43,6 +48,10 @@ struct Ring {
     records: VecDeque<Recorded>,
     /// What the records take in memory, about.
     bytes: usize,
+    /// What has come since the files were last written, in bytes.
+    unfiled_bytes: usize,
+    /// None: [`limits::HISTORY_BYTES_MAX`].
+    bytes_max: Option<usize>,
     /// The last revision that was pushed or restored.
     last: Revision,
 }
@@ -58,6 +67,8 @@ impl Ring {
 #[derive(Debug, Default)]
 pub struct History {
     ring: Mutex<Ring>,
+    /// Records would soon leave memory before they are in the files.
+    filling: Notify,
     /// The last sessions that ended: kept longer than the records that say so.
     pub ended: EndedSessions,
 }
@@ -75,14 +86,26 @@ impl History {
             ring.clear();
         }
         ring.last = record.revision;
-        ring.bytes = ring.bytes.saturating_add(record.size_about());
+        let (bytes, bytes_max) =
+            (record.size_about(), ring.bytes_max.unwrap_or(limits::HISTORY_BYTES_MAX));
+        ring.bytes = ring.bytes.saturating_add(bytes);
+        ring.unfiled_bytes = ring.unfiled_bytes.saturating_add(bytes);
+        if ring.unfiled_bytes > bytes_max / 4 {
+            ring.unfiled_bytes = 0;
+            self.filling.notify_one();
+        }
         ring.records.push_back(Recorded { index, record });
         while ring.records.len() > limits::HISTORY_RECORDS_MAX
-            || (ring.bytes > limits::HISTORY_BYTES_MAX && ring.records.len() > 1)
+            || (ring.bytes > bytes_max && ring.records.len() > 1)
         {
             let Some(first) = ring.records.pop_front() else { break };
             ring.bytes = ring.bytes.saturating_sub(first.record.size_about());
         }
+    }
+
+    /// From the next record on, keeps no more than so many bytes.
+    pub fn bound(&self, bytes: usize) {
+        self.ring().bytes_max = Some(bytes.min(limits::HISTORY_BYTES_MAX));
     }
 
     /// The files have everything up to here. Some readers look only in memory, but not for keys.
@@ -91,6 +114,7 @@ impl History {
             let is_keys = |event: &Event| matches!(event, Event::Keys(_));
             it.record.revision < revision && it.record.events.iter().all(is_keys)
         };
+        self.ring().unfiled_bytes = 0;
         // Locked for each, so that apply does not wait for all.
         let next = || {
             let mut ring = self.ring();
@@ -122,7 +146,7 @@ impl History {
         self.ring().records.front().cloned()
     }
 
-    /// Up to `most` records that follow `revision`.
+    /// Up to `most` records that follow `revision`; fewer if they are large.
     #[must_use]
     pub fn after(&self, revision: Revision, most: usize) -> After {
         let ring = self.ring();
@@ -137,7 +161,7 @@ impl History {
             return After::Gone { oldest: first };
         };
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
-        After::Records(ring.records.iter().skip(skip).take(most).cloned().collect())
+        After::Records(batch(ring.records.iter().skip(skip).take(most).cloned(), BATCH_BYTES))
     }
 
     /// The record of this revision, if it is in memory.
@@ -161,4 +185,17 @@ impl History {
             .cloned()
             .collect()
     }
+}
+
+/// The first records, until they take so many bytes.
+fn batch(records: impl Iterator<Item = Recorded>, bytes_max: usize) -> Vec<Recorded> {
+    let (mut found, mut bytes) = (Vec::new(), 0_usize);
+    for recorded in records {
+        bytes = bytes.saturating_add(recorded.record.size_about());
+        found.push(recorded);
+        if bytes >= bytes_max {
+            break;
+        }
+    }
+    found
 }

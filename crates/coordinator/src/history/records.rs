@@ -24,6 +24,7 @@ pub(crate) async fn keep(
     history: Arc<History>,
     files: Arc<HistoryFiles>,
     views: Views,
+    budget: memory::Budget,
     stop: CancellationToken,
 ) {
     let mut changes = views.subscribe();
@@ -33,6 +34,7 @@ pub(crate) async fn keep(
     drop(net::host::spawn_blocking(move || examined.examine()));
     loop {
         let last = changes.borrow_and_update().state.revision();
+        history.bound(budget.buffer_bytes());
         let stopping = stop.is_cancelled();
         while written < last {
             match write(&history, &files, written).await {
@@ -49,6 +51,7 @@ pub(crate) async fn keep(
         }
         tokio::select! {
             () = stop.cancelled() => {}
+            () = history.filling.notified() => {}
             () = tokio::time::sleep(PAUSE) => {}
         }
     }

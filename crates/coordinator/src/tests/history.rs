@@ -11,7 +11,7 @@ use state::outcome::Outcome;
 
 use super::samples::{apply, led, spec};
 use crate::history::files::Applied;
-use crate::history::files::HistoryFiles;
+use crate::history::files::{HistoryFiles, Search};
 use crate::history::{After, History, Recorded};
 use crate::limits;
 
@@ -87,7 +87,7 @@ fn files_give_back_what_was_appended_over_a_restart_and_a_torn_end() {
     files.append(&all).unwrap();
     assert_eq!(revisions(&files.read(Revision(2), 100)), (2..=21).collect::<Vec<_>>());
     assert_eq!(files.read(Revision(7), 1)[0].index, 107);
-    let newest = files.newest(3, |_| true);
+    let newest = files.newest(3, Search::ALL, |_| true);
     assert_eq!(revisions(&newest), vec![21, 20, 19]);
 }
 
@@ -104,20 +104,65 @@ fn files_in(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn large_records_are_read_a_file_at_a_time_and_none_is_skipped() {
+fn a_reader_gets_little_at_a_time_however_much_it_asks_for_and_misses_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let files = HistoryFiles::open(dir.path().to_owned()).unwrap();
+    let (written, history) =
+        (HistoryFiles::open(dir.path().to_owned()).unwrap(), History::default());
     let mut record = (*records(1).remove(0)).clone();
-    record.events = vec![record.events[0].clone(); 1_000];
-    let mut last = 0;
-    while files_in(dir.path()).len() < 2 {
-        last += 1;
+    record.events = vec![record.events[0].clone(); 50];
+    for last in 1..=400 {
         record.revision = Revision(last);
-        files.append(&[Recorded { index: last, record: Arc::new(record.clone()) }]).unwrap();
+        history.push(last, Arc::new(record.clone()));
+        written.append(&[Recorded { index: last, record: Arc::new(record.clone()) }]).unwrap();
     }
-    let read = |from: u64| revisions(&files.read(Revision(from), usize::MAX));
-    assert_eq!(read(last - 2), [last - 2, last - 1]);
-    assert_eq!(read(last), [last]);
+    let reopened = HistoryFiles::open(dir.path().to_owned()).unwrap();
+    let in_memory = |after| match history.after(Revision(after), usize::MAX) {
+        After::Records(records) => records,
+        After::Gone { .. } => panic!("gone"),
+    };
+    let [in_written, in_reopened] =
+        [&written, &reopened].map(|files| move |after| files.read(Revision(after + 1), usize::MAX));
+    for read in [&in_memory as &dyn Fn(u64) -> Vec<Recorded>, &in_written, &in_reopened] {
+        let mut all = Vec::new();
+        while let batch @ [_, ..] = &*read(all.last().map_or(0, |last| *last)) {
+            assert!(batch.len() * record.size_about() < 512 << 10, "{}", batch.len());
+            all.extend(revisions(batch));
+        }
+        assert_eq!(all, Vec::from_iter(1..=400));
+    }
+    let every_seventh = reopened.newest(100, Search::ALL, |it| it.revision.0 % 7 == 1);
+    assert_eq!(revisions(&every_seventh), Vec::from_iter((1..=400).rev().step_by(7)));
+}
+
+#[test]
+fn a_search_reads_little_of_the_routine_and_skips_nothing_else() {
+    let dir = tempfile::tempdir().unwrap();
+    let (written, other) =
+        (HistoryFiles::open(dir.path().to_owned()).unwrap(), records(1).remove(0));
+    let revision = state::keys::record::KeyRevision(1);
+    let event = state::event::Event::Keys(state::keys::KeysEvent::HistoryCompacted { revision });
+    let (others, missing) = ([3_000, 3_001, 9_000], 15_000);
+    for index in (1..=20_000).filter(|it| *it != missing) {
+        let events =
+            if others.contains(&index) { other.events.clone() } else { vec![event.clone()] };
+        let record =
+            EventRecord { revision: Revision(index), events, ..EventRecord::clone(&other) };
+        written.append(&[Recorded { index, record: Arc::new(record) }]).unwrap();
+    }
+    let reopened = HistoryFiles::open(dir.path().to_owned()).unwrap();
+    assert!(reopened.newest(1, Search::ALL, |_| false).is_empty());
+    for files in [written, reopened] {
+        let (seen, search) =
+            (std::cell::Cell::new(0), Search { skips_routine: true, ..Search::ALL });
+        let found = files.newest(9, search, |record| {
+            seen.set(seen.get() + 1);
+            record.events == other.events
+        });
+        assert_eq!(revisions(&found), [9_000, 3_001, 3_000]);
+        assert!(seen.get() < 3_000, "{seen:?}");
+        let ends = [0, 2_999, 3_500, 9_500, 15_500].map(|it| files.end_of_routine(Revision(it)).0);
+        assert_eq!(ends, [2_999, 2_999, 8_999, missing - 1, 20_000]);
+    }
 }
 
 #[test]
@@ -235,6 +280,9 @@ fn the_ring_is_bounded_by_bytes_too() {
     let kept = last.0 - oldest.unwrap().0 + 1;
     assert_eq!(last, Revision(count));
     assert!(kept < count && kept * u64::try_from(each).unwrap() <= 64 * 1024 * 1024, "{kept}");
+    history.bound(4 * each);
+    history.push(count + 1, Arc::new(EventRecord { revision: Revision(count + 1), ..record }));
+    assert_eq!(history.bounds().1, Some(Revision(count - 1)));
 }
 
 #[test]

@@ -59,8 +59,6 @@ pub struct Reach {
     pub floor: u64,
     /// The indexes of the snapshots that the log continues, and 0 if it is whole.
     pub bases: Vec<u64>,
-    /// The size of the newest snapshot.
-    pub snapshot_bytes: u64,
 }
 
 /// An entry of the log, as far as a machine needs it.
@@ -113,8 +111,7 @@ pub(crate) fn reach(replica: &Replica) -> Reach {
     let floor = first.saturating_sub(1);
     bases.retain(|index| *index >= floor);
     bases.extend((first == 0).then_some(0));
-    let snapshot_bytes = replica.snapshots.newest().map_or(0, |file| file.info.bytes);
-    Reach { floor, bases, snapshot_bytes }
+    Reach { floor, bases }
 }
 
 /// Brings `past` to what this member had after the entry at `index`, or to an earlier part of that

@@ -237,7 +237,7 @@ impl Backup {
 /// An empty state that goes as far as this revision, or to the end.
 #[must_use]
 pub fn until(revision: Option<u64>) -> Past {
-    Past::until(Revision(revision.unwrap_or(u64::MAX)), None)
+    Past::until(Revision(revision.unwrap_or(u64::MAX)))
 }
 
 /// The last index that a stopped member has had, and the last members that it knew.

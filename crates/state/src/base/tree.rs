@@ -2,6 +2,7 @@
 //! a range without walking it, cuts one out whole, and skips subtrees in which nothing is recent.
 
 pub(crate) mod map;
+mod pairs;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::changes::{ChangeIndex, ChangeLog, Indexed, Logged, is_indexed};
+use super::range::Found;
 use super::record::{Change, ChangeId, Entry, KeyRevision};
 use super::tables::size;
 use crate::digest::{Sum, Table};
@@ -48,14 +49,14 @@ impl History {
     /// Both lists ascend by key.
     pub(super) fn of_lean<'a>(
         changes: Vec<LeanChange>,
-        entries: impl Iterator<Item = &'a (Octets, Arc<Entry>)>,
+        entries: impl Iterator<Item = Found<'a>>,
     ) -> Self {
         let mut in_order = Vec::with_capacity(changes.len());
         let (mut changes, mut entries) = (changes.into_iter().peekable(), entries.peekable());
         let indexed = core::iter::from_fn(|| {
             let ((key, at), (before, exists)) = changes.next()?;
-            while entries.next_if(|(other, _)| *other < key).is_some() {}
-            let present = entries.peek().filter(|(other, _)| *other == key);
+            while entries.next_if(|(other, _)| **other < key).is_some() {}
+            let present = entries.peek().copied().filter(|(other, _)| **other == key);
             let after = match changes.peek().filter(|((other, _), _)| *other == key) {
                 Some((_, (next, _))) => next.as_ref(),
                 None => present.map(|(_, entry)| entry),

@@ -4,6 +4,7 @@
 
 mod alarm;
 mod answer;
+mod beside;
 mod changes;
 pub mod command;
 mod compare;
@@ -24,6 +25,8 @@ mod range;
 pub mod record;
 pub mod reject;
 mod retention;
+pub mod rewind;
+pub mod staged;
 pub(crate) mod stored;
 pub(crate) mod tables;
 mod transact;
@@ -32,6 +35,7 @@ mod value;
 
 pub use alarm::{Alarm, AlarmKind};
 pub use answer::{Answer, KeysAnswer, Pair, RangeAnswer, TransactionAnswer};
+pub(crate) use beside::Beside;
 pub use changes::ChangeLog;
 pub use events::{KeysEvent, LeaseEnd};
 pub(crate) use evolve::Writer;

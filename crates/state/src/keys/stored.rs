@@ -5,13 +5,14 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::beside::Beside;
 use super::changes::ChangeIndex;
 use super::history::{History, LeanChange, lean_size};
 use super::milvus::diary::{Note, NoteId};
 use super::milvus::loss::Loss;
 use super::range::Found;
 use super::record::{Change, ChangeId, Entry, Lease, LeaseId};
-use super::tables::{Counter, Derived, Keys, Present};
+use super::tables::{Counter, Derived, Entries, Keys, Present};
 use super::undo::Reversal;
 use crate::codec::CodecError;
 use crate::digest::{Sum, Table};
@@ -24,7 +25,7 @@ use crate::{legacy, weight};
 const MASK: &[u8] = b"(masked)";
 
 /// Entries by key.
-const ENTRIES: u16 = 32;
+pub(crate) const ENTRIES: u16 = 32;
 /// What writes did, as far back as it is kept; only below the level that has [`LEAN_CHANGES`].
 const CHANGES: u16 = 33;
 /// Leases by number.
@@ -46,6 +47,8 @@ pub struct Records {
     pub notes: Vec<(NoteId, Arc<Note>)>,
     pub staged: Vec<(Octets, Reversal)>,
     pub lost: Vec<(Octets, Loss)>,
+    /// If there is one, the entries go there.
+    pub beside: Option<Beside>,
 }
 
 /// What the records of a snapshot take in memory.
@@ -57,22 +60,31 @@ pub(crate) struct Taken {
 
 impl Keys {
     /// A key space of these records, in a state of this level.
-    pub(crate) fn from_records(mut records: Records, level: u32) -> Self {
-        let history = if records.lean_changes.is_empty() {
-            History::of(core::mem::take(&mut records.changes), legacy::history_is_lean(level))
-        } else {
-            History::of_lean(core::mem::take(&mut records.lean_changes), records.all_entries())
+    pub(crate) fn from_records(records: Records, level: u32) -> Self {
+        let entries = match records.beside {
+            Some(beside) => beside.entries,
+            None => {
+                let all = records.earlier.into_iter().flatten().chain(records.entries);
+                all.map(|(key, entry)| Present(key, entry)).collect()
+            }
         };
-        let entries = records.earlier.into_iter().flatten().chain(records.entries);
+        let history = if records.lean_changes.is_empty() {
+            History::of(records.changes, legacy::history_is_lean(level))
+        } else {
+            History::of_lean(records.lean_changes, entries.iter().map(Present::found))
+        };
         let mut keys = Self {
-            entries: entries.map(|(key, entry)| Present(key, entry)).collect(),
+            entries,
             history,
             leases: crate::maps::from_sorted(records.leases),
             counters: FromSorted::from_sorted(records.counters),
             notes: records.notes.into_iter().collect(),
-            staged: records.staged.into_iter().collect(),
+            staged: FromSorted::from_sorted(
+                records.staged.into_iter().map(|it| (it.0, it.1.into())),
+            ),
             lost: records.lost.into_iter().collect(),
             derived: Derived::default(),
+            like: Entries::default(),
         };
         keys.derived = keys.derived_of_records();
         keys
@@ -113,7 +125,7 @@ impl Keys {
         sum.add_all(Table::Leases, self.leases.iter());
         sum.add_all(Table::KeyCounters, self.counters());
         sum.add_all(Table::Notes, self.notes.iter());
-        sum.add_all(Table::StagedKeys, self.staged.iter());
+        sum.add_all(Table::StagedKeys, self.reversals());
         sum.add_all(Table::LostKeys, self.lost.iter());
     }
 
@@ -134,8 +146,8 @@ impl Keys {
         let leases = self.leases().map(|(lease, found)| format!("{lease}: {found:?}"));
         let counters = self.counters().map(|(name, it)| format!("key_counters {name:?}: {it}"));
         let notes = self.notes.iter().map(|(id, note)| format!("notes {id:?}: {note:?}"));
-        let staged = self.staged.iter().map(move |(key, it)| {
-            let value = it.value.clone().map(|value| mask(key).unwrap_or(value));
+        let staged = self.reversals().map(move |(key, it)| {
+            let value = it.value.map(|value| mask(key).unwrap_or(value));
             format!("staged_keys {key:?}: {:?}", Reversal { value, replaces: it.replaces })
         });
         let lost = self.lost.iter().map(|(key, it)| format!("lost_keys {key:?}: {it:?}"));
@@ -154,7 +166,7 @@ impl Keys {
     pub(crate) fn write_last<E>(&self, out: &mut Out<'_, E>, sum: &mut Sum) -> Result<u64, E> {
         snapshot::table(out, LEAN_CHANGES, sum, Table::KeyChanges, self.history.lean_by_key())?;
         snapshot::table(out, NOTES, sum, Table::Notes, self.notes.iter())?;
-        snapshot::table(out, STAGED_KEYS, sum, Table::StagedKeys, self.staged.iter())?;
+        snapshot::table(out, STAGED_KEYS, sum, Table::StagedKeys, self.reversals())?;
         snapshot::table(out, LOST_KEYS, sum, Table::LostKeys, self.lost.iter())
     }
 
@@ -169,8 +181,9 @@ impl Keys {
             leases: self.leases.iter().map(|(id, lease)| (*id, *lease)).collect(),
             counters: self.counters().collect(),
             notes: self.notes.clone().into_iter().collect(),
-            staged: self.staged.clone().into_iter().collect(),
+            staged: self.reversals().map(|(key, it)| (key.clone(), it)).collect(),
             lost: self.lost.clone().into_iter().collect(),
+            beside: None,
         }
     }
 }
@@ -213,7 +226,10 @@ impl Records {
     ) -> Result<(), CodecError> {
         // The last one stays, since the next has to come after it.
         let done = self.entries.len().saturating_sub(1);
-        self.earlier.push(self.entries.drain(..done).collect());
+        match &mut self.beside {
+            Some(beside) => beside.take(self.entries.drain(..done)),
+            None => self.earlier.push(self.entries.drain(..done).collect()),
+        }
         let weighed = self.entries.len();
         snapshot::records(payload, sum, Table::KeyEntries, &mut self.entries)?;
         let new = self.entries.iter().skip(weighed);
@@ -222,8 +238,12 @@ impl Records {
         Ok(())
     }
 
-    fn all_entries(&self) -> impl Iterator<Item = &(Octets, Arc<Entry>)> {
-        self.earlier.iter().flatten().chain(&self.entries)
+    /// After the last section.
+    pub(crate) fn close(&mut self) {
+        if let Some(beside) = &mut self.beside {
+            beside.take(self.entries.drain(..));
+            beside.close();
+        }
     }
 
     /// Whether the history has the format of this level, and the result of every put is there.
@@ -235,7 +255,9 @@ impl Records {
         if !legacy::history_is_lean(level) {
             return self.lean_changes.is_empty() && self.notes.is_empty();
         }
-        let mut entries = self.all_entries().map(|(key, _)| key).peekable();
+        let shared = self.beside.iter().flat_map(|it| it.entries.iter()).map(|it| &it.0);
+        let own = self.earlier.iter().flatten().chain(&self.entries).map(|(key, _)| key);
+        let mut entries = shared.chain(own).peekable();
         let mut by_key = self.lean_changes.chunk_by(|(one, _), (other, _)| one.0 == other.0);
         self.changes.is_empty()
             && by_key.all(|changes| {

@@ -15,8 +15,9 @@ use super::import::Import;
 use super::milvus::catalogue::Path;
 use super::milvus::diary::{Note, NoteId};
 use super::milvus::loss::Loss;
+use super::milvus::woodpecker::LAST_LOG_ID;
 use super::record::{Change, ChangeId, Entry, KeyRevision, Lease, LeaseId};
-use super::undo::Reversal;
+use super::staged::Staged;
 use crate::DenseMap;
 use crate::digest::{Sum, Table};
 use crate::octets::Octets;
@@ -97,9 +98,11 @@ pub struct Keys {
     pub(super) leases: OrdMap<LeaseId, Lease>,
     pub(super) counters: DenseMap<Counter, u64>,
     pub(super) notes: OrdMap<NoteId, Arc<Note>>,
-    pub(super) staged: OrdMap<Octets, Reversal>,
+    pub(super) staged: DenseMap<Octets, Staged>,
     pub(super) lost: OrdMap<Octets, Loss>,
     pub(super) derived: Derived,
+    /// Empty but in a replay: see [`crate::State::share_keys_with`].
+    pub(super) like: Entries,
 }
 
 /// What follows from the entries.
@@ -108,6 +111,8 @@ pub(crate) struct Derived {
     leased: OrdSet<(LeaseId, Octets)>,
     /// The keys by which a Milvus is known.
     pub(super) milvus_ids: OrdSet<Octets>,
+    /// The same for a Woodpecker.
+    pub(super) woodpecker_ids: OrdSet<Octets>,
     /// How many databases and collections each meta root has, if any.
     pub(super) catalogues: OrdMap<Octets, u64>,
     /// So few that a put is spared a search among all keys.
@@ -303,8 +308,11 @@ impl Keys {
     ) -> Change {
         let (behind, last) = self.entries.seek(|other| other <= key);
         let old = last.filter(|Present(other, _)| other == key);
-        let key = old.map_or(key, |Present(shared, _)| shared).clone();
-        let entry = Arc::new(make(old.map(|Present(_, old)| &**old)));
+        let made = make(old.map(|Present(_, old)| &**old));
+        let like = self.like.last_before(|other| other <= key).filter(|it| it.0 == *key);
+        let key = old.or(like).map_or(key, |Present(shared, _)| shared).clone();
+        let same = like.filter(|it| *it.1 == made);
+        let entry = same.map_or_else(|| Arc::new(made), |it| Arc::clone(&it.1));
         sum.add(Table::KeyEntries, &(&key, &entry));
         let new = Present(key.clone(), Arc::clone(&entry));
         let before = if let Some(Present(_, old)) = old {
@@ -389,7 +397,11 @@ impl Derived {
         if is_id || (entry.lease().is_some() || entry.is_held()) && super::milvus::is_session(key) {
             change.count(&mut self.session_bytes, bytes);
         }
-        for (set, belongs) in [(&mut self.milvus_ids, is_id), (&mut self.held, entry.is_held())] {
+        for (set, belongs) in [
+            (&mut self.milvus_ids, is_id),
+            (&mut self.woodpecker_ids, key.ends_with(LAST_LOG_ID.as_bytes())),
+            (&mut self.held, entry.is_held()),
+        ] {
             match (belongs, there) {
                 (true, true) => drop(set.insert(key.clone())),
                 (true, false) => drop(set.remove(key)),

@@ -14,11 +14,10 @@ use super::record::{ChangeId, Entry, KeyRevision};
 use super::reject::{KeysRejection, UndoRejection};
 use super::tables::{Counter, Keys, size};
 use super::transact::next_change;
-use crate::digest::{Sum, Table};
+use crate::digest::Table;
 use crate::event::Event;
 use crate::ids::Text;
 use crate::legacy;
-use crate::level;
 use crate::octets::Octets;
 use crate::outcome::{limit, limit_len};
 use crate::tx::{ALREADY, Handled, Tx, Verdict};
@@ -102,27 +101,6 @@ pub fn next_server_id(value: &[u8]) -> Option<i64> {
 }
 
 impl Keys {
-    /// The entries as they were after a revision; none: the history lacks something since. Nothing
-    /// else is turned back.
-    #[must_use]
-    pub fn rewound(&self, revision: KeyRevision) -> Option<Self> {
-        if revision.next() < self.kept_from() || revision > self.revision() {
-            return None;
-        }
-        let (mut keys, sum) = (self.clone(), &mut Sum::at_level(level::KNOWN));
-        for (_, change) in self.changes_after(revision).rev() {
-            if let Some(before) = &change.before {
-                keys.put_entry(sum, &change.key, |_| Entry::clone(before));
-            } else {
-                // A compaction lets go of what its own revision has replaced.
-                change.after.as_ref().filter(|after| after.version == 1)?;
-                keys.take_entries(sum, core::slice::from_ref(&change.key));
-            }
-        }
-        keys.put_revision(sum, Counter::Revision, revision);
-        Some(keys)
-    }
-
     /// The undo that has staged changes.
     #[must_use]
     pub fn staged_undo(&self) -> Option<u64> {
@@ -176,7 +154,7 @@ fn commit(tx: &mut Tx<'_>, asked: &Commit) -> Handled {
     let (keys, max) = (tx.state().keys(), tx.state().key_quota());
     let is_whole = legacy::undoes_a_whole_milvus(tx.state().level());
     let (staged, mut changes, mut bytes) = (keys.staged.clone(), 0_usize, keys.bytes());
-    for (key, reversal) in &staged {
+    for (key, reversal) in keys.reversals() {
         let present = keys.get(key).map(|entry| &**entry);
         let is_meant = reversal.replaces.map_or(reversal.value.is_some(), |_| asked.overwrites);
         if !reversal.fits(present) {
@@ -239,8 +217,9 @@ impl Writer<'_> {
         }
         for (key, reversal) in changes {
             self.sum.add(Table::StagedKeys, &(key, reversal));
-            if let Some(old) = self.keys.staged.insert(key.clone(), reversal.clone()) {
-                self.sum.take(Table::StagedKeys, &(key, old));
+            let (shared, staged) = self.keys.to_stage(key, reversal);
+            if let Some(old) = self.keys.staged.insert(shared, staged) {
+                self.sum.take(Table::StagedKeys, &(key, old.reversal()));
             }
         }
         let until_ms = self.retention.now_ms.saturating_add(STAGED_FOR_MS);
@@ -250,8 +229,8 @@ impl Writer<'_> {
     }
 
     pub(super) fn discard_staged(&mut self) {
-        for record in &core::mem::take(&mut self.keys.staged) {
-            self.sum.take(Table::StagedKeys, &record);
+        for (key, staged) in &core::mem::take(&mut self.keys.staged) {
+            self.sum.take(Table::StagedKeys, &(key, staged.reversal()));
         }
         for counter in [Counter::UndoRun, Counter::UndoBytes, Counter::UndoUntil] {
             self.keys.take_counter(self.sum, counter);
@@ -269,12 +248,13 @@ impl Writer<'_> {
     pub(super) fn revert(&mut self, mut at: ChangeId) {
         let staged = self.keys.staged.clone();
         self.discard_staged();
-        for (key, reversal) in &staged {
+        for (key, staged) in &staged {
+            let reversal = staged.reversal();
             if !reversal.fits(self.keys.get(key).map(|entry| &**entry)) {
                 continue;
             }
             let (key, value_bytes, lease, held) = (key.clone(), 0, None, false);
-            let event = match reversal.value.clone() {
+            let event = match reversal.value {
                 Some(value) => KeysEvent::KeyPut { at, key, value, value_bytes, lease, held },
                 None if reversal.replaces.is_none() => {
                     self.keys.take_lost(self.sum, &key);

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::octets::Octets;
 
 /// A longer value is not copied out of its command, or from one version to the next.
-const OWN_BYTES_MAX: usize = 1_024;
+pub(super) const OWN_BYTES_MAX: usize = 1_024;
 
 /// Opaque bytes, encoded and shown as [`Octets`] are.
 #[derive(Clone, PartialEq, Eq)]

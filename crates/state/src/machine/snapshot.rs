@@ -66,6 +66,9 @@ pub const ROLES: u16 = 49;
 /// Sections with this bit may be skipped by a program that does not know them.
 pub const OPTIONAL: u16 = 0x8000;
 
+/// A change of a key, with its places in the history and in the lists that sort it.
+const CHANGE_BYTES: usize = 160;
+
 /// The digest kept along the way is not that of the records: a fault of this replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the digest kept is {kept}, that of the records is {recomputed}")]
@@ -167,6 +170,8 @@ pub struct Restore {
     head: Option<Head>,
     foot: Option<Foot>,
     last_kind: Option<u16>,
+    /// Of the sections that hold neither keys nor their history.
+    other_bytes: usize,
     nodes: Vec<(NodeId, Node)>,
     frozen: Vec<(NodeName, Revision)>,
     channels: Vec<(ChannelName, Channel)>,
@@ -200,6 +205,21 @@ impl Restore {
         Self { memory, ..Self::default() }
     }
 
+    /// The same for a state that shares with these keys all entries that are the same.
+    #[must_use]
+    pub fn beside(like: &keys::Keys) -> Self {
+        let keys = keys::Records { beside: Some(keys::Beside::of(like)), ..Default::default() };
+        Self { keys, ..Self::default() }
+    }
+
+    /// What [`Self::finish`] allocates for a state [beside](Self::beside) others, in bytes, about.
+    #[must_use]
+    pub fn finishing_bytes(&self) -> usize {
+        let keys::Records { changes, lean_changes, .. } = &self.keys;
+        let changes = changes.len().saturating_add(lean_changes.len());
+        changes.saturating_mul(CHANGE_BYTES).saturating_add(self.other_bytes.saturating_mul(3))
+    }
+
     /// Takes the next section.
     ///
     /// # Errors
@@ -221,6 +241,9 @@ impl Restore {
             return Err(not_a_state(format!("section {kind} before the head")));
         }
         self.last_kind = Some(kind);
+        if !matches!(kind, keys::stored::ENTRIES | LEAN_CHANGES) {
+            self.other_bytes = self.other_bytes.saturating_add(payload.len());
+        }
         let sum = &mut self.sum;
         match kind {
             HEAD => *sum = Sum::at_level(self.head.insert(single(payload)?).scalars.level),
@@ -260,8 +283,9 @@ impl Restore {
     /// [`CodecError::NotAState`] if something is missing, the digest differs, an invariant does
     /// not hold, or the level is beyond what this program knows. [`CodecError::Memory`] if it does
     /// not fit.
-    pub fn finish(self) -> Result<State, CodecError> {
+    pub fn finish(mut self) -> Result<State, CodecError> {
         self.check_memory()?;
+        self.keys.close();
         let found = self.counts();
         let missing = |what: &str| not_a_state(format!("the {what} is missing"));
         let Foot { counts, digest } = self.foot.ok_or_else(|| missing("foot"))?;

@@ -204,6 +204,18 @@ impl State {
     pub const fn keys(&self) -> &Keys {
         &self.keys
     }
+
+    /// For a replay: a put whose result is in `like` takes it from there, and allocates no entry.
+    /// The state keeps `like` alive, until it is given empty keys instead.
+    pub fn share_keys_with(&mut self, like: &Keys) {
+        self.keys.share_with(like);
+    }
+
+    /// The same with other keys. Its digest no longer fits, so it is only to be read.
+    #[must_use]
+    pub fn with_keys(&self, keys: Keys) -> Self {
+        Self { keys, ..self.clone() }
+    }
 }
 
 /// Users.

@@ -65,7 +65,7 @@ fn all(before: &State, after: &State) -> Vec<String> {
         metadata published staged reservations item_loads trends
         removed former_indexes trims suspects trials demand_marks decided hot;);
     compare!(out, KeysRecords, &before.keys, &after.keys;
-        entries changes leases counters notes staged lost; lean_changes earlier);
+        entries changes leases counters notes staged lost; lean_changes earlier beside);
     out
 }
 

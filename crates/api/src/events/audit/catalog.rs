@@ -21,6 +21,10 @@ pub(super) struct Catalog {
 }
 
 impl Catalog {
+    pub(super) fn len(&self) -> usize {
+        self.known.len()
+    }
+
     /// Takes a record in. `complete`: all records before it were taken in, too.
     pub(super) fn take(&mut self, record: &EventRecord, complete: bool) -> Vec<v1::Change> {
         let mut told = Vec::new();

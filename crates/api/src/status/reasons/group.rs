@@ -104,6 +104,13 @@ errors! {
         "Run `quorate member raise-level` without a number, to see the level of the group and the \
          highest that each member knows. A level can never be lowered.";
 
+    "MEMORY_SHORT" ResourceExhausted:
+        "A member has too little free memory for a past state, a backup or an undo, or needed the \
+         memory of an old state that the call was reading. No key was changed.",
+        "The message has the figures. Repeat the command when the group is less busy, or give the \
+         members more memory. See [what the past costs](history.md#what-it-costs) and [the limits \
+         of an undo](undo.md#limits).";
+
     "PAST_GONE" OutOfRange:
         "You asked about a moment that is older than the history that this member keeps.",
         "Choose a later moment, or ask another member, which may [reach further \

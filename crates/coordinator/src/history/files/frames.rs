@@ -47,15 +47,16 @@ pub(super) fn head(index: u64, body: &[u8]) -> Option<Vec<u8>> {
     Some(head)
 }
 
-/// The whole records in the bytes of a file, with their log indexes. What is damaged is passed
-/// over: the next whole record is found wherever it begins.
-pub(super) fn whole(framing: Framing, bytes: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
+/// The whole records in the bytes of a file, with their offsets and log indexes. What is damaged is
+/// passed over: the next whole record is found wherever it begins.
+pub(super) fn whole(framing: Framing, bytes: &[u8]) -> impl Iterator<Item = (usize, u64, &[u8])> {
     let mut rest = bytes;
     std::iter::from_fn(move || {
         loop {
-            if let Some((record, taken)) = framing.take(rest) {
+            if let Some(((index, body), taken)) = framing.take(rest) {
+                let offset = bytes.len() - rest.len();
                 rest = rest.get(taken..)?;
-                return Some(record);
+                return Some((offset, index, body));
             }
             rest = rest.get(1..)?;
         }

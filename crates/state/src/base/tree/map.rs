@@ -2,15 +2,12 @@
 //! each put walks. The library's map has leaves of one size, which ascending keys leave half
 //! empty, and it allocates for each range.
 
-use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::fmt::{self, Debug};
-use core::iter;
 use core::ops::{Bound, RangeBounds};
 
 use imbl::ordmap::DiffItem;
 
-use super::{Iter, Node, Record, Subtree, Tree};
+use super::{Iter, Tree};
 use crate::maps::FromSorted;
 
 /// A persistent ordered map that takes little more memory than its records.
@@ -97,10 +94,7 @@ impl<K: Ord + Clone + Debug, V: Clone> DenseMap<K, V> {
 
     /// Whether one is an unchanged clone of the other. Members may differ in that.
     pub(crate) fn ptr_eq(&self, other: &Self) -> bool {
-        match (&self.0.0, &other.0.0) {
-            (Some(one), Some(other)) => is_shared(one, other),
-            (one, other) => one.is_none() && other.is_none(),
-        }
+        self.0.ptr_eq(&other.0)
     }
 
     /// What turns this map into the other, ascending. Skips the subtrees that they share.
@@ -108,20 +102,13 @@ impl<K: Ord + Clone + Debug, V: Clone> DenseMap<K, V> {
     where
         V: PartialEq,
     {
-        let [mut old, mut new] = [self, other].map(|map| Walk(Vec::from_iter(&map.0.0), &[]));
-        iter::from_fn(move || {
-            loop {
-                Walk::reach_records(&mut old, &mut new);
-                let key = old.1.first().into_iter().chain(new.1.first()).map(|it| &it.0).min()?;
-                return Some(match (old.take(key), new.take(key)) {
-                    (Some(old), None) => DiffItem::Remove(key, old),
-                    (None, Some(new)) => DiffItem::Add(key, new),
-                    (Some(old), Some(new)) if old != new => {
-                        DiffItem::Update { old: (key, old), new: (key, new) }
-                    }
-                    (Some(_), Some(_)) | (None, None) => continue,
-                });
+        self.0.unshared(&other.0).filter_map(|pair| match pair {
+            (Some((key, old)), None) => Some(DiffItem::Remove(key, old)),
+            (None, Some((key, new))) => Some(DiffItem::Add(key, new)),
+            (Some((key, old)), Some((_, new))) if old != new => {
+                Some(DiffItem::Update { old: (key, old), new: (key, new) })
             }
+            (Some(_), Some(_)) | (None, None) => None,
         })
     }
 
@@ -182,44 +169,4 @@ impl<K: Clone + Debug, V: Clone> DoubleEndedIterator for Records<'_, K, V> {
     fn next_back(&mut self) -> Option<Self::Item> {
         self.0.next_back().map(|(key, value)| (key, value))
     }
-}
-
-/// What a comparison has left of a tree: subtrees, the next one last, and the records before them.
-struct Walk<'a, T: Record>(Vec<&'a Subtree<T>>, &'a [T]);
-
-impl<'a, K: Ord + Clone + Debug, V: Clone> Walk<'a, (K, V)> {
-    /// Goes on until each is at a record or at its end.
-    fn reach_records(old: &mut Self, new: &mut Self) {
-        loop {
-            match [&*old, &*new].map(|walk| walk.0.last().copied().filter(|_| walk.1.is_empty())) {
-                [Some(one), Some(other)] if is_shared(one, other) => {
-                    old.0.pop();
-                    new.0.pop();
-                }
-                [Some(one), Some(other)] if one.len < other.len => new.open(),
-                [Some(_), _] => old.open(),
-                [None, Some(_)] => new.open(),
-                [None, None] => return,
-            }
-        }
-    }
-
-    fn open(&mut self) {
-        match self.0.pop().map(|subtree| &*subtree.node) {
-            Some(Node::Leaf(records)) => self.1 = records,
-            Some(Node::Branch(children, _)) => self.0.extend(children.iter().rev()),
-            None => {}
-        }
-    }
-
-    fn take(&mut self, key: &K) -> Option<&'a V> {
-        let ((_, value), rest) = self.1.split_first().filter(|(first, _)| first.0 == *key)?;
-        self.1 = rest;
-        Some(value)
-    }
-}
-
-#[expect(clippy::disallowed_methods, reason = "it only spares comparing what is equal")]
-fn is_shared<T: Record>(one: &Subtree<T>, other: &Subtree<T>) -> bool {
-    Arc::ptr_eq(&one.node, &other.node)
 }

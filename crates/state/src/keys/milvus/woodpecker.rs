@@ -27,7 +27,7 @@ const LOG_IDS_PER_GENERATION: u64 = 1_000;
 /// Leaves room below the end of Woodpecker's signed numbers.
 const NUMBER_MAX: u64 = 1 << 62;
 
-const LAST_LOG_ID: &str = "/logidgen";
+pub(crate) const LAST_LOG_ID: &str = "/logidgen";
 const LOGS: &str = "/logs/";
 const SEGMENTS: &str = "/segments/";
 
@@ -58,6 +58,14 @@ pub struct Logs {
     places: Vec<(Vec<u8>, u64)>,
     logs: BTreeMap<Vec<u8>, Log>,
     newest_ms: u64,
+}
+
+impl Keys {
+    /// The prefix of every Woodpecker, with its last slash.
+    pub fn woodpecker_folders(&self) -> impl Iterator<Item = &[u8]> {
+        let name = LAST_LOG_ID.trim_start_matches('/').as_bytes();
+        self.derived.woodpecker_ids.iter().filter_map(move |key| key.strip_suffix(name))
+    }
 }
 
 impl Logs {

@@ -1,18 +1,22 @@
 //! Undo and lost keys: random histories and golden bytes. The rules are in the scripts.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::import::is_sound;
 use crate::build::{accept, apply, request, text};
 use crate::dice::Dice;
 use crate::golden::golden;
 use state::command::Command;
+use state::internals::{from_tables, scalars};
 use state::keys::Keys;
 use state::keys::command::{KeyRange, KeysCommand, Operation, Put, Transaction};
 use state::keys::record::KeyRevision;
+use state::keys::staged::Staged;
 use state::keys::undo::{Commit, Reversal, UndoStep};
 use state::octets::Octets;
 use state::outcome::Outcome;
+use state::snapshot::{self, Restore};
 use state::{State, codec, level};
 
 const RECORDS: [(&str, &str); 7] = [
@@ -112,10 +116,15 @@ fn play(level: u32, records: &[(&str, &str)], golden_name: &str) -> BTreeSet<&'s
         is_sound(&state);
         let keys = state.keys();
         assert_eq!(receipt.key_changes.len(), keys.changes_after(before.revision()).count());
-        match keys.rewound(earlier.revision()) {
+        match keys.rewound(earlier.revision(), state.revision()) {
             Some(found) => assert!(found.with_prefix(b"").eq(earlier.with_prefix(b""))),
             None => assert!(keys.kept_from() > earlier.revision()),
         }
+        let all = BTreeSet::from_iter(
+            keys.with_prefix(b"").chain(earlier.with_prefix(b"")).map(|it| it.0),
+        );
+        let differing = all.into_iter().filter(|key| keys.get(key) != earlier.get(key));
+        assert!(keys.differences(&earlier).map(|(key, ..)| key).eq(differing));
         earlier = before;
         if receipt.record.events.iter().filter(|it| kinds.insert(it.kind())).count() > 0 {
             bytes.push(codec::encode_batch(&[request(command)]));
@@ -124,4 +133,105 @@ fn play(level: u32, records: &[(&str, &str)], golden_name: &str) -> BTreeSet<&'s
     }
     assert_eq!(golden(golden_name, &bytes), bytes);
     kinds
+}
+
+fn put(state: &mut State, number: u64, value: u64) {
+    let (key, value) = (format!("{number:05}"), format!("{value:01000}"));
+    let (key, value) = (key.as_bytes().into(), Some(value.as_bytes().into()));
+    let put = Operation::Put(Put { key, value, ..Put::default() });
+    accept(state, 0, Command::Keys(KeysCommand::Transact(Transaction::only(put))));
+}
+
+fn delete(state: &mut State, prefix: &str) {
+    let delete = Operation::Delete { keys: KeyRange::prefix(prefix.as_bytes()) };
+    apply(state, 0, Command::Keys(KeysCommand::Transact(Transaction::only(delete))));
+}
+
+/// More than a section of a snapshot holds.
+fn filled() -> State {
+    let mut state = State::new(0);
+    accept(&mut state, 0, Command::SetLevel { level: level::KNOWN });
+    (0..1_500).for_each(|number| put(&mut state, number * 2, 0));
+    state
+}
+
+fn read_beside(state: &State, like: &Keys) -> State {
+    let mut restore = Restore::beside(like);
+    let mut take = |kind, bytes: &[u8]| Ok(restore.section(kind, bytes).unwrap());
+    snapshot::write::<snapshot::DigestMismatch>(state, &mut take).unwrap();
+    restore.finish().unwrap()
+}
+
+#[test]
+fn a_past_state_shares_every_entry_that_is_the_same_now() {
+    let (mut present, mut dice) = (filled(), Dice::new(2));
+    let first = present.clone();
+    let write = |state: &mut State, dice: &mut Dice| {
+        (0..40).for_each(|_| put(state, dice.below(3_200), dice.below(2)));
+        (0..3).for_each(|_| delete(state, &format!("{:04}", dice.below(320))));
+    };
+    write(&mut present, &mut dice);
+    let middle = present.clone();
+    write(&mut present, &mut dice);
+    let mut replayed = read_beside(&first, present.keys());
+    replayed.share_keys_with(present.keys());
+    write(&mut replayed, &mut Dice::new(2));
+    let beside_nothing = read_beside(&middle, &Keys::default());
+    for (found, like) in [(&replayed, present.keys()), (&beside_nothing, &Keys::default())] {
+        assert_eq!((found.recompute_digest(), found.digest()), (middle.digest(), middle.digest()));
+        for (_, one, other) in found.keys().unshared(like) {
+            assert!(
+                one.zip(other).is_none_or(|(one, other)| one != other || Arc::ptr_eq(one, other))
+            );
+        }
+    }
+}
+
+#[test]
+fn a_staged_undo_shares_what_the_history_has_of_the_deleted_keys() {
+    let mut state = filled();
+    let then = state.keys().clone();
+    delete(&mut state, "0");
+    let plan = then.with_prefix(b"").map(|(key, was)| (key.clone(), Staged::of(Some(was), None)));
+    let plan = Vec::from_iter(plan);
+    let needs = state.keys().undo_needs(&plan);
+    let step = UndoStep::Stage(plan.iter().map(|(key, it)| (key.clone(), it.reversal())).collect());
+    let holders = || Arc::strong_count(then.get(b"00000").unwrap());
+    let before = holders();
+    accept(&mut state, 0, Command::Keys(KeysCommand::Undo { run: 1, step }));
+    assert_eq!((holders(), needs.planned_bytes), (before + 1, 0));
+    assert!((1_500_000..needs.bytes).contains(&state.keys().undo_commit_bytes()));
+    is_sound(&state);
+}
+
+/// How many keys are looked at to find ten deleted ones: neighbours, and then scattered ones.
+fn looked_at(count: u32) -> [usize; 2] {
+    let mut state = State::new(0);
+    accept(&mut state, 0, Command::SetLevel { level: level::KNOWN });
+    let key = |number: u32| Octets::from(&number.to_be_bytes()[..]);
+    let only = |operation| Command::Keys(KeysCommand::Transact(Transaction::only(operation)));
+    let first = Put { key: key(0), value: Some(Octets::default()), ..Put::default() };
+    accept(&mut state, 0, only(Operation::Put(first)));
+    let (entry, mut tables) = (state.keys().get(&key(0)).unwrap(), state.to_tables());
+    tables.keys.entries = (0..count).map(|number| (key(number), Arc::clone(entry))).collect();
+    let full = from_tables(scalars(&state).clone(), state.witness(), tables);
+    [1, count / 11].map(|apart| {
+        let (mut state, deleted) =
+            (full.clone(), Vec::from_iter((1..=10).map(|it| key(it * apart))));
+        for key in &deleted {
+            accept(&mut state, 0, only(Operation::Delete { keys: KeyRange::one(key) }));
+        }
+        let then = state.keys().rewound(full.keys().revision(), full.revision()).unwrap();
+        let [then, now] = [&then, state.keys()].map(|keys| keys.only_under(&[0]));
+        assert!(then.differences(&now).map(|(key, ..)| key).eq(&deleted));
+        then.unshared(&now).count()
+    })
+}
+
+#[test]
+fn ten_keys_are_found_as_soon_among_a_million_as_among_ten_thousand() {
+    for (few, many) in looked_at(10_000).into_iter().zip(looked_at(1_000_000)) {
+        println!("{few} and {many} keys were looked at");
+        assert!(few < 1_000 && many <= few * 2);
+    }
 }
