@@ -147,6 +147,7 @@ const TABLE: &[(&str, Load, &str)] = &[
         "etcd robustness --rounds 17 --seed 1 --jobs 3 --plant --old @c12dfc2f"),
 
     ("group/memory", Heavy, "stores test_memory.py"),
+    ("group/costs", Heavy, "stores test_costs.py"),
     // Six seeds in a row have each limit on a group and on a standalone.
     ("group/storm", Heavy, "stores test_storm.py --seeds 0-5"),
     ("group/storm-on-etcd", Heavy, "LAB_ETCD=3.7.4 stores test_storm.py --seeds 4"),
