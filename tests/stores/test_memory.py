@@ -107,6 +107,20 @@ def test_the_whole_quota_fits(group: Advised, members: Confined, mib: int) -> No
     assert filler.held >= quota(group) - 2 * MIB == (4 << 30) - 2 * MIB
 
 
+@pytest.mark.parametrize("mib", [1024])
+def test_the_room_follows_a_limit_that_changes(group: Advised, members: Confined, mib: int) -> None:
+    group.begin()
+
+    def has_room(mib: int) -> bool:
+        return bool(abs(group.metric(1, "quorate_key_quota_bytes") / MIB - mib) < 2)
+
+    wait_for("the room of 1 GiB", 30, lambda: has_room(742))
+    members.limits[2].resize(256 * MIB)
+    wait_for("the room of 256 MiB", 30, lambda: has_room(137))
+    members.limits[2].resize(mib * MIB)
+    wait_for("the room of 1 GiB again", 30, lambda: has_room(742))
+
+
 def quota(group: Advised) -> int:
     setting = json.loads(group.order("settings", "get", "etcd_quota_bytes", "-o", "json"))
     return int(setting["value"])

@@ -49,8 +49,11 @@ class ProcessorShare(Cgroup):
 class MemoryLimit(Cgroup):
     def __init__(self, limit_bytes: int) -> None:
         super().__init__("memory")
-        (self.folder / "memory.limit_in_bytes").write_text(str(limit_bytes))
+        self.resize(limit_bytes)
         (self.folder / "memory.swappiness").write_text("0")
+
+    def resize(self, limit_bytes: int) -> None:
+        (self.folder / "memory.limit_in_bytes").write_text(str(limit_bytes))
 
     def number(self, file: str, name: str) -> int:
         lines = (self.folder / file).read_text().splitlines()
