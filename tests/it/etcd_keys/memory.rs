@@ -68,7 +68,7 @@ fn leave_behind(group: &mut Group, leader: u8, named: &client::Credentials) {
             group.runtime.block_on(KvClient::new(writer.clone()).put(put("big", 1 << 20))).unwrap();
         }
         let address = group.member(leader).addresses.client.clone();
-        group.must(&format!("snapshot take --coordinators {address}"));
+        group.must(&format!("snapshot take --timeout 2m --coordinators {address}"));
         let page = group.get(leader, "/metrics", named).1;
         let purged = page.lines().find_map(|line| line.strip_prefix("quorate_raft_purged_index "));
         purged.unwrap().parse::<u64>().unwrap() > needed

@@ -85,7 +85,9 @@ impl Guard {
             Some(status) => Err(status),
             None => {
                 let message = self.port.holds_messages.then(|| {
-                    let share = pass.account.empty(Purpose::Requests, rule.is_renewal);
+                    // A restore has checked that its data fits, and cannot be resumed.
+                    let is_vital = rule.is_renewal || rule.replaces_users;
+                    let share = pass.account.empty(Purpose::Requests, is_vital);
                     Box::new(Mutex::new((Framing::default(), share)))
                 });
                 Ok(Admitted { guard: self, pass, message })

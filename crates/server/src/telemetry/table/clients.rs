@@ -100,7 +100,7 @@ metrics! {
          what is `held` for callers.",
         "If `used` stays above three quarters of the limit while little is held, add memory.";
 
-    MEMORY_SHORTAGES = Counter "quorate_memory_shortages_total" ["action"]:
+    MEMORY_SHORTAGES = Counter "quorate_memory_shortages_total" ["how"]:
         "What this member did to stay within its memory: `refused` a call, `ended` a reader of an \
          old state, or `closed` a connection.",
         "If it keeps rising, `quorate health` names a caller that was refused. Fix that caller, or \
