@@ -122,7 +122,8 @@ fn a_reader_gets_little_at_a_time_however_much_it_asks_for_and_misses_nothing() 
     };
     let [in_written, in_reopened] =
         [&written, &reopened].map(|files| move |after| files.read(Revision(after + 1), usize::MAX));
-    for read in [&in_memory as &dyn Fn(u64) -> Vec<Recorded>, &in_written, &in_reopened] {
+    let readers: [&dyn Fn(u64) -> Vec<Recorded>; 3] = [&in_memory, &in_written, &in_reopened];
+    for read in readers {
         let mut all = Vec::new();
         while let batch @ [_, ..] = &*read(all.last().map_or(0, |last| *last)) {
             assert!(batch.len() * record.size_about() < 512 << 10, "{}", batch.len());

@@ -157,7 +157,10 @@ fn filled() -> State {
 
 fn read_beside(state: &State, like: &Keys) -> State {
     let mut restore = Restore::beside(like);
-    let mut take = |kind, bytes: &[u8]| Ok(restore.section(kind, bytes).unwrap());
+    let mut take = |kind, bytes: &[u8]| {
+        restore.section(kind, bytes).unwrap();
+        Ok(())
+    };
     snapshot::write::<snapshot::DigestMismatch>(state, &mut take).unwrap();
     restore.finish().unwrap()
 }
@@ -180,9 +183,10 @@ fn a_past_state_shares_every_entry_that_is_the_same_now() {
     for (found, like) in [(&replayed, present.keys()), (&beside_nothing, &Keys::default())] {
         assert_eq!((found.recompute_digest(), found.digest()), (middle.digest(), middle.digest()));
         for (_, one, other) in found.keys().unshared(like) {
-            assert!(
-                one.zip(other).is_none_or(|(one, other)| one != other || Arc::ptr_eq(one, other))
-            );
+            #[expect(clippy::disallowed_methods, reason = "the test is about what is shared")]
+            let is_copy =
+                |(one, other): (&Arc<_>, &Arc<_>)| one == other && !Arc::ptr_eq(one, other);
+            assert!(!one.zip(other).is_some_and(is_copy));
         }
     }
 }
