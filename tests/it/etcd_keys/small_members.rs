@@ -56,11 +56,14 @@ fn a_member_that_is_too_small_is_neither_added_nor_taken_back() {
     group.must("member remove 4");
     group.member(4).kill();
 
-    let [wiped, _] = others(group.agreed().0);
+    let leader = group.agreed().0;
+    let [wiped, _] = others(leader);
     group.member(wiped).wipe();
     restart(&mut group, wiped, SMALL_MIB);
     let words = format!("member {wiped} cannot rejoin with its {SMALL_MIB} MiB");
-    wait_for(&words, || String::from_utf8_lossy(&group.run("health").stdout).contains(&words));
+    // The empty member answers `health` too, and knows nothing of the group's data.
+    let health = format!("health --coordinators {}", group.member(leader).addresses.client);
+    wait_for(&words, || String::from_utf8_lossy(&group.run(&health).stdout).contains(&words));
     assert_eq!(refusal(&group, &format!("member replace {wiped}")), needed);
 }
 
