@@ -85,7 +85,7 @@ WITHOUT_COMMAND = """
     milvus_session_unheard milvus_only_standby milvus_role_missing milvus_channel_orphaned
     milvus_channel_stuck milvus_broadcast_stuck milvus_checkpoint_held milvus_checkpoint_stalled
     milvus_recovering hand_off_slow disk_was_stalled caller_turned_away milvus_absent
-    milvus_unencrypted on_demand_waiting leases_low sessions_refused
+    milvus_unencrypted on_demand_waiting leases_low sessions_refused memory_full
 """
 
 # These change nothing.

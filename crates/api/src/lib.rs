@@ -43,6 +43,7 @@ pub mod write;
 pub use health::{READ_SERVICE, WRITE_SERVICE};
 pub use maintenance::bootstrap::BackupFinder;
 pub use past::diff::between as differences;
+pub use past::undo::obstacle as undo_obstacle;
 pub use placement::postponed::ApiDoor;
 pub use port::serve;
 

@@ -17,6 +17,7 @@ pub mod machine;
 pub mod manual;
 pub mod port;
 pub mod proposer;
+mod repacking;
 pub mod replay;
 #[cfg(test)]
 mod tests;

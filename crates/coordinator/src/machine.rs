@@ -2,6 +2,7 @@
 //! No rule of the domain and no IO lives here. Called by the raft crate's applier only.
 
 use std::cell::RefCell;
+use std::convert::identity;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -21,6 +22,8 @@ use state::snapshot::DigestMismatch;
 use state::{Context, State};
 
 use crate::history::History;
+use crate::repacking::Repacking;
+use crate::replay::room;
 use crate::view::{Applied, Publisher};
 
 /// The outcomes of one entry, one for each command, in order.
@@ -41,6 +44,9 @@ pub struct StateMachine {
     history: Arc<History>,
     level: Arc<AtomicU32>,
     budget: memory::Budget,
+    repacking: Repacking,
+    /// Of the entries since the last view.
+    unpublished_bytes: usize,
 }
 
 impl StateMachine {
@@ -56,6 +62,8 @@ impl StateMachine {
             history,
             level: Arc::default(),
             budget: memory::Budget::default(),
+            repacking: Repacking::default(),
+            unpublished_bytes: 0,
         }
     }
 
@@ -159,6 +167,7 @@ impl Machine for StateMachine {
         })?;
         let fits = self.budget.limit().map_or(Ok(()), |it| self.state.fits(Memory(it)));
         fits.map_err(|shortage| Fault::Memory(too_large(shortage)))?;
+        self.unpublished_bytes += body.len();
         let outcomes = Arc::new(Outcomes(outcomes));
         self.unpublished.push((meta.index, Arc::clone(&outcomes)));
         Ok(Reply(outcomes))
@@ -173,6 +182,8 @@ impl Machine for StateMachine {
 
     fn applied(&mut self, index: u64, term: u64) {
         if !self.unpublished.is_empty() {
+            let written_bytes = std::mem::take(&mut self.unpublished_bytes);
+            self.repacking.step(&mut self.state, &self.budget, written_bytes);
             self.publish(index, term);
         } else {
             self.publisher.advance(index, term);
@@ -203,7 +214,7 @@ impl Machine for StateMachine {
         term: u64,
         sections: &mut dyn SectionReader,
     ) -> Result<(), RestoreError> {
-        self.state = read_within(sections, self.budget.limit().map(Memory))?;
+        self.state = read_within(sections, self.budget.limit().map(Memory), identity)?;
         self.unpublished.clear();
         self.is_keys_only = false;
         self.history.restored(self.state.revision());
@@ -231,15 +242,16 @@ const fn context_of(meta: &EntryMeta) -> Context {
 /// # Errors
 /// [`RestoreError`] when a section cannot be read, or the state in them is not sound.
 pub fn read_state(sections: &mut dyn SectionReader) -> Result<State, RestoreError> {
-    read_within(sections, memory::system::limit_bytes().map(Memory))
+    read_within(sections, room::left(), room::lacks)
 }
 
 fn read_within(
     sections: &mut dyn SectionReader,
     memory: Option<Memory>,
+    lacks: fn(Shortage) -> Shortage,
 ) -> Result<State, RestoreError> {
     let refused = |error| match error {
-        CodecError::Memory(shortage) => RestoreError::Memory(too_large(shortage)),
+        CodecError::Memory(shortage) => RestoreError::Memory(too_large(lacks(shortage))),
         other => RestoreError::Refused(other.to_string()),
     };
     let mut restore = state::snapshot::Restore::within(memory);
@@ -249,7 +261,7 @@ fn read_within(
     restore.finish().map_err(refused)
 }
 
-fn too_large(shortage: Shortage) -> String {
+pub(crate) fn too_large(shortage: Shortage) -> String {
     format!("{shortage}: give this process more memory")
 }
 

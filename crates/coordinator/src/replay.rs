@@ -2,14 +2,16 @@
 //! a new group begins with.
 
 mod beside;
+pub(crate) mod room;
 
 use raft::{EntryMeta, Fault, Lineage, Replay, RestoreError, SectionReader, Seed};
 use state::State;
 use state::epoch::{Revision, Timestamp};
 
 pub use self::beside::{Allowance, Beside, Stop};
+pub use self::room::Held;
 use crate::clock::wall_ms;
-use crate::machine::{decode, job, read_state};
+use crate::machine::{decode, job, read_state, too_large};
 
 /// A state that is brought to a revision and no further: one entry can hold many commands.
 #[derive(Debug)]
@@ -49,7 +51,7 @@ impl Replay for Past {
 /// Applies the commands of an entry until the state has that revision.
 ///
 /// # Errors
-/// When the body cannot be decoded.
+/// When the body cannot be decoded, or the state outgrows the memory of this process.
 pub fn apply_until(
     state: &mut State,
     meta: &EntryMeta,
@@ -63,7 +65,8 @@ pub fn apply_until(
         }
         state.apply(&context, request);
     }
-    Ok(())
+    let fits = room::left().map_or(Ok(()), |left| state.fits(left));
+    fits.map_err(|shortage| Fault::Memory(too_large(room::lacks(shortage))))
 }
 
 /// What a group of this generation begins with; none if the state is not of an earlier one.

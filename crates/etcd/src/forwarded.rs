@@ -191,6 +191,7 @@ impl Door for EtcdDoor {
 impl Check for EtcdDoor {
     async fn judge(&self, core: &Core, state: &State, verdict: &mut Verdict) -> Loads {
         space::judge(state, &core.raft.probed(), verdict);
+        space::judge_headroom(core.raft.headroom(), verdict);
         if state.keys().is_importing() {
             importing::judge(state.keys(), verdict);
         }

@@ -46,6 +46,10 @@ impl Methods for Lease {
         let mut out = etcd.outgoing(request.extensions());
         let remote = request.extensions().get::<Remote>();
         let connection = remote.and_then(|it| Some((it.ending.clone()?, it.address)));
+        if method == "LeaseGrant" {
+            let state = etcd.core.views.now().state;
+            etcd.lease_ration.admit(&state, remote.unwrap_or(&Remote::UNKNOWN))?;
+        }
         let incoming = Incoming(request.into_body());
         if method == "LeaseKeepAlive" {
             let attended = Attended { etcd: etcd.clone(), connection };

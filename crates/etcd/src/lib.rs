@@ -12,6 +12,7 @@ mod hash;
 mod importing;
 mod kv;
 mod lease;
+mod lease_ration;
 mod members;
 mod memory;
 mod port;
@@ -73,6 +74,7 @@ struct Parts {
     turns: Arc<wire::Turns>,
     snapshots: Arc<Semaphore>,
     guard: Arc<Guard>,
+    lease_ration: lease_ration::LeaseRation,
 }
 
 impl Etcd {
@@ -80,7 +82,8 @@ impl Etcd {
         let hub = watch::Hub::start(&core.views, core.budget.clone(), stop.clone());
         let (turns, guard) = (wire::Turns::new(&core.budget), Arc::clone(&door.guard));
         let snapshots = Arc::new(Semaphore::new(snapshot::AT_ONCE));
-        Self(Arc::new(Parts { core, stop, hub, turns, snapshots, guard }))
+        let lease_ration = lease_ration::LeaseRation::default();
+        Self(Arc::new(Parts { core, stop, hub, turns, snapshots, guard, lease_ration }))
     }
 
     /// The current caller's request does not fit into the memory.

@@ -15,6 +15,14 @@ coordinator::reasons! {
             [quota](etcd-space.md#quota).",
     }
 
+    MemoryFull "memory_full" Unwell {
+        meaning: "A member uses nearly all of its [memory](memory.md#when-memory-runs-short), \
+            although it has ended what its clients hold. So that the kernel does not kill it, \
+            writes that add data are refused, while reads, deletes and renewals go on.",
+        advice: "The metric `quorate_memory_bytes` shows which member it is. Give it more memory \
+            if its limit was lowered. Otherwise restart it.",
+    }
+
     SessionsRefused "sessions_refused" Unwell {
         meaning: "Leases or sessions have used up even the reserve that is kept for them, so a \
             Milvus process or a worker that starts now may be unable to register.",

@@ -44,6 +44,14 @@ pub(crate) fn judge(state: &State, probed: &raft::Probed, verdict: &mut Verdict)
     }
 }
 
+pub(crate) fn judge_headroom(headroom: Option<u64>, verdict: &mut Verdict) {
+    if headroom == Some(0) {
+        let text = "a member has used up its memory, so writes that add data are refused";
+        let remedy = "give the member that uses most more memory, or restart it";
+        verdict.add(Reason::MemoryFull, || (String::from(text), remedy));
+    }
+}
+
 /// `least`: the member with the least memory, as far as that is known.
 fn judge_quota(state: &State, least: Option<(u64, Memory)>, verdict: &mut Verdict) {
     let (keys, quota) = (state.keys(), state.key_quota());

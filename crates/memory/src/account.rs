@@ -21,6 +21,8 @@ use crate::{Budget, KIB, MIB, Purpose, Share, Shortage};
 const CONNECTION_BYTES: usize = 48 * KIB;
 /// A caller that holds no more for a purpose is not the one that makes memory short.
 const MODEST_BYTES: usize = 2 * MIB;
+/// A connection has so long for its first calls before a newer one can take its place.
+const NEW_FOR_MS: u64 = 2_000;
 /// Nobody announces that the process has shrunk, so who waits looks again.
 const LOOK_AGAIN: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(500));
 
@@ -45,6 +47,7 @@ pub(crate) struct Line {
     budget: Budget,
     caller: Arc<Ledger>,
     held: Ledger,
+    opened_ms: u64,
     pub(crate) sent: Notify,
     /// A lease or a session has depended on it.
     is_vital: AtomicBool,
@@ -80,6 +83,7 @@ impl Budget {
                 budget: self.clone(),
                 caller: Arc::clone(&caller.held),
                 held: Ledger::default(),
+                opened_ms: self.now_ms(),
                 sent: Notify::new(),
                 is_vital: AtomicBool::new(false),
                 is_closed: AtomicBool::new(false),
@@ -89,10 +93,25 @@ impl Budget {
         };
         let share = Account(Some(Arc::clone(&line))).empty(Purpose::Connections, false);
         let mut connection = Connection { key, number, line, share };
-        connection.share.resize(CONNECTION_BYTES).map(|()| connection)
+        match connection.share.resize(CONNECTION_BYTES) {
+            Err(_) if self.is_tight() && self.close_oldest(key) => {
+                connection.share.set(CONNECTION_BYTES);
+            }
+            taken => taken?,
+        }
+        Ok(connection)
     }
 
-    /// Closes some connections of the caller that holds most: its largest, then its newest, and
+    /// Makes way for a new connection of the same caller. Many programs can share an address, and
+    /// one that keeps its connections must not lock out `health`, or a Milvus that starts.
+    fn close_oldest(&self, key: Key) -> bool {
+        let (all, now_ms) = (self.0.callers.all.lock(), self.now_ms());
+        let lines = all.get(&key).into_iter().flat_map(|caller| caller.lines.values());
+        let old = lines.take_while(|line| line.opened_ms + NEW_FOR_MS <= now_ms);
+        old.filter(|line| !line.is_vital.load(Ordering::Relaxed)).any(|line| line.close())
+    }
+
+    /// Closes some connections of the caller that holds most: its largest, then its oldest, and
     /// those with a session last.
     pub(crate) fn close_greediest(&self) {
         let weight = |ledger: &Ledger| ledger.of(&Purpose::STUCK);
@@ -107,7 +126,7 @@ impl Budget {
         };
         let callers = all.values().filter(|it| it.lines.values().any(|line| !is_spared(it, line)));
         let Some(greediest) = callers.max_by_key(|it| weight(&it.held)) else { return };
-        let lines = greediest.lines.values().filter(|line| !is_spared(greediest, line));
+        let lines = greediest.lines.values().rev().filter(|line| !is_spared(greediest, line));
         let mut lines = Vec::from_iter(lines.map(|it| (weight(&it.held), it)));
         lines.sort_by_key(|(bytes, line)| (!line.is_vital.load(Ordering::Relaxed), *bytes));
         let mut left = (weight(&greediest.held) / 2).clamp(1, MIB);
@@ -115,10 +134,7 @@ impl Budget {
             && let Some((bytes, line)) = lines.pop()
         {
             left = left.saturating_sub(bytes);
-            if !line.is_closed.swap(true, Ordering::Relaxed) {
-                self.0.callers.closed.fetch_add(1, Ordering::Relaxed);
-                line.task.wake();
-            }
+            line.close();
         }
     }
 }
@@ -152,6 +168,16 @@ impl Line {
         [&self.held, &self.caller, &self.budget.0.held]
     }
 
+    /// False: it is being closed already.
+    fn close(&self) -> bool {
+        let was_open = !self.is_closed.swap(true, Ordering::Relaxed);
+        if was_open {
+            self.budget.0.callers.closed.fetch_add(1, Ordering::Relaxed);
+            self.task.wake();
+        }
+        was_open
+    }
+
     /// Whether there is room for a share of so many bytes, which is counted already.
     pub(crate) fn judge(
         &self,
@@ -173,7 +199,7 @@ impl Line {
             // The greediest are closed down to what is kept, which leaves the others a way in.
             let is_within = |steps: usize| all <= marks.kept() + marks.step() * steps / 4;
             ((is_fair || is_modest) && committed <= marks.tight)
-                || (is_modest && is_within(1) && committed <= marks.ceiling)
+                || (is_modest && is_within(1) && committed <= marks.ceiling + marks.step())
                 || (is_vital && is_within(3))
         } else {
             (is_fair && committed <= marks.common)

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::{KIB, MIB, narrow, wide};
 
@@ -20,7 +20,7 @@ struct Lane {
     bytes_max: usize,
     /// They pass at a rate that would use up the headroom in so many seconds...
     lasts_s: usize,
-    /// ... but never stop: where they reuse freed memory, they cost nothing.
+    /// ... but stop only without any: where they reuse freed memory, they cost nothing.
     bytes_per_s_min: usize,
 }
 
@@ -49,6 +49,10 @@ impl Brake {
         if let Some(at) = turn.filter(|at| *at > now + SLACK) {
             sleep_until(at).await;
             now = at;
+        }
+        while headroom() == Some(0) {
+            sleep(SLACK).await;
+            now = Instant::now();
         }
         let rate = (headroom().map_or(usize::MAX, narrow) / lane.lasts_s).max(lane.bytes_per_s_min);
         let nanos = wide(bytes + WRITE_BYTES).saturating_mul(1_000_000_000) / wide(rate);

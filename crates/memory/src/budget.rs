@@ -67,10 +67,14 @@ impl Budget {
         (self.marks().limit / 32).clamp(4 * MIB, 128 * MIB)
     }
 
-    /// By how much the process may still grow. None: no limit is known.
+    /// By how much writes may still make the process grow; none: no limit is known. It is used up
+    /// below the mark at which readers are ended, so that a backup can finish while writes trickle
+    /// on. One byte is left for that trickle, until the kernel is about to kill the process.
     #[must_use]
     pub fn headroom(&self) -> Option<u64> {
-        self.limit().map(|_| wide(self.marks().ceiling.saturating_sub(self.used())))
+        let (marks, used) = (self.marks(), self.used());
+        let bytes = marks.common.saturating_sub(used).max((used <= marks.full()).into());
+        self.limit().map(|_| wide(bytes))
     }
 
     /// Whether stalled readers and greedy callers have to make room.
@@ -121,9 +125,14 @@ impl Budget {
 
     pub(crate) fn judge_job(&self, bytes: usize) -> Result<(), Shortage> {
         let marks = self.marks();
-        // A small job must not depend on what others have left, as long as few run at once.
-        let is_small = self.0.held.of(&[Purpose::Jobs]) <= marks.step() / 2;
-        if self.committed() <= if is_small { marks.last } else { marks.common } {
+        let mark = match self.0.held.of(&[Purpose::Jobs]) {
+            // A small job must not depend on what others have left, as long as few run at once.
+            all if all <= marks.step() / 2 => marks.last,
+            // Nor must one backup, while a snapshot and the writes beside it fill what is common.
+            all if all <= marks.step() * 3 / 2 => marks.ceiling + marks.step(),
+            _ => marks.common,
+        };
+        if self.committed() <= mark {
             return Ok(());
         }
         self.note_refusal();

@@ -64,8 +64,14 @@ pub fn on_idle() {
     thread_local!(static DONE: Cell<u64> = const { Cell::new(0) });
     let round = ROUND.load(Ordering::Relaxed);
     if DONE.replace(round) != round {
-        ALLOCATOR.get().inspect(|it| (it.collect)(Scope::Thread));
+        free_own_pages();
     }
+}
+
+/// For a thread of a pool, after each job. It would otherwise keep a page for each size of buffer
+/// that it has ever made.
+pub fn free_own_pages() {
+    ALLOCATOR.get().inspect(|it| (it.collect)(Scope::Thread));
 }
 
 /// For a thread that nothing else may wake. Never ends.

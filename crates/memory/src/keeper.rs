@@ -108,7 +108,7 @@ impl Rounds {
         let marks = self.budget.marks();
         let when = match wide(marks.limit) {
             AMPLE_BYTES.. if used < marks.limit / 2 => When::Later,
-            _ if used < marks.tight - marks.kept() * 2 => When::Soon,
+            _ if used < marks.scarce() => When::Soon,
             _ => When::AtOnce,
         };
         if std::mem::replace(&mut self.gives_back, when) != when {

@@ -5,6 +5,7 @@
 mod account;
 mod brake;
 mod budget;
+mod fragments;
 pub mod heap;
 pub mod huge_pages;
 mod keeper;
@@ -18,9 +19,13 @@ mod tests;
 pub use account::{Account, Connection};
 pub use brake::Brake;
 pub use budget::{Budget, Usage};
+pub use fragments::Fragments;
 pub use keeper::Keeper;
 pub use readers::Reader;
 pub use share::{Purpose, Share, Shortage};
+
+/// What a member uses beside its state, about.
+pub const PROGRAM_BYTES: u64 = 48 << 20;
 
 const KIB: usize = 1 << 10;
 const MIB: usize = 1 << 20;

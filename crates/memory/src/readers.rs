@@ -51,11 +51,21 @@ impl Budget {
     pub fn reader(&self) -> Reader {
         let readers = &self.0.readers;
         let number = readers.begun.fetch_add(1, Ordering::Relaxed);
-        let progress_ms = readers.now_ms.load(Ordering::Relaxed).into();
+        let progress_ms = self.now_ms().into();
         let signs = Arc::new(Signs { end: CancellationToken::new(), progress_ms });
         let known = Known { signs: Arc::clone(&signs), least_used: self.used() };
         readers.all.lock().insert(number, known);
         Reader { budget: self.clone(), number, signs }
+    }
+
+    /// Whether somebody keeps an old state alive.
+    #[must_use]
+    pub fn has_readers(&self) -> bool {
+        !self.0.readers.all.lock().is_empty()
+    }
+
+    pub(crate) fn now_ms(&self) -> u64 {
+        self.0.readers.now_ms.load(Ordering::Relaxed)
     }
 
     /// Ends all readers, and blocks until they have let go, but no longer than `wait`.
@@ -116,8 +126,7 @@ impl Reader {
 
     /// For work that takes long by its nature, such as a snapshot: it counts as new again.
     pub fn note_progress(&self) {
-        let now_ms = self.budget.0.readers.now_ms.load(Ordering::Relaxed);
-        self.signs.progress_ms.store(now_ms, Ordering::Relaxed);
+        self.signs.progress_ms.store(self.budget.now_ms(), Ordering::Relaxed);
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::keeper::Rounds;
 use crate::system::System;
-use crate::{Brake, Budget, Connection, KIB, MIB, Purpose, wide};
+use crate::{Brake, Budget, Connection, Fragments, KIB, MIB, Purpose, wide};
 
 struct Machine {
     folder: tempfile::TempDir,
@@ -149,6 +149,35 @@ fn connections_make_room_for_the_state_beginning_with_the_greediest_caller() {
 }
 
 #[test]
+fn a_caller_without_room_trades_its_oldest_connections_for_new_ones_but_no_session() {
+    let machine = Machine::new();
+    let old = machine.connect(1, 100);
+    let _session = old[0].account().empty(Purpose::Streams, true);
+    machine.uses(230, 1);
+    assert!(machine.connect(1, 1).is_empty(), "they have not had their time yet");
+    machine.uses(230, 2);
+    let first = machine.connect(1, 1);
+    assert_eq!((first.len(), old.iter().position(is_closed)), (1, Some(1)));
+    assert_eq!(machine.connect(1, usize::MAX).len(), 98);
+    assert!(!is_closed(&old[0]) && !is_closed(&first[0]));
+}
+
+#[test]
+fn writes_have_slowed_down_before_a_backup_is_refused_or_ended() {
+    let machine = Machine::new();
+    machine.uses(170, 0);
+    let snapshot = machine.budget.reader();
+    let slowest = (170..256).find(|mib| {
+        machine.uses(*mib, 0);
+        machine.budget.headroom() == Some(1)
+    });
+    machine.uses(slowest.unwrap() + 12, 0);
+    assert!(!snapshot.is_ended());
+    let _backup = machine.budget.take_for_job(8 << 20).unwrap();
+    machine.budget.take_for_job(8 << 20).unwrap_err();
+}
+
+#[test]
 fn among_callers_that_hold_equally_little_those_with_a_session_keep_their_connections() {
     let machine = Machine::new();
     let mut all = Vec::from_iter((0..600).flat_map(|host| machine.connect(host, 1)));
@@ -187,10 +216,34 @@ fn the_reader_that_has_stalled_longest_is_ended_first_and_only_if_that_can_help(
 async fn writes_follow_the_headroom_and_small_ones_do_not_wait_for_large_ones() {
     for (headroom_mib, seconds) in [(0, 20), (4, 10), (40, 1)] {
         let (brake, begun) = (Brake::default(), tokio::time::Instant::now());
-        let headroom = || Some(wide(headroom_mib * MIB));
+        let headroom = || Some(wide(headroom_mib * MIB + 1));
         let large = futures::future::join_all((0..21).map(|_| brake.pass(MIB, headroom)));
         let small = async { (brake.pass(100, headroom).await, begun.elapsed()).1 };
         assert_eq!(tokio::join!(large, small).1, Duration::ZERO);
         assert_eq!(begun.elapsed().as_secs(), seconds);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_write_passes_while_the_kernel_is_about_to_kill_the_process() {
+    let (machine, brake) = (Machine::new(), Brake::default());
+    for (mib, passes) in [(240, true), (245, false), (240, true)] {
+        machine.uses(mib, 0);
+        let turn = brake.pass(100, || machine.budget.headroom());
+        assert_eq!(tokio::time::timeout(Duration::from_secs(60), turn).await.is_ok(), passes);
+    }
+}
+
+#[test]
+fn the_state_is_copied_when_memory_is_lost_between_its_records_and_not_again_in_vain() {
+    let (machine, mut fragments) = (Machine::new(), Fragments::default());
+    for (used, state, is_due) in
+        [(190, 150, false), (150, 20, false), (170, 40, true), (175, 40, false), (190, 40, true)]
+    {
+        machine.uses(used, 0);
+        assert_eq!(fragments.are_many(&machine.budget, state << 20), is_due, "{used} {state}");
+        if is_due {
+            fragments.note_copy(&machine.budget, state << 20);
+        }
     }
 }

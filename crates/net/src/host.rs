@@ -96,7 +96,11 @@ fn begin(work: Box<dyn FnOnce() -> Output + Send>) -> JoinHandle<Output> {
     if is_simulated() {
         return spawn(async move { work() });
     }
-    tokio::task::spawn_blocking(work)
+    tokio::task::spawn_blocking(move || {
+        let output = work();
+        memory::heap::free_own_pages();
+        output
+    })
 }
 
 /// Gives a thread to a task that works for long between two waits.

@@ -3,6 +3,7 @@
 
 use client::proto::channel_service_client::ChannelServiceClient;
 use client::proto::{self as v1};
+use proto::etcdserverpb::lease_client::LeaseClient;
 use rustix::process::Signal;
 use tests::members::{MEMBERS, others};
 use tonic::Code;
@@ -55,6 +56,31 @@ fn connections_are_refused_with_the_cause_while_others_are_served() {
     assert!(refusal.message().contains("too little memory for connections"), "{refusal}");
     group.runtime.block_on(kv(&early).put(put("k", 10))).unwrap();
     assert!(group.must("health").to_string().contains("too little memory for connections"));
+}
+
+#[test]
+fn a_client_that_leaks_leases_in_a_full_store_leaves_room_for_the_sessions_of_another() {
+    let mut group = small_member();
+    let [leaking, starting] = [(); 2].map(|()| connect(&mut group, 1));
+    group.runtime.block_on(async {
+        let mut numbers = 0..;
+        for bytes in [1 << 20, 10_000] {
+            while kv(&leaking).put(put(numbers.next().unwrap(), bytes)).await.is_ok() {}
+        }
+        let grant = async |channel: &Channel| {
+            let asked = pb::LeaseGrantRequest { ttl: 600, id: 0 };
+            LeaseClient::new(channel.clone()).lease_grant(asked).await
+        };
+        let mut refusal = None;
+        while refusal.is_none() {
+            let grants = futures::future::join_all((0..64).map(|_| grant(&leaking))).await;
+            refusal = grants.into_iter().find_map(Result::err);
+        }
+        for _ in 0..10 {
+            grant(&starting).await.unwrap();
+        }
+        assert!(refusal.unwrap().message().contains("128 leases a minute"));
+    });
 }
 
 /// Until the leader no longer has the log that this member needs.

@@ -130,6 +130,27 @@ fn a_restore_and_an_import_check_the_memory_first() {
 }
 
 #[test]
+fn the_preview_of_an_undo_from_a_backup_checks_the_memory() {
+    let mut group = Group::default();
+    let backups = group.folder.path().join("backups").display().to_string();
+    group.add(None).flags.push(format!("--backup-to={backups}"));
+    group.start(&[1]);
+    group.must(&format!("member bootstrap {}", group.listed(&[1])));
+    group.agreed();
+    let mut group = filled(group);
+    wait_for("the backup", || group.run("backup list backups").status.success());
+    let channel = connect(&mut group, 1);
+    group.runtime.block_on(kv(&channel).delete_range(delete_all(false))).unwrap();
+    let revision = group.status(1).unwrap().header.unwrap().revision;
+    group.runtime.block_on(kv(&channel).put(put("later", 1))).unwrap();
+    let undo = format!("undo {revision} --backup {backups}");
+    wait_for("the delete to be backed up", || group.run(&undo).status.success());
+    restart(&mut group, 1, SMALL_MIB);
+    wait_for("the limit to be logged", || !group.run(&undo).status.success());
+    group.says(&undo, 4, "MiB of free memory on every member");
+}
+
+#[test]
 fn a_take_over_checks_the_memory_before_it_locks_etcd_out() {
     let mut machine = Machine::new(Group::default());
     let value = "x".repeat(VALUE_BYTES);

@@ -9,7 +9,7 @@ mod marks;
 mod rewind;
 mod service;
 mod timeline;
-mod undo;
+pub(crate) mod undo;
 
 use std::sync::{Arc, OnceLock};
 

@@ -2,11 +2,12 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use memory::{Budget, Reader, Shortage};
+use memory::{Budget, PROGRAM_BYTES, Reader, Shortage};
 use milvus_guard::undo::Plan;
 use net::host::spawn_blocking;
 use proto::v1;
 use proto::v1::stage_undo_request::Step;
+use state::State;
 use state::command::Command;
 use state::epoch::Revision;
 use state::ids::{RequestId, Text};
@@ -21,8 +22,8 @@ use super::rewind;
 use crate::read::until_ended;
 use crate::{ApiContext, convert, status};
 
-/// What a member uses beside its state, about.
-const PROGRAM_BYTES: u64 = 48 << 20;
+const SMALLEST: &str = "the smallest member";
+const MORE_OR_LESS: &str = "Give the members more memory, or take back a part with --prefix";
 
 impl ApiContext {
     pub(crate) async fn undo(&self, asked: v1::UndoRequest) -> Result<v1::UndoResponse, Status> {
@@ -139,28 +140,18 @@ impl ApiContext {
     /// No share is kept: apply takes the memory at once, and it would then count twice.
     fn has_room(&self, Needs { bytes, planned_bytes }: Needs) -> Result<(), String> {
         let (budget, state) = (&self.core.budget, self.core.views.now().state);
-        let lack = |who: &str, used: u64, limit: u64| {
-            let [needs, used, limit] = [bytes, used, limit].map(|it| it.div_ceil(1 << 20));
-            format!(
-                "this undo needs {needs} MiB of free memory on every member, but {who} uses {used} \
-                 of its {limit} MiB"
-            )
-        };
         let own = budget.usage().used_bytes.saturating_sub(planned_bytes);
         if budget.take_for_job(bytes.saturating_sub(planned_bytes)).is_err() {
-            return Err(lack("the leader", own, budget.limit().unwrap_or_default()));
+            return Err(lack(bytes, "the leader", own, budget.limit().unwrap_or_default()));
         }
         // The others hold the same state, but not what this member keeps because it has more room.
-        let used = own.min(state.weight() + state.keys().history_size().1 + PROGRAM_BYTES);
+        let used = own.min(used_by(&state));
         let told = self.core.raft.probed().memory_bytes.into_iter();
         let told = told.map(|(member, limit)| (format!("member {member}"), limit));
-        let logged = state.member_memory().map(|it| (String::from("the smallest member"), it.0));
-        let mut smaller =
-            told.chain(logged).filter(|it| budget.limit().is_none_or(|own| it.1 < own));
-        let is_short = |limit| Budget::new(Some(limit)).take_for_job(used + bytes).is_err();
-        smaller
-            .find(|it| is_short(it.1))
-            .map_or(Ok(()), |(who, limit)| Err(lack(&who, used, limit)))
+        let logged = state.member_memory().map(|it| (String::from(SMALLEST), it.0));
+        told.chain(logged)
+            .filter(|it| budget.limit().is_none_or(|own| it.1 < own))
+            .try_for_each(|(who, limit)| fits(bytes, &who, used, limit))
     }
 
     /// The keys to go back to, and those after the one revision that is undone.
@@ -188,10 +179,36 @@ impl ApiContext {
     }
 }
 
+/// Why the group that has this state lacks the memory for an undo that was planned outside it.
+#[must_use]
+pub fn obstacle(plan: &Plan, state: &State) -> Option<String> {
+    let (bytes, limit) = (plan.needs(state.keys()).bytes, state.member_memory()?.0);
+    let lack = fits(bytes, SMALLEST, used_by(state), limit).err().filter(|_| bytes > 0)?;
+    Some(format!("{lack}. {MORE_OR_LESS}"))
+}
+
+/// What a member with this state uses, about.
+fn used_by(state: &State) -> u64 {
+    state.weight() + state.keys().history_size().1 + PROGRAM_BYTES
+}
+
+fn fits(bytes: u64, who: &str, used: u64, limit: u64) -> Result<(), String> {
+    let share = Budget::new(Some(limit)).take_for_job(used + bytes);
+    share.map(drop).map_err(|_| lack(bytes, who, used, limit))
+}
+
+fn lack(bytes: u64, who: &str, used: u64, limit: u64) -> String {
+    let [needs, used, limit] = [bytes, used, limit].map(|it| it.div_ceil(1 << 20));
+    format!(
+        "this undo needs {needs} MiB of free memory on every member, but {who} uses {used} of its \
+         {limit} MiB"
+    )
+}
+
 fn too_large(lack: &str, before: Revision) -> String {
     format!(
-        "{lack}. Give the members more memory, or take back a part with --prefix. Or save the \
-         state from before with `quorate backup save FILE --at {before}`, and restore it"
+        "{lack}. {MORE_OR_LESS}. Or save the state from before with \
+         `quorate backup save FILE --at {before}`, and restore it"
     )
 }
 

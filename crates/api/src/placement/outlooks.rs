@@ -63,7 +63,7 @@ pub async fn plan(
         },
         ..Pace::default()
     };
-    let end = look(api, &view, wanted.asked.clone(), pace).await?;
+    let end = api.as_reader(look(api, &view, wanted.asked.clone(), pace)).await?;
     let mut answer = answer(&view.state, &end);
     answer.header = Some(api.reads.header(&view));
     answer.not_kept_because = wanted.not_kept.clone();

@@ -184,7 +184,16 @@ impl<T: Record> Tree<T> {
     }
 
     /// The new record has the key of the old one, which is returned.
-    pub(crate) fn replace(&mut self, mut position: usize, record: T) -> Option<T> {
+    pub(crate) fn replace(&mut self, position: usize, record: T) -> Option<T> {
+        self.exchange::<false>(position, record)
+    }
+
+    /// The same for a copy of the old record. No branch keeps the key of that one alive.
+    pub(crate) fn renew(&mut self, position: usize, record: T) {
+        self.exchange::<true>(position, record);
+    }
+
+    fn exchange<const WITH_BOUNDS: bool>(&mut self, mut position: usize, record: T) -> Option<T> {
         let mut subtree = self.0.as_mut()?;
         loop {
             subtree.marks = highest(subtree.marks, record.marks());
@@ -192,8 +201,12 @@ impl<T: Record> Tree<T> {
                 Node::Leaf(records) => {
                     return Some(mem::replace(records.get_mut(position)?, record));
                 }
-                Node::Branch(children, _) => {
+                Node::Branch(children, bounds) => {
                     let at = locate(children, &mut position);
+                    if let Some(before) = at.checked_sub(1).filter(|_| WITH_BOUNDS && position == 0)
+                    {
+                        *Arc::make_mut(bounds).get_mut(before)? = record.key();
+                    }
                     subtree = children.get_mut(at)?;
                 }
             }

@@ -24,6 +24,7 @@ mod quota;
 mod range;
 pub mod record;
 pub mod reject;
+mod repack;
 mod retention;
 pub mod rewind;
 pub mod staged;

@@ -211,6 +211,12 @@ impl State {
         self.keys.share_with(like);
     }
 
+    /// Moves about so many bytes of keys and values to new places on the heap, from the key at this
+    /// position on. Returns where to go on; none: that was the rest.
+    pub fn repack_keys(&mut self, from: usize, bytes: u64) -> Option<usize> {
+        self.keys.repack(from, bytes)
+    }
+
     /// The same with other keys. Its digest no longer fits, so it is only to be read.
     #[must_use]
     pub fn with_keys(&self, keys: Keys) -> Self {
