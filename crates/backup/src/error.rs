@@ -16,6 +16,9 @@ pub enum Error {
     /// The member could not provide its log or its state.
     #[error("{0}")]
     Member(String),
+    /// The state does not fit into the memory of this process.
+    #[error("{0}")]
+    TooLarge(String),
     /// The backup has no such timeline or moment.
     #[error("{0}")]
     OutOfReach(String),

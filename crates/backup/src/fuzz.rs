@@ -12,7 +12,7 @@ use crate::object::{Kind, Object, Point};
 use crate::piece::{self, Piece};
 use crate::store::Memory;
 use crate::timeline::{FOLDER, ORIGIN};
-use crate::{Catalog, Location, Reader, Replay, Repository, Until};
+use crate::{Catalog, Location, Reader, Replay, Repository, Until, Unusable};
 
 /// Compressed bytes may rightly stand for so many.
 pub const PIECE_BYTES_MAX: usize = piece::RAW_BYTES_MAX;
@@ -39,15 +39,15 @@ impl Hashed {
 }
 
 impl Replay for Hashed {
-    fn restore(mut from: impl Read + Send + Sync + 'static) -> Result<Self, String> {
+    fn restore(mut from: impl Read + Send + Sync + 'static) -> Result<Self, Unusable> {
         let mut bytes = Vec::new();
-        from.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+        from.read_to_end(&mut bytes).map_err(|error| Unusable::Undecodable(error.to_string()))?;
         let mut snapshot = bytes.as_slice();
         let read = snapshot.try_get_u64_le().ok().zip(snapshot.try_get_u128_le().ok());
         read.map(|(revision, hash)| Self { revision, hash }).ok_or_else(|| "too short".into())
     }
 
-    fn apply(&mut self, meta: &EntryMeta, body: &[u8], _: u64) -> Result<(), String> {
+    fn apply(&mut self, meta: &EntryMeta, body: &[u8], _: u64) -> Result<(), Unusable> {
         body.first().ok_or("no command")?;
         let input = [&self.witness(), body].concat();
         self.hash = xxh3_128_with_seed(&input, meta.stamp_ms ^ meta.term ^ meta.index);

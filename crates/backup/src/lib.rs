@@ -22,7 +22,7 @@ pub use catalog::Catalog;
 pub use error::{Error, split_remedy};
 pub use location::Location;
 pub use object::Point;
-pub use reader::{Reader, Replay, Restored, Until, Verified};
+pub use reader::{Reader, Replay, Restored, Until, Unusable, Verified};
 pub use repository::{EARLIER_MISSING, GENERATION_NOTE, Repository};
 pub use snapshot::Content;
 pub use store::sync_folder;

@@ -18,19 +18,42 @@ const WITNESSES_KEPT: usize = 4_096;
 /// Listings in a row that may name objects which are gone when they are asked for.
 const VANISHED_MAX: u32 = 8;
 
+/// Why a snapshot or an entry leads to no state.
+#[derive(Debug)]
+pub enum Unusable {
+    Undecodable(String),
+    /// For the memory of this process. That is no damage, and no reason to settle for less.
+    TooLarge(String),
+}
+
+impl From<&str> for Unusable {
+    fn from(why: &str) -> Self {
+        Self::Undecodable(why.into())
+    }
+}
+
+impl Unusable {
+    fn or_damage(self, reject: impl FnOnce(String) -> Error) -> Error {
+        match self {
+            Self::Undecodable(why) => reject(why),
+            Self::TooLarge(why) => Error::TooLarge(why),
+        }
+    }
+}
+
 /// The state that a backup is of.
 pub trait Replay: Sized + Send + 'static {
     /// May block: a large snapshot is downloaded while it is read.
     ///
     /// # Errors
-    /// When the snapshot cannot be decoded.
-    fn restore(snapshot: impl Read + Send + Sync + 'static) -> Result<Self, String>;
+    /// When the snapshot cannot be decoded, or does not fit.
+    fn restore(snapshot: impl Read + Send + Sync + 'static) -> Result<Self, Unusable>;
 
     /// Applies the commands of an entry, as far as they do not lead beyond a revision.
     ///
     /// # Errors
-    /// When the body cannot be decoded; nothing was applied.
-    fn apply(&mut self, meta: &EntryMeta, body: &[u8], revision_max: u64) -> Result<(), String>;
+    /// When the body cannot be decoded, so that nothing was applied, or the result does not fit.
+    fn apply(&mut self, meta: &EntryMeta, body: &[u8], revision_max: u64) -> Result<(), Unusable>;
 
     fn revision(&self) -> u64;
 
@@ -197,6 +220,7 @@ impl Reader {
             match self.load(&snapshot).await {
                 Ok(Some(cursor)) => return Ok(cursor),
                 Ok(None) => {}
+                Err(error @ Error::TooLarge(_)) => return Err(error),
                 // The log from an older one leads to the same state.
                 Err(error) if self.refused.is_none() => self.refused = Some(error),
                 Err(error) => return Err(error),
@@ -227,7 +251,7 @@ impl Reader {
         let unreadable = |why| {
             self.repository.reject(&self.timeline, snapshot, &format!("cannot be read: {why}"))
         };
-        match read.and_then(|state| state.map_err(unreadable)) {
+        match read.and_then(|state| state.map_err(|it| it.or_damage(unreadable))) {
             Ok(state) => {
                 self.found.snapshots += 1;
                 let witnesses = VecDeque::from([state.witness()]);
@@ -289,7 +313,11 @@ impl Reader {
                     return Ok(true);
                 }
                 let applied = cursor.apply(entry, revision_max, found);
-                applied.map_err(|why| repository.reject(timeline, object, &why))?;
+                let reject = |why| {
+                    let why = format!("cannot be replayed by this version: {why}");
+                    repository.reject(timeline, object, &why)
+                };
+                applied.map_err(|it| it.or_damage(reject))?;
                 let mut claims = ends.get(&cursor.at.index).into_iter().flatten();
                 *is_forked |= claims.any(|claim| claim.contradicts(cursor.at.mark));
             }
@@ -326,7 +354,7 @@ impl<R: Replay> Cursor<R> {
         entry: &AppliedEntry,
         revision_max: u64,
         found: &mut Verified,
-    ) -> Result<(), String> {
+    ) -> Result<(), Unusable> {
         if let Some((index, theirs)) = entry.attested
             && let Some(back) = self.at.index.checked_sub(index)
             && let Some(ours) = self.witnesses.get(usize::try_from(back).unwrap_or(usize::MAX))
@@ -335,8 +363,7 @@ impl<R: Replay> Cursor<R> {
             self.disputed_at = self.disputed_at.or(Some(index)).filter(|_| *ours != theirs);
         }
         if let Some(body) = &entry.body {
-            let applied = self.state.apply(&entry.meta, body, revision_max);
-            applied.map_err(|why| format!("cannot be replayed by this version: {why}"))?;
+            self.state.apply(&entry.meta, body, revision_max)?;
         }
         let time_ms = self.at.time_ms.max(entry.meta.stamp_ms);
         self.at = Point { index: entry.meta.index, mark: mark(entry), time_ms };

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use backup::{Location, Repository, Until};
 use console::{Code, Failure, Moment, Output, Progress};
 use coordinator::clock::wall_ms;
+use coordinator::replay::Held;
 use proto::v1::FindBackupsResponse;
 
 use crate::contents::Reach;
@@ -46,6 +47,8 @@ pub(crate) struct Places {
     pub(crate) reported: Vec<FindBackupsResponse>,
     /// The data that the restore is to replace.
     pub(crate) replaced: Option<Known>,
+    /// Its state without the keys, if that can be read.
+    pub(crate) replaced_users: Option<Backup>,
 }
 
 impl Request {
@@ -63,7 +66,7 @@ impl Request {
         output: &Output,
     ) -> Result<Outlook, Failure> {
         let _progress = Progress::spinner(output, "looking for newer backups");
-        let mut facts = self.facts(read);
+        let (mut facts, held) = (self.facts(read), Held::of(read.backup.state()));
         let noted = match (record.read().await, record) {
             (Ok(noted), _) => noted,
             (Err(_), _) if self.generation.is_some() => 0,
@@ -100,12 +103,14 @@ impl Request {
         });
         let mut around =
             Facts { known: facts.known.iter().cloned().chain(end).collect(), ..facts.clone() };
+        let at_hand = Vec::from_iter(later.iter().chain(&places.replaced_users));
         let mut users =
-            Users::follow(&mut read.backup, later.as_ref(), self.keeps_own_users, &mut around)
-                .await;
+            Users::follow(&mut read.backup, &at_hand, self.keeps_own_users, &mut around).await;
         if !self.keeps_own_users {
-            users.mind_login_of(places.replaced.as_ref(), stranger.as_ref(), &read.backup).await;
+            let replaced = places.replaced.as_ref().zip(places.replaced_users.as_ref());
+            users.mind_login_of(replaced, stranger.as_ref(), &read.backup).await;
         }
+        held.finish().map_err(|why| Failure::new(Code::Conflict, why))?;
         let (warnings, mark) = (around.warnings, read.backup.mark());
         Ok(Outlook::of(read, Facts { users, warnings, mark, ..facts }.plan()?))
     }

@@ -31,11 +31,11 @@ pub struct Users {
 }
 
 impl Users {
-    /// Gives `backup` the users of its newest successor, unless it `keeps_own`. `at_hand`: a later
-    /// state that was read already.
+    /// Gives `backup` the users of its newest successor, unless it `keeps_own`. `at_hand`: other
+    /// states that were read already.
     pub(crate) async fn follow(
         backup: &mut Backup,
-        at_hand: Option<&Backup>,
+        at_hand: &[&Backup],
         keeps_own: bool,
         facts: &mut Facts,
     ) -> Self {
@@ -44,7 +44,7 @@ impl Users {
         while let Some(best) = newest(&left).cloned().filter(|_| later.is_none()) {
             left.retain(|other| *other != best);
             let is_it = |it: &&Backup| it.position().order(&best.position) == Some(Ordering::Equal);
-            let state = match at_hand.filter(is_it) {
+            let state = match at_hand.iter().copied().find(is_it) {
                 Some(state) => Ok(state.clone()),
                 None => read(&best).await,
             };
@@ -78,24 +78,29 @@ impl Users {
     /// volume that is `replaced` may well be damaged; its `newest` backup has to be readable.
     pub(crate) async fn mind_login_of(
         &mut self,
-        replaced: Option<&Known>,
+        replaced: Option<(&Known, &Backup)>,
         newest: Option<&Known>,
         backup: &Backup,
     ) {
         let has_login = |it: &Backup| it.state().auth().status().is_enabled;
-        for known in [replaced, newest].into_iter().flatten().filter(|_| !has_login(backup)) {
-            let objection = match read(known).await {
-                Ok(state) if has_login(&state) => format!(
-                    "{} has the login on, and this source has it off: to serve everybody until you \
-                     turn it on again, add {OWN_USERS}",
-                    known.name()
-                ),
-                Err(why) if Some(known) == newest => unreadable(&known.name(), &why),
-                Ok(_) | Err(_) => continue,
-            };
-            self.objection = Some(objection);
-            return;
-        }
+        let opened = |known: &Known| {
+            format!(
+                "{} has the login on, and this source has it off: to serve everybody until you \
+                 turn it on again, add {OWN_USERS}",
+                known.name()
+            )
+        };
+        let objection = match (replaced, newest) {
+            _ if has_login(backup) => return,
+            (Some((known, state)), _) if has_login(state) => opened(known),
+            (_, Some(known)) => match read(known).await {
+                Ok(state) if has_login(&state) => opened(known),
+                Ok(_) => return,
+                Err(why) => unreadable(&known.name(), &why),
+            },
+            (_, None) => return,
+        };
+        self.objection = Some(objection);
     }
 
     /// For the table of a plan; empty if nothing differs.

@@ -285,7 +285,10 @@ pub fn log_inspect(dir: &Path) -> Result<LogReport, Error> {
                 line.kind = "commands";
                 line.stamp_ms = Some(*stamp_ms);
                 line.attests = attested.map(|(index, _)| index);
-                line.lines = commands(body);
+                line.lines = match body.read() {
+                    Ok(body) => commands(&body),
+                    Err(error) => vec![format!("cannot be read: {error}")],
+                };
             }
         }
         line

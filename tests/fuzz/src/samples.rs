@@ -39,7 +39,10 @@ pub(crate) static RELEASED: LazyLock<Released> = LazyLock::new(|| {
     let data = dir.path().join("m2/data");
     let entries = inspect_log(&data).unwrap().entries.into_iter().filter_map(|entry| {
         let LogBody::Proposal { stamp_ms, body, .. } = entry.body else { return None };
-        Some((Context { term: Term(entry.term), now: Timestamp(stamp_ms) }, body))
+        Some((
+            Context { term: Term(entry.term), now: Timestamp(stamp_ms) },
+            body.read().unwrap().to_vec(),
+        ))
     });
     Released {
         entries: entries.collect(),

@@ -331,7 +331,7 @@ fn replay_over_holes(dir: &Path, sections: &mut Sections) -> usize {
     for entry in offline::inspect_log(dir).unwrap().entries_from(next) {
         if let LogBody::Proposal { stamp_ms, body, .. } = &entry.body {
             let meta = EntryMeta { index: entry.index, term: entry.term, stamp_ms: *stamp_ms };
-            past.apply(&meta, body).unwrap();
+            past.apply(&meta, &body.read().unwrap()).unwrap();
         }
     }
     let written = state::snapshot::write(&past.state, &mut |kind, bytes| {

@@ -7,9 +7,8 @@ use super::{LogBody, LogEntry, LogReport, damaged};
 use crate::error::{Fault, OfflineError};
 use crate::log::record::Position;
 use crate::log::rules;
-use crate::machine::EntryMeta;
+use crate::machine::{EntryMeta, RestoreError};
 use crate::snapshot::past::Replay;
-use crate::snapshot::snapshot_file::SnapshotFile;
 
 /// How far a state could be made of a directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,15 +33,21 @@ pub struct Beginning {
 /// counts as well: it may have been acknowledged before this member heard that it was committed.
 ///
 /// # Errors
-/// When a whole entry is not understood, or all that is left is later than the state wants.
+/// When a whole entry is not understood, the state does not fit into memory, or all that is left
+/// is later than the state wants.
 pub fn replay<R: Replay>(
     dir: &Path,
     log: &LogReport,
     new: impl Fn() -> R,
 ) -> Result<(R, Beginning), OfflineError> {
-    let not_understood = |fault: Fault| damaged(dir, fault.to_string());
+    let too_large = |why: String| OfflineError::Refused(format!("{}: {why}", dir.display()));
+    let not_understood = |fault: Fault| match fault {
+        Fault::Memory(why) => too_large(why),
+        other => damaged(dir, other.to_string()),
+    };
     let mut passed_over = log.damaged_snapshots.clone();
-    let Base { mut past, at: base, is_older } = base(log, &new, &mut passed_over);
+    let Base { mut past, at: base, is_older } =
+        base(log, &new, &mut passed_over).map_err(too_large)?;
     let mut damage = log.damage.clone();
     let is_left_over = log.entries.iter().any(|entry| rules::is_replaced(entry.position(), base));
     let later = log.entries_from(base.map_or(0, |base| base.index.saturating_add(1)));
@@ -51,7 +56,7 @@ pub fn replay<R: Replay>(
     if let Some((attested, detail)) = apply(&mut past, good, log).map_err(not_understood)? {
         damage.push(detail);
         good = attested;
-        past = self::base(log, &new, &mut Vec::new()).past;
+        past = self::base(log, &new, &mut Vec::new()).map_err(too_large)?.past;
         apply(&mut past, good, log).map_err(not_understood)?;
     }
     if is_older && past.witness().is_some() {
@@ -110,29 +115,33 @@ struct Base<R> {
     is_older: bool,
 }
 
-fn base<R: Replay>(log: &LogReport, new: &impl Fn() -> R, damage: &mut Vec<String>) -> Base<R> {
+/// The error: a snapshot does not fit into memory. That is no damage, and no reason to go back.
+fn base<R: Replay>(
+    log: &LogReport,
+    new: &impl Fn() -> R,
+    damage: &mut Vec<String>,
+) -> Result<Base<R>, String> {
     let mut is_older = false;
     for file in &log.snapshots {
         let mut past = new();
-        match restore(&mut past, file) {
+        let detail = match file.sections().and_then(|mut sections| past.restore(&mut sections)) {
+            Ok(true) if past.witness().is_some_and(|witness| witness != file.head.witness) => {
+                String::from("its state has another witness than its head")
+            }
             Ok(true) => {
                 let at = Some(Position { index: file.info.index, term: file.info.term });
-                return Base { past, at, is_older };
+                return Ok(Base { past, at, is_older });
             }
-            Ok(false) => is_older = true,
-            Err(detail) => damage.push(format!("{}: {detail}", file.info.path.display())),
-        }
+            Ok(false) => {
+                is_older = true;
+                continue;
+            }
+            Err(RestoreError::Memory(why)) => return Err(why),
+            Err(error) => error.to_string(),
+        };
+        damage.push(format!("{}: {detail}", file.info.path.display()));
     }
-    Base { past: new(), at: None, is_older }
-}
-
-fn restore(past: &mut impl Replay, file: &SnapshotFile) -> Result<bool, String> {
-    let taken = file.sections().and_then(|mut sections| past.restore(&mut sections));
-    let taken = taken.map_err(|error| error.to_string())?;
-    if taken && past.witness().is_some_and(|witness| witness != file.head.witness) {
-        return Err("its state has another witness than its head".into());
-    }
-    Ok(taken)
+    Ok(Base { past: new(), at: None, is_older })
 }
 
 /// As many of these entries as surely follow `base` and each other.
@@ -190,7 +199,8 @@ fn apply<'a>(
             }
             right = right.max(count);
         }
-        past.apply(&EntryMeta { index, term, stamp_ms: *stamp_ms }, body)?;
+        let body = body.read().map_err(|error| Fault::Log(error.to_string()))?;
+        past.apply(&EntryMeta { index, term, stamp_ms: *stamp_ms }, &body)?;
     }
     Ok(None)
 }
@@ -213,6 +223,7 @@ fn broken_rules(log: &LogReport, snapshot: Option<Position>) -> impl Iterator<It
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::offline::StoredBody;
     use crate::{RestoreError, SectionReader};
 
     /// Its witness is the number of entries that it has applied.
@@ -238,7 +249,7 @@ mod tests {
         let entry = |count: u8| {
             let index = u64::from(count);
             let attested = index.checked_sub(1).map(|before| (before, [count; 16]));
-            let body = LogBody::Proposal { stamp_ms: 0, attested, body: Vec::new() };
+            let body = LogBody::Proposal { stamp_ms: 0, attested, body: StoredBody::default() };
             LogEntry { index, term: 0, body, stretch: 0, is_confirmed: false }
         };
         LogReport { entries: (0..6).map(entry).collect(), ..LogReport::default() }
@@ -256,7 +267,8 @@ mod tests {
         let mut log = log();
         assert_eq!(counts(&log), (6, 0));
         let attested = Some((3, [99; 16]));
-        log.entries[4].body = LogBody::Proposal { stamp_ms: 0, attested, body: Vec::new() };
+        log.entries[4].body =
+            LogBody::Proposal { stamp_ms: 0, attested, body: StoredBody::default() };
         assert_eq!(counts(&log), (3, 3));
         log.excused.insert((4, 0));
         assert_eq!(counts(&log), (6, 0));

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
+use bytes::Bytes;
+
 use super::{damaged, sled_copy};
 use crate::divergence::verdict::{self, Excused};
 use crate::error::{OfflineError, StartError};
@@ -12,8 +14,8 @@ use crate::log::backend::{LogBackend, LogError, MetaKey};
 use crate::log::data_dir;
 use crate::log::high_water::HighWater;
 use crate::log::journal;
-use crate::log::journal::salvage::Salvage;
-use crate::log::record::{Kind, MembershipRecord, Position, decode_small};
+use crate::log::journal::salvage::{Salvage, Stored};
+use crate::log::record::{Kind, MembershipRecord, Position, decode_entry, decode_small};
 use crate::log::rules::{self, Notes};
 use crate::log::stores::Store;
 use crate::member::Member;
@@ -24,7 +26,7 @@ use crate::snapshot::snapshot_store;
 use crate::types::{Entry, Payload};
 
 /// What an entry of the log holds.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub enum LogBody {
     /// The first entry of a leader.
     Blank,
@@ -35,14 +37,32 @@ pub enum LogBody {
         /// The index and witness that the proposer attested.
         attested: Option<(u64, [u8; 16])>,
         /// The body.
-        body: Vec<u8>,
+        body: StoredBody,
     },
     /// The members from here on.
     Membership(Vec<Member>),
 }
 
+/// A log can be larger than the memory, so a body stays in its file until it is wanted.
+#[derive(Clone, Debug, Default)]
+pub struct StoredBody(Option<Stored>);
+
+impl StoredBody {
+    /// # Errors
+    /// When the file cannot be read, or has changed.
+    pub fn read(&self) -> io::Result<Bytes> {
+        let Some(record) = &self.0 else { return Ok(Bytes::new()) };
+        let Payload::Normal(bytes) =
+            decode_entry(&record.read()?).map_err(io::Error::other)?.payload
+        else {
+            return Err(io::Error::other("the log has changed while it was read"));
+        };
+        Ok(Proposal::decode(&bytes.0).map_err(io::Error::other)?.body)
+    }
+}
+
 /// One entry of a log.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct LogEntry {
     /// Position.
     pub index: u64,
@@ -232,19 +252,18 @@ impl LogReport {
             let name = in_sled.strip_prefix(data).unwrap_or(&in_sled).display();
             self.damage.push(format!("{name}: {}", words(error)));
         }
-        self.take(&remains, store);
-        Ok(())
+        self.take(&remains, store).map_err(|source| OfflineError::Io { file: dir, source })
     }
 
-    fn take(&mut self, remains: &Salvage, store: Store) {
+    fn take(&mut self, remains: &Salvage, store: Store) -> io::Result<()> {
         let committed = remains.committed.iter().filter_map(|(stretch, record)| {
             Some((*stretch, decode_small::<Position>(Kind::POSITION, record).ok()?))
         });
         let committed: BTreeMap<usize, Position> = committed.collect();
         self.notes.committed = committed.values().next_back().copied();
         for record in &remains.records {
-            let read = rules::entry(record.index, &record.bytes)
-                .and_then(|entry| Ok((body(&entry)?, entry)));
+            let read = rules::entry(record.index, &record.bytes.read()?)
+                .and_then(|entry| Ok((body(&entry, &record.bytes)?, entry)));
             let (body, entry) = match read {
                 Ok(read) => read,
                 Err(detail) => {
@@ -262,6 +281,7 @@ impl LogReport {
             let is_confirmed = committed.get(&stretch).is_some_and(|at| index <= at.index);
             self.entries.push(LogEntry { index, term, body, stretch, is_confirmed });
         }
+        Ok(())
     }
 }
 
@@ -276,7 +296,7 @@ fn read_sled(
         remains.commit(&record);
     }
     sled.scan(notes.first(), &mut |index, record| {
-        remains.push(index, record);
+        remains.push(index, Stored::Held(record));
         Ok(())
     })
 }
@@ -286,7 +306,7 @@ fn words(error: LogError) -> String {
     if let LogError::Damaged(detail) = error { detail } else { error.to_string() }
 }
 
-fn body(entry: &Entry) -> Result<LogBody, String> {
+fn body(entry: &Entry, record: &Stored) -> Result<LogBody, String> {
     Ok(match &entry.payload {
         Payload::Blank => LogBody::Blank,
         Payload::Membership(membership) => {
@@ -298,7 +318,7 @@ fn body(entry: &Entry) -> Result<LogBody, String> {
             LogBody::Proposal {
                 stamp_ms: proposal.stamp_ms,
                 attested: proposal.attest.map(|attest| (attest.index, attest.witness)),
-                body: proposal.body.to_vec(),
+                body: StoredBody(Some(record.clone())),
             }
         }
     })

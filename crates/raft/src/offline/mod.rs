@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 pub use self::beginning::{Beginning, replay};
 pub(crate) use self::directory::read_dir;
-pub use self::directory::{LogBody, LogEntry, LogReport, is_data_dir};
+pub use self::directory::{LogBody, LogEntry, LogReport, StoredBody, is_data_dir};
 use crate::error::OfflineError;
 use crate::log::data_dir;
 use crate::machine::{RestoreError, SectionReader};

@@ -119,7 +119,7 @@ fn the_files_of_a_stopped_member_can_be_read() {
     assert!(report.kept().iter().map(|entry| entry.index).eq(0..=report.high_water().unwrap()));
     assert!(matches!(&report.entries[0].body, LogBody::Membership(members) if members.len() == 3));
     let bodies = report.entries.iter().filter_map(|entry| match &entry.body {
-        LogBody::Proposal { body, .. } => Some(body.clone()),
+        LogBody::Proposal { body, .. } => Some(body.read().unwrap()),
         _ => None,
     });
     assert!(bodies.eq([41_u64, 42].map(|number| number.to_le_bytes().to_vec())));

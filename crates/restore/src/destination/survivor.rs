@@ -97,8 +97,11 @@ pub async fn recover(
         false => read.record(),
     };
     let locations = Vec::from_iter(backup_to);
-    let places =
-        Places { locations, reported: recovery.ask_others(global).await.reported, replaced: None };
+    let places = Places {
+        locations,
+        reported: recovery.ask_others(global).await.reported,
+        ..Places::default()
+    };
     drop(progress);
     let outlook = request.plan(&mut read, &places, &record, output).await?;
     let (mut shown, consent) = (recovery.shown(&outlook), outlook.plan.check());

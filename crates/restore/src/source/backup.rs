@@ -4,9 +4,10 @@
 use std::io;
 use std::path::Path;
 
+use console::{Code, Failure};
 use coordinator::ancestry;
 use coordinator::clock::wall_ms;
-use coordinator::replay::{Past, seed};
+use coordinator::replay::{Held, Past, seed};
 use raft::offline::{
     LogBody, LogReport, OpenSnapshot, inspect_log, is_data_dir, list_snapshots, open_snapshot,
     read_snapshot, replay,
@@ -120,6 +121,21 @@ impl Backup {
         let ancestors = Lineage::of_directory(dir).map(|it| it.predecessors).unwrap_or_default();
         let index = reach.as_ref().map(|reach| reach.last_index);
         Self { reach, successor, index, ancestors, ..Self::new(cluster_id, state) }
+    }
+
+    /// For one of which only the users and the position matter.
+    pub(crate) fn without_keys(self) -> Self {
+        Self { state: self.state.without_keys(), ..self }
+    }
+
+    /// The end of a source, beside this earlier state of it; none: it cannot be read.
+    pub(crate) async fn beside<E>(
+        &self,
+        end: impl Future<Output = Result<Self, E>>,
+    ) -> Result<Option<Self>, Failure> {
+        let held = Held::of(&self.state);
+        let end = end.await.ok();
+        held.finish().map(|()| end).map_err(|why| Failure::new(Code::Conflict, why))
     }
 
     /// Itself, if it has that revision.

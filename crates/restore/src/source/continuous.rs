@@ -4,13 +4,14 @@ use std::io;
 use std::path::Path;
 
 use backup::{
-    Catalog, Error, Location, Reader, Replay, Repository, Restored, Timeline, Until, Verified,
+    Catalog, Error, Location, Reader, Replay, Repository, Restored, Timeline, Until, Unusable,
+    Verified,
 };
 use console::{Code, Failure, Moment};
 use coordinator::clock::wall_ms;
 use coordinator::replay;
-use raft::EntryMeta;
 use raft::offline::read_snapshot;
+use raft::{EntryMeta, Fault, RestoreError};
 use state::epoch::Revision;
 
 use super::Read;
@@ -134,7 +135,8 @@ pub(super) async fn read(part: Part, request: &Request) -> Result<Read, Failure>
         Read::new(opened.replay(timeline, until).await?, Kind::Continuous, Path::new(""));
     if until != Until::End {
         // If Milvus went on under a later restore, that timeline has what it did last.
-        read.later = opened.replay(opened.choose(name, Until::End)?, Until::End).await.ok();
+        let end = opened.replay(opened.choose(name, Until::End)?, Until::End);
+        read.later = read.backup.beside(end).await?;
     }
     let is_latest = until == Until::End && name.is_none() && part.timeline.is_none();
     read.wanted = if is_latest { Wanted::Latest } else { wanted(timeline, until) };
@@ -168,19 +170,26 @@ impl Backup {
 }
 
 impl Replay for Backup {
-    fn restore(snapshot: impl io::Read + Send + Sync + 'static) -> Result<Self, String> {
-        let open = read_snapshot(snapshot).map_err(|error| error.to_string())?;
+    fn restore(snapshot: impl io::Read + Send + Sync + 'static) -> Result<Self, Unusable> {
+        let unusable = |error: RestoreError| match error {
+            RestoreError::Memory(why) => Unusable::TooLarge(why),
+            other => Unusable::Undecodable(other.to_string()),
+        };
+        let open = read_snapshot(snapshot).map_err(unusable)?;
         let witness = open.header.witness;
-        let backup = Self::of_snapshot(open).map_err(|error| error.to_string())?;
+        let backup = Self::of_snapshot(open).map_err(unusable)?;
         if backup.witness() != witness {
             return Err("its state has another witness than its header".into());
         }
         Ok(backup)
     }
 
-    fn apply(&mut self, meta: &EntryMeta, body: &[u8], revision_max: u64) -> Result<(), String> {
+    fn apply(&mut self, meta: &EntryMeta, body: &[u8], revision_max: u64) -> Result<(), Unusable> {
         let applied = replay::apply_until(&mut self.state, meta, body, Revision(revision_max));
-        applied.map_err(|fault| fault.to_string())
+        applied.map_err(|fault| match fault {
+            Fault::Memory(why) => Unusable::TooLarge(why),
+            other => Unusable::Undecodable(other.to_string()),
+        })
     }
 
     fn revision(&self) -> u64 {
@@ -227,7 +236,7 @@ fn failure(location: &Location, error: &Error) -> Failure {
         Error::Damaged(_) => Code::Integrity,
         Error::Member(_) => Code::Failed,
         Error::OutOfReach(_) => Code::NotFound,
-        Error::Ambiguous(_) => Code::Conflict,
+        Error::Ambiguous(_) | Error::TooLarge(_) => Code::Conflict,
     };
     Failure::new(code, format!("{location}: {error}"))
 }

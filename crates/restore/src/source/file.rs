@@ -52,6 +52,7 @@ impl Error {
     #[must_use]
     pub const fn is_integrity(&self) -> bool {
         matches!(self, Self::Open(OfflineError::Damaged { .. }) | Self::State { .. })
+            && !matches!(self, Self::State { source: RestoreError::Memory(_), .. })
     }
 
     /// Whether what was named does not exist.

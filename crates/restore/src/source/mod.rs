@@ -98,7 +98,9 @@ pub(crate) async fn read(request: &Request) -> Result<Read, Failure> {
     let mut read = match member_directory(given) {
         Some(dir) => {
             let mut read = Read::new(Backup::read(&dir, at)?, Kind::Directory, &dir);
-            read.later = at.and_then(|_| Backup::read(&dir, None).ok());
+            if at.is_some() {
+                read.later = read.backup.beside(async { Backup::read(&dir, None) }).await?;
+            }
             read
         }
         None => match Input::open(given)? {

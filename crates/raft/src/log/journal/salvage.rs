@@ -1,13 +1,17 @@
 //! Every entry of a journal that can still be read, before and behind damage. Nothing is written.
 //! Which of them belong together is judged in `offline/beginning.rs`.
 
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::files::Directory;
 use super::frame::Write;
-use super::segment::Segment;
+use super::segment::{self, Segment};
 use super::walk::{Reader, walk};
 use crate::log::backend::LogError;
 
@@ -27,19 +31,46 @@ pub(crate) struct Record {
     pub(crate) index: u64,
     /// How many gaps lie before it. A gap may have replaced the entries of an earlier stretch.
     pub(crate) stretch: usize,
-    pub(crate) bytes: Bytes,
+    pub(crate) bytes: Stored,
+}
+
+/// Where the bytes of a record are.
+#[derive(Clone, Debug)]
+pub(crate) enum Stored {
+    Held(Bytes),
+    InFile { file: Arc<File>, at: u64, length: usize },
+}
+
+impl Stored {
+    pub(crate) fn read(&self) -> io::Result<Bytes> {
+        match self {
+            Self::Held(bytes) => Ok(bytes.clone()),
+            Self::InFile { file, at, length } => {
+                let mut bytes = vec![0; *length];
+                file.read_exact_at(&mut bytes, *at).map(|()| bytes.into())
+            }
+        }
+    }
+}
+
+/// Fills a [`Salvage`] from the files in a directory.
+struct Salvaging<'a> {
+    dir: &'a Path,
+    /// None: it could not be opened once more, as for lack of descriptors.
+    file: Option<Arc<File>>,
+    remains: Salvage,
 }
 
 impl Salvage {
     /// Reads the journal in this directory.
     pub(crate) fn of_journal(dir: &Path) -> Result<Self, LogError> {
-        let mut remains = Self::default();
-        walk(&Directory::read_only(dir), &mut remains)?;
-        Ok(remains)
+        let mut reader = Salvaging { dir, file: None, remains: Self::default() };
+        walk(&Directory::read_only(dir), &mut reader)?;
+        Ok(reader.remains)
     }
 
     /// Adds an entry; it replaces the one at its index and all behind it.
-    pub(crate) fn push(&mut self, index: u64, bytes: Bytes) {
+    pub(crate) fn push(&mut self, index: u64, bytes: Stored) {
         self.truncate(index);
         self.records.push(Record { index, stretch: self.damage.len(), bytes });
     }
@@ -56,25 +87,33 @@ impl Salvage {
     }
 }
 
-impl Reader for Salvage {
+impl Reader for Salvaging<'_> {
     fn file(&mut self, segment: &Segment) {
+        self.file = File::open(self.dir.join(segment::name(segment.number()))).ok().map(Arc::new);
         if let Some(record) = segment.committed() {
-            self.commit(record);
+            self.remains.commit(record);
         }
     }
 
-    fn write(&mut self, _segment: u64, _frame: u64, write: &Write<'_>) {
+    fn write(&mut self, _segment: u64, frame: u64, write: &Write<'_>) {
         match write {
-            Write::Entry { index, record, .. } => self.push(*index, Bytes::copy_from_slice(record)),
-            Write::Truncate { from } => self.truncate(*from),
-            Write::Committed { record } => self.commit(record),
+            Write::Entry { index, at, record } => {
+                let at = frame.saturating_add(u64::try_from(*at).unwrap_or(u64::MAX));
+                let bytes = match self.file.clone() {
+                    Some(file) => Stored::InFile { file, at, length: record.len() },
+                    None => Stored::Held(Bytes::copy_from_slice(record)),
+                };
+                self.remains.push(*index, bytes);
+            }
+            Write::Truncate { from } => self.remains.truncate(*from),
+            Write::Committed { record } => self.remains.commit(record),
         }
     }
 
     /// Only damage is passed over: a file that we may not read is whole.
     fn gap(&mut self, cause: LogError) -> Result<(), LogError> {
         let LogError::Damaged(detail) = cause else { return Err(cause) };
-        self.damage.push(detail);
+        self.remains.damage.push(detail);
         Ok(())
     }
 }

@@ -5,17 +5,19 @@ use std::path::Path;
 use std::{fs, io};
 
 use backup::Location;
-use console::{Failure, Output, Progress};
+use console::{Code, Failure, Output, Progress};
+use coordinator::replay::Held;
 use raft::Member;
 use raft::offline::has_group;
 use serde::Serialize;
+use state::State;
 
 use super::{Setup, Volume, evidence, own_dir};
-use crate::Refusal;
 use crate::advice::quoted;
 use crate::generation::Record;
 use crate::outlook::Outlook;
 use crate::request::Places;
+use crate::{Backup, Refusal};
 
 #[derive(Serialize)]
 struct Restored {
@@ -42,15 +44,21 @@ pub async fn restore(
     let volume =
         if request.is_dry_run { None } else { Some(Volume::lock(setup, backup_dir).await?) };
     volume.as_ref().map_or(Ok(()), |volume| volume.check_restore(replaces))?;
+    // Before the source, beside which it might not fit. A damaged one has no users to mind.
+    let own = own_dir(&setup.root).ok().filter(|_| replaces);
+    let replaced = own.as_deref().and_then(evidence::known);
+    let held = Held::of(&State::new(0));
+    let replaced_users = own
+        .filter(|_| !request.keeps_own_users)
+        .and_then(|own| Backup::read(&own, None).ok().map(Backup::without_keys));
+    held.finish().map_err(|why| Failure::new(Code::Conflict, why))?;
     let mut read = request.read(output).await?;
     volume.as_ref().map_or(Ok(()), |volume| volume.check_abandoned(&read.backup.members))?;
     request.etcd.check_memory(read.backup.state().needed_memory())?;
     let dir = Location::Directory(backup_dir.to_owned());
     let record = Record::at(&dir);
     let locations = [dir].into_iter().chain(setup.backup_to.clone()).collect();
-    let replaced =
-        own_dir(&setup.root).ok().filter(|_| replaces).and_then(|own| evidence::known(&own));
-    let places = Places { locations, replaced, ..Places::default() };
+    let places = Places { locations, replaced, replaced_users, ..Places::default() };
     let outlook = request.plan(&mut read, &places, &record, output).await?;
     outlook.announce(request.is_dry_run, output)?;
     let (backup, generation) = (read.beginning()?, outlook.plan.generation);
