@@ -83,7 +83,9 @@ def group(private_network: None, processes: Processes, work: Path) -> Advised:
 @pytest.fixture
 def confined(single: Quorate) -> Iterator[Confined]:
     with Confined(single, 512) as member:
-        single.start()
+        single.start_member(1)
+        wait_for("the member to take writes", 60, single.writable)
+        assert member.now()[1], "the member runs outside its cgroup"
         yield member
         assert not any(member.kills()), member.timeline()
 

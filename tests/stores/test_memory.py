@@ -1,9 +1,13 @@
 """Members in cgroups with a memory limit and the default quota, and a Go client that fills them."""
 
+import base64
 import json
 import re
 import signal
-from collections.abc import Callable, Iterator
+import subprocess
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
@@ -16,6 +20,7 @@ from harness.omission import LeftOut
 from harness.paths import TOOLS
 from harness.processes import Processes
 from harness.remedies import finished
+from harness.standalone import Single
 from harness.waiting import wait_for
 
 FILLER = TOOLS / "filler/usr/bin/filler"
@@ -61,8 +66,8 @@ class Filler:
 
     def end(self) -> None:
         self.process.signal(signal.SIGTERM)
-        report = re.findall(r"^\d+ overwrites.*", finished(self.process), re.MULTILINE)
-        print(f"{self.held // MIB:.0f} MiB of keys fit; {report[0]}")
+        report = re.findall(r"^(?:deleted in|\d+ overwrites).*", finished(self.process), re.MULTILINE)
+        print(f"{self.held // MIB:.0f} MiB of keys fit; {'; '.join(report)}")
 
 
 @pytest.mark.parametrize(
@@ -164,3 +169,104 @@ def test_the_start_advises_the_quota_that_a_bootstrap_derives(
     group.start()
     group.caught_up(1)
     assert log.read_text().count("does not fit") == 1
+
+
+@pytest.fixture
+def single(private_network: None, processes: Processes, work: Path) -> Single:
+    return Single(processes, work / "single")
+
+
+def start(single: Single) -> None:
+    """`Single.start` would leave it outside its cgroup."""
+    single.start_member(1)
+    wait_for("the member to take writes", 60, single.writable)
+
+
+@pytest.fixture
+def member(single: Single) -> Iterator[Confined]:
+    with Confined(single, 256) as member:
+        start(single)
+        yield member
+        assert not any(member.kills()), member.timeline()
+
+
+def fill_with(single: Single, prefix: str, value_bytes: int, puts: int) -> int:
+    """Until the store is full. Returns the number of keys."""
+    value, count = text("v" * value_bytes), 0
+    with closing(HTTPConnection(single.endpoint(1), timeout=60)) as gateway:
+        while True:
+            keys = (text(f"{prefix}/{it:07}") for it in range(count, count + puts))
+            steps = [{"requestPut": {"key": key, "value": value}} for key in keys]
+            if refused := transact(gateway, steps):
+                assert "database space exceeded" in refused
+                return count
+            count += puts
+
+
+def transact(gateway: HTTPConnection, steps: Sequence[object]) -> str:
+    """The refusal, if any."""
+    gateway.request("POST", "/v3/kv/txn", json.dumps({"success": steps}))
+    answer = gateway.getresponse()
+    said = answer.read().decode()
+    return "" if answer.status == 200 else said
+
+
+def text(given: str) -> str:
+    return base64.b64encode(given.encode()).decode()
+
+
+@pytest.mark.parametrize(("first", "then", "puts"), [(2_000, 12_000, 1), (350, 1_500, 128)])
+def test_the_room_of_scattered_deletes_takes_values_of_another_size(
+    single: Single, member: Confined, first: int, then: int, puts: int
+) -> None:
+    starts = range(0, fill_with(single, "old", first, 128), 8)
+    ranges = ({"key": f"old/{it + 1:07}", "rangeEnd": f"old/{it + 8:07}"} for it in starts)
+    steps = [{"requestDeleteRange": {end: text(it[end]) for end in it}} for it in ranges]
+    with closing(HTTPConnection(single.endpoint(1), timeout=60)) as gateway:
+        for at in range(0, len(steps), 100):
+            assert not transact(gateway, steps[at : at + 100])
+    member.mark("seven of eight keys are deleted")
+    assert fill_with(single, "new", then, puts) * then > 70 * MIB
+
+
+def restore(single: Single, member: Confined, *arguments: str | Path) -> tuple[int, str]:
+    """Within the member's limit."""
+    command = member.limits[1].around([single.binary, "backup", "restore", *arguments])
+    done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603
+    return done.returncode, done.stderr
+
+
+def test_a_full_volume_is_restored_within_its_limit_and_names_it_within_less(
+    single: Single, member: Confined, work: Path
+) -> None:
+    keys = fill_with(single, "k", 100_000, 4)
+    single.order("backup", "save", str(work / "file"))
+    before = json.loads(single.ask("status", "-o", "json").stdout)["revision"]
+    ctl(single.endpoints, "del", "k/0000000")
+    until_backed_up(lambda: single.ask("status", "-o", "json").stdout, PATIENCE)
+    single.terminate(1)
+    member.limits[1].resize(128 * MIB)
+    single.start_member(1)
+    small = single.members.pop(1)
+    assert (small.exited(), "needs at least" in small.tail()) == (4, True), small.tail()
+    (work / "empty").mkdir()
+    elsewhere = ["--data-dir", str(work / "empty"), "--backup-dir", str(work / "none")]
+    for source in (work / "file", single.backups, single.volume):
+        code, said = restore(single, member, source, *elsewhere, "--dry-run")
+        assert (code, "needs at least" in said) == (4, True), said
+
+    member.limits[1].resize(256 * MIB)
+    in_place = ["--data-dir", str(single.volume), "--backup-dir", str(single.backups)]
+    code, said = restore(single, member, single.backups, *elsewhere, "--at", str(before))
+    assert (code, "with another state" in said) == (4, True), said
+    code, said = restore(single, member, single.backups, *in_place, "--replace-volume")
+    assert code == 0, said
+    start(single)
+    assert single.metric(1, "quorate_keys") == keys - 1
+
+    ctl(single.endpoints, "del", "--prefix", "k/")
+    ctl(single.endpoints, "put", "later", "The history lets go of the deleted keys.")
+    single.order("snapshot", "take")
+    single.terminate(1)
+    member.limits[1].resize(128 * MIB)
+    start(single)

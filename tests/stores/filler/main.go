@@ -67,6 +67,22 @@ func (f *filler) write(writer, number int) bool {
 	}
 }
 
+// A delete that has too many keys for the memory names the end of a part that fits.
+func (f *filler) deleteAll() {
+	for parts := 1; ; parts++ {
+		_, err := f.client.Delete(background, prefix, clientv3.WithPrefix())
+		if err == nil {
+			fmt.Printf("deleted in %d parts\n", parts)
+			return
+		}
+		_, end, isNamed := strings.Cut(err.Error(), "first those before ")
+		if !isNamed {
+			log.Fatal(err)
+		}
+		must(f.client.Delete(background, prefix, clientv3.WithRange(end)))
+	}
+}
+
 func inParallel(work func(writer int)) {
 	var all sync.WaitGroup
 	for writer := range writers {
@@ -118,7 +134,7 @@ func main() {
 		log.Fatalf("%d of %d keys are left, or the lease has expired", found.Count, keys.Load())
 	}
 	must(f.client.Grant(background, leaseTTL))
-	must(f.client.Delete(background, prefix, clientv3.WithPrefix()))
+	f.deleteAll()
 	if !f.write(writers, 0) {
 		log.Fatal("there is no room after the delete")
 	}

@@ -9,11 +9,14 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
+
+const deletePath = "/etcdserverpb.KV/DeleteRange"
 
 var revisionMetric = regexp.MustCompile(`(?m)^quorate_state_revision\S* (\d+)`)
 
@@ -98,7 +101,7 @@ func etcdctlSnapshots(l *load) {
 	})
 }
 
-// Deletes with one call, previews the undo, and repeats it until the keys are back.
+// Deletes as much as one call may, previews the undo, and repeats it until the keys are back.
 func undo(l *load) {
 	keys := under(undone)
 	l.waves(2*time.Minute, 5*time.Second, func(w wave) {
@@ -108,7 +111,12 @@ func undo(l *load) {
 		if before == 0 || c == nil {
 			return
 		}
-		if err := c.call(w, "/etcdserverpb.KV/DeleteRange", frame(&request)); err != nil {
+		err := c.call(w, deletePath, frame(&request))
+		if _, end, isNamed := strings.Cut(fmt.Sprint(err), "first those before "); isNamed {
+			request.RangeEnd = []byte(end)
+			err = c.call(w, deletePath, frame(&request))
+		}
+		if err != nil {
 			w.note(fmt.Errorf("the delete: %w", err))
 			return
 		}
