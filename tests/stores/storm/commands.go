@@ -70,7 +70,7 @@ func snapshots(l *load) {
 
 // That of `quorate events`; 0 if the member does not tell.
 func (w wave) revision() int {
-	page, err := fetch(w.HTTP, "/metrics", 10*time.Second)
+	page, err := fetch(w.HTTP, "127.0.0.1", "/metrics", 10*time.Second)
 	found := revisionMetric.FindSubmatch(page)
 	if found == nil {
 		w.note(fmt.Errorf("no revision: %v", err))

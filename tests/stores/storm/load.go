@@ -77,13 +77,14 @@ func (l *load) waves(longest, between time.Duration, work func(wave)) {
 }
 
 func isThere(m member) bool {
-	_, err := fetch(m.Etcd, "/version", time.Second)
+	_, err := fetch(m.Etcd, "127.0.0.1", "/version", time.Second)
 	return err == nil
 }
 
-func fetch(from, path string, patience time.Duration) ([]byte, error) {
-	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
-	answer, err := client.Get("http://" + from + path)
+func fetch(to, from, path string, patience time.Duration) ([]byte, error) {
+	transport := http.Transport{DisableKeepAlives: true, DialContext: dialer(from).DialContext}
+	client := http.Client{Timeout: patience, Transport: &transport}
+	answer, err := client.Get("http://" + to + path)
 	if err != nil {
 		return nil, err
 	}
@@ -112,9 +113,14 @@ func (w wave) note(err error) bool {
 	return err == nil
 }
 
+// Each load has its own, apart from the one from which the test looks at the members.
+func (w wave) address(number int) string {
+	return fmt.Sprintf("127.%d.0.%d", w.number, number+1)
+}
+
 // None if that failed.
 func (w wave) connect(to string, address int, spoken protocol) *connection {
-	c, err := dial(w, to, fmt.Sprintf("127.%d.0.%d", w.number, address+1), spoken)
+	c, err := dial(w, to, w.address(address), spoken)
 	if err != nil {
 		w.note(fmt.Errorf("no connection: %w", err))
 		return nil

@@ -158,7 +158,7 @@ func eventWatchers(l *load) {
 func scrapes(l *load) {
 	l.waves(10*time.Second, 3*time.Second, func(w wave) {
 		atOnce(50, func(int) {
-			_, err := fetch(w.HTTP, "/metrics", 10*time.Second)
+			_, err := fetch(w.HTTP, w.address(0), "/metrics", 10*time.Second)
 			w.note(err)
 		})
 	})
