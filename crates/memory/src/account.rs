@@ -196,11 +196,13 @@ impl Line {
         let is_vital = (is_vital || caller <= purpose.vital())
             && (committed <= marks.last || all <= marks.step());
         let has_room = if is_lasting {
-            // The greediest are closed down to what is kept, which leaves the others a way in.
+            // Above `tight` the greediest are closed, down to what is kept. That leaves the others
+            // a way in, also before it has had its effect.
             let is_within = |steps: usize| all <= marks.kept() + marks.step() * steps / 4;
-            ((is_fair || is_modest) && committed <= marks.tight)
+            (is_fair && committed <= marks.tight)
+                || (is_modest && committed <= marks.tight.midpoint(marks.common))
                 || (is_modest && is_within(1) && committed <= marks.ceiling + marks.step())
-                || (is_vital && is_within(3))
+                || (is_vital && (is_within(3) || committed <= marks.ceiling))
         } else {
             (is_fair && committed <= marks.common)
                 || (is_modest && all <= bound + marks.step() && committed <= marks.ceiling)

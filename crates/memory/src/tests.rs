@@ -139,6 +139,8 @@ fn connections_make_room_for_the_state_beginning_with_the_greediest_caller() {
     assert!((1_000..3_000).contains(&greedy.len()), "{}", greedy.len());
     machine.uses(190, 0);
     assert!(!greedy.iter().any(is_closed));
+    machine.uses(200, 0);
+    assert_eq!(machine.connect(4, 10).len(), 10, "another need not wait until they are closed");
     for _ in 0..200 {
         machine.uses(200, 0);
         greedy.retain(|it| !is_closed(it));
@@ -214,13 +216,15 @@ fn the_reader_that_has_stalled_longest_is_ended_first_and_only_if_that_can_help(
 
 #[tokio::test(start_paused = true)]
 async fn writes_follow_the_headroom_and_small_ones_do_not_wait_for_large_ones() {
-    for (headroom_mib, seconds) in [(0, 20), (4, 10), (40, 1)] {
+    for (headroom_mib, passing) in [(0, 4..5), (8, 7..9), (80, 21..22)] {
         let (brake, begun) = (Brake::default(), tokio::time::Instant::now());
         let headroom = || Some(wide(headroom_mib * MIB + 1));
         let large = futures::future::join_all((0..21).map(|_| brake.pass(MIB, headroom)));
-        let small = async { (brake.pass(100, headroom).await, begun.elapsed()).1 };
-        assert_eq!(tokio::join!(large, small).1, Duration::ZERO);
-        assert_eq!(begun.elapsed().as_secs(), seconds);
+        let small = async { (brake.pass(100, headroom).await, begun.elapsed()) };
+        let (large, small) = tokio::join!(large, small);
+        assert_eq!(small, (true, Duration::ZERO));
+        let passed = large.into_iter().filter(|it| *it).count();
+        assert!(passing.contains(&passed) && begun.elapsed().as_secs() < 4, "{passed}");
     }
 }
 
@@ -229,8 +233,7 @@ async fn no_write_passes_while_the_kernel_is_about_to_kill_the_process() {
     let (machine, brake) = (Machine::new(), Brake::default());
     for (mib, passes) in [(240, true), (245, false), (240, true)] {
         machine.uses(mib, 0);
-        let turn = brake.pass(100, || machine.budget.headroom());
-        assert_eq!(tokio::time::timeout(Duration::from_secs(60), turn).await.is_ok(), passes);
+        assert_eq!(brake.pass(100, || machine.budget.headroom()).await, passes);
     }
 }
 

@@ -9,6 +9,7 @@ mod coalesce;
 mod connection_limit;
 mod dialer;
 mod ending;
+pub mod fair;
 pub mod host;
 mod names;
 mod remote;

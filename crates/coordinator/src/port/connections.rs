@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use futures::{FutureExt, StreamExt};
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use net::fair::{self, Scheduler};
 use net::host::{Connection, Incoming};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -35,11 +36,13 @@ pub(super) async fn serve(
     stop: CancellationToken,
 ) {
     let (open, stops) = (TaskTracker::new(), stop.drop_guard_ref());
+    let scheduler = Arc::<Scheduler>::default();
     while let Some(accepted) = stop.run_until_cancelled(incoming.next()).await.flatten() {
         let Ok(connection) = accepted else { continue };
         let link = Arc::new(Link { guard: Arc::clone(&guard), remote: connection.connect_info() });
+        let address = link.remote.address;
         let served = serve_one(connection, link, Arc::clone(&front), stop.child_token());
-        net::host::spawn(open.track_future(served));
+        scheduler.spawn(address, open.track_future(served));
     }
     drop((incoming, stops));
     open.close();
@@ -81,8 +84,18 @@ fn answer(front: &Arc<dyn Front>, link: &Arc<Link>, mut request: Request<Body>) 
     deadline::within(timeout, answering)
 }
 
-fn builder(is_lenient: bool) -> Builder<TokioExecutor> {
-    let mut builder = Builder::new(TokioExecutor::new());
+/// Runs the calls of a connection in the turns of its caller.
+#[derive(Clone)]
+struct Calls;
+
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Calls {
+    fn execute(&self, call: F) {
+        fair::spawn(call);
+    }
+}
+
+fn builder(is_lenient: bool) -> Builder<Calls> {
+    let mut builder = Builder::new(Calls);
     builder.http1().timer(TokioTimer::new());
     builder
         .http2()

@@ -115,7 +115,7 @@ impl Outgoing {
         let ((sender, receiver), stop) = (mpsc::channel(1), etcd.stop.clone());
         self.sender = Some(sender.clone());
         let writing = coordinator::access::caller::carry(Box::pin(write(self)));
-        net::host::spawn(async move {
+        net::fair::spawn(async move {
             let ended = tokio::select! {
                 biased;
                 () = sender.closed() => return,

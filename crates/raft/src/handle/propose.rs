@@ -1,7 +1,6 @@
 //! The way into the log of a running member.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use bytes::Bytes;
 use memory::Brake;
@@ -14,9 +13,6 @@ use crate::log::record::Position;
 use crate::machine::Reply;
 use crate::proposal::{Attestation, Proposal};
 use crate::types::{Body, TypeConfig};
-
-/// Less than a write may take, so that its caller learns that it was not proposed.
-const BRAKE_WAIT_MAX: Duration = Duration::from_secs(4);
 
 /// A proposal that was committed and applied here.
 #[derive(Clone, Debug)]
@@ -45,8 +41,8 @@ impl ProposeHandle {
         let replica = &self.0.replica;
         let mut admitted = replica.throttle.admit(bytes, &replica.disk).await;
         if admitted.is_ok() && Brake::holds(self.0.headroom()) {
-            let turn = timeout(BRAKE_WAIT_MAX, replica.brake.pass(bytes, || self.0.headroom()));
-            admitted = Box::pin(turn).await.map_err(|_| ProposeError::Overloaded);
+            let passes = Box::pin(replica.brake.pass(bytes, || self.0.headroom())).await;
+            admitted = passes.then_some(()).ok_or(ProposeError::Overloaded);
         }
         admitted.inspect_err(|_| replica.meters.proposals_refused.add(1))
     }
