@@ -66,7 +66,8 @@ class Filler:
 
     def end(self) -> None:
         self.process.signal(signal.SIGTERM)
-        report = re.findall(r"^(?:deleted in|\d+ overwrites).*", finished(self.process), re.MULTILINE)
+        said = finished(self.process)
+        report = re.findall(r"^(?:deleted in|\d+ overwrites).*", said, re.MULTILINE)
         print(f"{self.held // MIB:.0f} MiB of keys fit; {'; '.join(report)}")
 
 

@@ -1,5 +1,5 @@
-//! Shares the threads fairly once callers keep them busy. tokio runs tasks in the order in which they
-//! were woken, so each step of Raft, and of a modest caller, would wait for thousands of others.
+//! Shares the threads fairly once callers keep them busy. tokio runs tasks in the order in which
+//! they were woken, so each step of Raft or of a modest caller would wait for thousands of others.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -188,7 +188,8 @@ mod tests {
                 spawn(async move {
                     for _ in 0..5 {
                         steps.fetch_add(1, Ordering::Relaxed);
-                        std::thread::sleep(Duration::from_micros(100));
+                        let begun = Instant::now();
+                        while begun.elapsed() < Duration::from_micros(100) {}
                         yield_now().await;
                     }
                     done.send(()).await.unwrap();

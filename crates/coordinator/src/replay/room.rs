@@ -35,8 +35,8 @@ impl Held {
     pub fn finish(self) -> Result<(), String> {
         let Some(Shortage { needed, present }) = HELD.lock().1 else { return Ok(()) };
         Err(format!(
-            "this restore has to compare its source with another state, and needs at least {} MiB of \
-             memory, and the limit is {} MiB: give this process more memory",
+            "this restore has to compare its source with another state, and needs at least {} MiB \
+             of memory, and the limit is {} MiB: give this process more memory",
             needed.0 / MIB,
             present.0 / MIB
         ))

@@ -4,6 +4,7 @@
 
 mod evolve;
 mod generation;
+mod key_space;
 mod shared;
 pub(crate) mod tables;
 
@@ -194,33 +195,6 @@ impl State {
         let mut lines = self.query.lines();
         lines.extend(self.keys.lines(is_secret));
         lines
-    }
-}
-
-/// The key space.
-impl State {
-    /// What etcd keeps for others.
-    #[must_use]
-    pub const fn keys(&self) -> &Keys {
-        &self.keys
-    }
-
-    /// For a replay: a put whose result is in `like` takes it from there, and allocates no entry.
-    /// The state keeps `like` alive, until it is given empty keys instead.
-    pub fn share_keys_with(&mut self, like: &Keys) {
-        self.keys.share_with(like);
-    }
-
-    /// Moves about so many bytes of keys and values to new places on the heap, from the key at this
-    /// position on. Returns where to go on; none: that was the rest.
-    pub fn repack_keys(&mut self, from: usize, bytes: u64) -> Option<usize> {
-        self.keys.repack(from, bytes)
-    }
-
-    /// The same with other keys. Its digest no longer fits, so it is only to be read.
-    #[must_use]
-    pub fn with_keys(&self, keys: Keys) -> Self {
-        Self { keys, ..self.clone() }
     }
 }
 
@@ -431,12 +405,6 @@ impl State {
     /// No operation is given up before that: a new leader has to hear of it first.
     pub(crate) const fn grace_until(&self) -> Timestamp {
         self.leader().started_at.plus_ms(self.policy().leader_grace_ms)
-    }
-
-    /// A copy that keeps no keys alive. Only for comparing: its digest still counts them.
-    #[must_use]
-    pub fn without_keys(&self) -> Self {
-        Self { keys: Keys::default(), ..self.clone() }
     }
 
     /// A copy of what [`Self::same_nodes`] compares, with another query side. Only for comparing.
