@@ -46,7 +46,8 @@ fn writes_of_keys_are_compared_and_undone_without_a_snapshot() {
 fn an_undo_that_a_member_has_no_room_for_is_refused_in_its_preview() {
     let mut group = Group::found(None, |_| {});
     let leader = group.agreed().0;
-    let small = tests::members::others(leader)[0];
+    // Not the first, which commands ask: it has no room for the backup that is advised.
+    let small = tests::members::others(leader).into_iter().max().unwrap();
     let channel = connect(&mut group, leader);
     group.runtime.block_on(fill(&channel, 15_000, 1_000));
     let mut play = Play(group, leader);

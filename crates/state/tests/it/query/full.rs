@@ -10,7 +10,7 @@ use state::command::Command;
 use state::ids::{CollectionId, Incarnation, SegmentId};
 use state::keys::command::{KeyRange, KeysCommand, Operation, Put, PutLease, Transaction};
 use state::keys::memory::Memory;
-use state::keys::record::LeaseId;
+use state::keys::record::{Entry, LeaseId};
 use state::keys::reject::KeysRejection;
 use state::node::Registration;
 use state::octets::Octets;
@@ -170,17 +170,17 @@ fn a_delete_that_would_not_fit_names_a_part_that_does() {
 #[test]
 fn repacking_moves_what_the_history_does_not_hold_and_changes_nothing() {
     let mut state = newest(0);
-    let write = |number: usize| put(&format!("{number:04}"), number % 5 * 500, PutLease::None);
+    let write = |number: usize| put(&format!("{number:04}"), number % 5 * 500 + 1, PutLease::None);
     (0..2_000).for_each(|number| accept(&mut state, 0, write(number)));
     let revision = state.keys().revision();
     accept(&mut state, 0, Command::Keys(KeysCommand::Compact { revision }));
     let before = state.clone();
     let steps = std::iter::successors(Some(0), |from| state.repack_keys(*from, 10_000)).count();
     assert!(steps > 100 && check(&state).is_empty() && sections(&state) == sections(&before));
-    let is_in_place = |(key, old): &(&Octets, &std::sync::Arc<_>)| {
+    let is_in_place = |(key, old): &(&Octets, &std::sync::Arc<Entry>)| {
         let (same, new) = state.keys().starting_at(key).next().unwrap();
         assert_eq!((same, new), (*key, *old));
-        same.as_ptr() == key.as_ptr() || std::sync::Arc::ptr_eq(new, old)
+        same.as_ptr() == key.as_ptr() || new.value.as_ptr() == old.value.as_ptr()
     };
     assert_eq!(before.keys().starting_at(b"").filter(is_in_place).count(), 1);
 }
