@@ -94,6 +94,7 @@ impl StateMachine {
         let mut outcomes = Vec::with_capacity(batch.len());
         for request in batch {
             self.is_keys_only &= is_transaction(&request.command);
+            self.budget.make_room(applying_bytes(&self.state, &request.command));
             let before = ends_sessions(&request.command).then(|| self.state.clone());
             let mut outcome = self.state.apply(context, &request);
             if let Outcome::Accepted(receipt) = &mut outcome {
@@ -144,6 +145,15 @@ const fn ends_sessions(command: &Command) -> bool {
         | Command::Keys(_)
         | Command::Checked(_)
         | Command::Access(_) => false,
+    }
+}
+
+/// What apply allocates for a command beyond a multiple of its own size, about.
+pub(crate) fn applying_bytes(state: &State, command: &Command) -> u64 {
+    match command {
+        Command::Keys(command) => state.keys().applying_bytes(command),
+        Command::Checked(checked) => state.keys().applying_bytes(&checked.command),
+        _ => 0,
     }
 }
 

@@ -13,6 +13,8 @@ use crate::Budget;
 
 /// Until memory is nearly gone, only a reader that has shown no progress for so long is ended.
 const PATIENCE_MS: u64 = 2_000;
+/// All writes wait meanwhile.
+const LET_GO_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct Readers {
@@ -77,6 +79,15 @@ impl Budget {
             readers.none_left.wait_while_for(&mut all, |all| !all.is_empty(), wait);
             drop(all);
             crate::heap::release();
+        }
+    }
+
+    /// For an allocation that cannot be refused, such as that of a committed delete: if it does not
+    /// fit beside the old states, their readers are ended first. Blocks.
+    pub fn make_room(&self, bytes: u64) {
+        let (marks, bytes) = (self.marks(), crate::narrow(bytes));
+        if bytes > marks.step() / 4 && self.used().saturating_add(bytes) > marks.ceiling {
+            self.end_readers(LET_GO_WAIT);
         }
     }
 

@@ -180,6 +180,17 @@ fn writes_have_slowed_down_before_a_backup_is_refused_or_ended() {
 }
 
 #[test]
+fn readers_give_way_to_a_large_delete_only_if_it_does_not_fit_beside_them() {
+    let machine = Machine::new();
+    let reader = machine.budget.reader();
+    for (used, mib, is_ended) in [(180, 30, false), (230, 1, false), (210, 30, true)] {
+        machine.budget.0.used.store(used * MIB, std::sync::atomic::Ordering::Relaxed);
+        machine.budget.make_room(mib << 20);
+        assert_eq!(reader.is_ended(), is_ended, "{used} {mib}");
+    }
+}
+
+#[test]
 fn among_callers_that_hold_equally_little_those_with_a_session_keep_their_connections() {
     let machine = Machine::new();
     let mut all = Vec::from_iter((0..600).flat_map(|host| machine.connect(host, 1)));

@@ -6,12 +6,11 @@ use std::sync::{Arc, OnceLock};
 use memory::{Budget, Reader, Share, Shortage};
 use raft::{EntryMeta, Fault, Replay, RestoreError, SectionReader};
 use state::State;
-use state::command::Command;
 use state::epoch::Revision;
 use state::keys::Keys;
 use state::snapshot::Restore;
 
-use crate::machine::decode;
+use crate::machine::{applying_bytes, decode};
 
 /// The most that encoded records grow by in memory, and the most that this adds to a step: only
 /// small records grow so much, and a step has about a MiB of those.
@@ -108,12 +107,7 @@ impl Replay for Beside {
             if self.state.revision() >= self.until {
                 break;
             }
-            let of_keys = match &request.command {
-                Command::Keys(command) => Some(command),
-                Command::Checked(checked) => Some(&checked.command),
-                _ => None,
-            };
-            let bytes = of_keys.map_or(0, |command| self.state.keys().applying_bytes(command));
+            let bytes = applying_bytes(&self.state, &request.command);
             self.spend(bytes).map_err(stopped)?;
             self.state.apply(&context, request);
         }
