@@ -83,12 +83,12 @@ storage:
   # Empty: the default class. "-": none.
   className: ""
 
-# The default quota of 4 GiB needs 7Gi, or 11Gi at level 9. 1Gi holds over 600 MiB of keys.
+# The default quota of 4 GiB needs 7Gi. 1Gi holds over 600 MiB of keys.
 # A request above its limit is lowered to it. At the installation, a limit on the memory also lowers
 # the quota to what fits.
 # Set no limit on the CPU: a throttled leader misses its heartbeats.
 resources:
-  requests: {cpu: 500m, memory: 11Gi}
+  requests: {cpu: 500m, memory: 7Gi}
 jobResources: {}
 
 # Of all pods and containers. "" removes a field, and `enabled: false` the whole context. So does

@@ -106,8 +106,8 @@ spec:
             timeoutSeconds: 2
           # No limit on the CPU: a throttled leader misses its heartbeats.
           resources:
-            # The default quota of 4 GiB needs 7Gi, or 11Gi at level 9.
-            requests: {cpu: 500m, memory: 11Gi}
+            # The default quota of 4 GiB needs 7Gi.
+            requests: {cpu: 500m, memory: 7Gi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -14,7 +14,7 @@ from programs import run
 from samples import Tree
 
 QUOTA = "--quota-for-memory="
-USUAL = {"cpu": "500m", "memory": "11Gi"}
+USUAL = {"cpu": "500m", "memory": "7Gi"}
 # Kubernetes adds 11 characters to the name of a CronJob or StatefulSet, and makes a label of that.
 LONGEST = {"CronJob": 52, "StatefulSet": 52, "Job": 63, "Service": 63, "Pod": 63}
 BYTES: dict[str | float, int] = {
@@ -79,10 +79,10 @@ def test_any_part_of_the_resources_may_be_null(values: str, requests: Tree | Non
     ("given", "requests"),
     [
         ({"limits": {"memory": "1Gi"}}, USUAL | {"memory": "1Gi"}),
-        ({"limits": {"memory": "11G"}}, USUAL | {"memory": "11G"}),
+        ({"limits": {"memory": "7G"}}, USUAL | {"memory": "7G"}),
         ({"limits": {"cpu": 0.25}}, USUAL | {"cpu": 0.25}),
-        ({"limits": {"memory": "11264Mi", "cpu": "0.5"}}, USUAL),
-        ({"limits": {"memory": "12G", "cpu": 2, "ephemeral-storage": "1Gi"}}, USUAL),
+        ({"limits": {"memory": "7168Mi", "cpu": "0.5"}}, USUAL),
+        ({"limits": {"memory": "8G", "cpu": 2, "ephemeral-storage": "1Gi"}}, USUAL),
         ({"limits": {"memory": "4Gi"}, "requests": {"memory": "3Gi"}}, USUAL | {"memory": "3Gi"}),
         ({"limits": {"memory": "4Gi"}, "requests": {"memory": None}}, {"cpu": "500m"}),
     ],
@@ -97,7 +97,7 @@ def test_every_quantity_gives_its_bytes_to_the_quota(limit: str | float) -> None
     chart = rendered(f"--set-json=resources.limits.memory={json.dumps(limit)}")
     assert quota(chart) == [str(BYTES[limit])]
     request = container(chart["StatefulSet"])["resources"]["requests"]["memory"]
-    assert request == (limit if BYTES[limit] < 11 * 2**30 else "11Gi")
+    assert request == (limit if BYTES[limit] < 7 * 2**30 else "7Gi")
 
 
 def test_only_an_installation_fits_the_quota_to_the_memory() -> None:
