@@ -4,7 +4,7 @@
 use memory::{Budget, Fragments};
 use state::State;
 
-/// Takes less than a millisecond.
+/// Small, because the next writes wait for it.
 const STEP_BYTES_MIN: u64 = 128 << 10;
 /// It has to free memory much faster than the writes take it.
 const BYTES_PER_WRITTEN: u64 = 16;

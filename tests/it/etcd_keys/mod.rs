@@ -38,6 +38,17 @@ fn connect(group: &mut Group, member: u8) -> Channel {
     channel.unwrap()
 }
 
+/// A group of one, and where its continuous backup goes.
+fn alone_with_backup() -> (Group, String) {
+    let mut group = Group::default();
+    let backups = group.folder.path().join("backups").display().to_string();
+    group.add(None).flags.push(format!("--backup-to={backups}"));
+    group.start(&[1]);
+    group.must(&format!("member bootstrap {}", group.listed(&[1])));
+    group.agreed();
+    (group, backups)
+}
+
 fn kv(channel: &Channel) -> KvClient<Channel> {
     KvClient::new(channel.clone()).max_decoding_message_size(usize::MAX)
 }

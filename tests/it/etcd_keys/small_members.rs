@@ -131,12 +131,7 @@ fn a_restore_and_an_import_check_the_memory_first() {
 
 #[test]
 fn the_preview_of_an_undo_from_a_backup_checks_the_memory() {
-    let mut group = Group::default();
-    let backups = group.folder.path().join("backups").display().to_string();
-    group.add(None).flags.push(format!("--backup-to={backups}"));
-    group.start(&[1]);
-    group.must(&format!("member bootstrap {}", group.listed(&[1])));
-    group.agreed();
+    let (group, backups) = alone_with_backup();
     let mut group = filled(group);
     wait_for("the backup", || group.run("backup list backups").status.success());
     let channel = connect(&mut group, 1);

@@ -226,12 +226,7 @@ fn after_several_deletes_each_lost_key_comes_back_with_its_last_value() {
 
 #[test]
 fn a_backup_names_a_loss_and_no_unrelated_group_undoes_from_it() {
-    let mut group = Group::default();
-    let backups = group.folder.path().join("backups").display().to_string();
-    group.add(None).flags.push(format!("--backup-to={backups}"));
-    group.start(&[1]);
-    group.must(&format!("member bootstrap {}", group.listed(&[1])));
-    group.agreed();
+    let (group, backups) = alone_with_backup();
     let mut play = Play::new(group, 1);
     wait_for("the backup", || play.0.run("backup list backups").status.success());
     play.0.must("user add leaver --role read");
