@@ -23,7 +23,7 @@ const MAGIC: [u8; 4] = *b"QRMS";
 const HEAD_BYTES: usize = 12;
 const ENVELOPE_BYTES: usize = HEAD_BYTES + 4;
 const UNENCODED: [u8; 16] = [u8::MAX; 16];
-const SHORT_BYTES: usize = 512;
+pub(crate) const SHORT_BYTES: usize = 512;
 
 /// What an envelope holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,29 +132,41 @@ pub fn append<T: Serialize + ?Sized>(out: &mut Vec<u8>, value: &T) {
 /// Lends the canonical encoding. Nearly every record fits on the stack.
 pub(crate) fn with_encoded<R>(value: &impl Serialize, read: impl FnOnce(&[u8]) -> R) -> R {
     let (mut short, mut long) = ([0; SHORT_BYTES], Vec::new());
-    let mut sink = Scratch { short: &mut short, length: 0, long: &mut long };
+    let whole = encode_or_spill(value, &mut short, &mut |piece| {
+        long.reserve(piece.len().saturating_add(SHORT_BYTES));
+        long.extend_from_slice(piece);
+    });
+    read(whole.unwrap_or(&long))
+}
+
+/// The canonical encoding, if it fits into `short`. Otherwise `long` gets all of it, in pieces.
+pub(crate) fn encode_or_spill<'a, T: Serialize + ?Sized>(
+    value: &T,
+    short: &'a mut [u8; SHORT_BYTES],
+    long: &mut dyn FnMut(&[u8]),
+) -> Option<&'a [u8]> {
+    let mut sink = Scratch { short, length: 0, long };
     if bincode::serde::encode_into_writer(value, &mut sink, config::standard()).is_err() {
         let _never_fails = sink.write(&UNENCODED);
     }
     let length = sink.length;
-    read(short.get(..length).unwrap_or(&long))
+    short.get(..length)
 }
 
 /// All bytes move to `long` once they do not fit into `short`.
 struct Scratch<'a> {
     short: &'a mut [u8; SHORT_BYTES],
     length: usize,
-    long: &'a mut Vec<u8>,
+    long: &'a mut dyn FnMut(&[u8]),
 }
 
 impl Scratch<'_> {
     #[cold]
     fn spill(&mut self, bytes: &[u8]) {
         if let Some(written) = self.short.get(..self.length) {
-            self.long.reserve(bytes.len().saturating_add(2 * SHORT_BYTES));
-            self.long.extend_from_slice(written);
+            (self.long)(written);
         }
-        self.long.extend_from_slice(bytes);
+        (self.long)(bytes);
     }
 }
 

@@ -5,7 +5,7 @@
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 use crate::codec;
 use crate::epoch::{Revision, Timestamp};
@@ -166,8 +166,20 @@ impl Sum {
         Digest(self.total.to_le_bytes())
     }
 
+    /// A long record is hashed where it is. While memory is short, each copy would need fresh pages,
+    /// and a delete of many large values would hold up apply for seconds.
     fn hash(&self, table: Table, record: &impl Serialize) -> u128 {
-        codec::with_encoded(record, |bytes| self.hash_encoded(table, bytes))
+        if self.algorithm == Algorithm::Blake3 {
+            return codec::with_encoded(record, |bytes| self.hash_encoded(table, bytes));
+        }
+        let (mut short, mut long) = ([0; codec::SHORT_BYTES], None);
+        let whole = codec::encode_or_spill(record, &mut short, &mut |piece| {
+            long.get_or_insert_with(Xxh3Default::new).update(piece);
+        });
+        match &long {
+            Some(hasher) => tagged(table, hasher.digest128()),
+            None => self.hash_encoded(table, whole.unwrap_or_default()),
+        }
     }
 
     fn hash_encoded(&self, table: Table, record: &[u8]) -> u128 {
@@ -176,15 +188,17 @@ impl Sum {
                 let hash = blake3::Hasher::new().update(&[table.tag()]).update(record).finalize();
                 u128::from_le_bytes(first_half(hash))
             }
-            // The tag is no seed, since XXH3 only adds a seed to the bytes of a short input.
-            Algorithm::Xxh3 => {
-                let mut tagged = [table.tag(); 17];
-                let [_, inner @ ..] = &mut tagged;
-                *inner = xxh3_128(record).to_le_bytes();
-                xxh3_128(&tagged)
-            }
+            Algorithm::Xxh3 => tagged(table, xxh3_128(record)),
         }
     }
+}
+
+/// The tag is no seed, since XXH3 only adds a seed to the bytes of a short input.
+fn tagged(table: Table, hash: u128) -> u128 {
+    let mut tagged = [table.tag(); 17];
+    let [_, inner @ ..] = &mut tagged;
+    *inner = hash.to_le_bytes();
+    xxh3_128(&tagged)
 }
 
 /// The first 16 bytes of blake3.
@@ -195,4 +209,21 @@ pub(crate) fn hash128(bytes: &[u8]) -> [u8; 16] {
 fn first_half(hash: blake3::Hash) -> [u8; 16] {
     let [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, ..] = *hash.as_bytes();
     [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::octets::Octets;
+
+    #[test]
+    fn a_record_has_the_hash_of_its_encoding_at_every_length() {
+        let sum = Sum::at_level(crate::level::KNOWN);
+        for length in (0..3_000).chain([100_000]) {
+            let value = alloc::vec::Vec::from_iter((0..=250_u8).cycle().take(length));
+            let record = (7_u64, Octets::from(value.as_slice()), [length; 5]);
+            let whole = codec::with_encoded(&record, |it| sum.hash_encoded(Table::Leases, it));
+            assert_eq!(sum.hash(Table::Leases, &record), whole, "{length}");
+        }
+    }
 }
