@@ -80,6 +80,7 @@ const AUDITED: &str = "ChangeMembers TransferLeader SaveSnapshot Backup Unfence 
 pub(crate) fn rules() -> Rules {
     Rules::by_path(TABLE, STREAMS, AUDITED, |rule| Rule {
         is_renewal: rule.call == "Session",
+        is_health: matches!(rule.call, "Identify" | "ListFindings" | "CheckHealth" | "Check"),
         granted: if matches!(rule.call, "ListKeys" | "DescribeKey" | "FindMoment") {
             Granted::ByRange
         } else {

@@ -74,6 +74,19 @@ impl Budget {
     /// # Errors
     /// When there is no room for it.
     pub fn connect(&self, address: IpAddr, port: u16) -> Result<Connection, Shortage> {
+        let mut connection = self.connect_without_share(address, port);
+        match connection.share.resize(CONNECTION_BYTES) {
+            Err(_) if self.is_tight() && self.close_oldest(connection.key) => {
+                connection.share.set(CONNECTION_BYTES);
+            }
+            taken => taken?,
+        }
+        Ok(connection)
+    }
+
+    /// For the few connections that are accepted over a limit, and closed soon. Their calls count.
+    #[must_use]
+    pub fn connect_without_share(&self, address: IpAddr, port: u16) -> Connection {
         let (key, callers) = ((address, port), &self.0.callers);
         let number = callers.opened.fetch_add(1, Ordering::Relaxed);
         let line = {
@@ -92,14 +105,7 @@ impl Budget {
             Arc::clone(caller.lines.entry(number).or_insert(line.into()))
         };
         let share = Account(Some(Arc::clone(&line))).empty(Purpose::Connections, false);
-        let mut connection = Connection { key, number, line, share };
-        match connection.share.resize(CONNECTION_BYTES) {
-            Err(_) if self.is_tight() && self.close_oldest(key) => {
-                connection.share.set(CONNECTION_BYTES);
-            }
-            taken => taken?,
-        }
-        Ok(connection)
+        Connection { key, number, line, share }
     }
 
     /// Makes way for a new connection of the same caller. Many programs can share an address, and
@@ -192,6 +198,8 @@ impl Line {
         // A caller may hold as much as it leaves to the others, and one share may have any size.
         let is_fair = all + caller <= bound || all == bytes;
         let is_modest = caller <= MODEST_BYTES || line <= Account::OWN_BYTES;
+        // Less than its connection takes anyway.
+        let is_slight = (if is_vital { line } else { caller }) <= Account::OWN_BYTES;
         // A member whose state has outgrown its limit has to take the deletes that mend it.
         let is_vital = (is_vital || caller <= purpose.vital())
             && (committed <= marks.last || all <= marks.step());
@@ -207,8 +215,7 @@ impl Line {
             (is_fair && committed <= marks.common)
                 || (is_modest && all <= bound + marks.step() && committed <= marks.ceiling)
                 || is_vital
-                // Less than its connection takes anyway.
-                || caller <= Account::OWN_BYTES
+                || is_slight
         };
         if has_room { Ok(()) } else { Err(self.budget.shortage(purpose, bytes)) }
     }
@@ -220,7 +227,7 @@ impl Account {
     /// For each purpose, a connection gets so much whatever its caller holds on others.
     pub const OWN_BYTES: usize = 16 * KIB;
 
-    /// A share of nothing, to be resized. `is_vital`: a lease or a session depends on it.
+    /// A share of nothing, to be resized. `is_vital`: it is for a lease, a session or `health`.
     pub fn empty(&self, purpose: Purpose, is_vital: bool) -> Share {
         self.0
             .iter()

@@ -121,6 +121,17 @@ fn a_member_beyond_its_limit_still_takes_small_calls() {
 }
 
 #[test]
+fn a_small_vital_call_is_served_whatever_others_at_its_address_hold() {
+    let machine = Machine::new();
+    let [greedy, modest] = [(); 2].map(|()| machine.connect(1, 1).remove(0));
+    let _held = greedy.account().take(Purpose::Requests, 12 * MIB).unwrap();
+    machine.uses(235, 0);
+    let takes = |is_vital, bytes| modest.account().empty(Purpose::Requests, is_vital).resize(bytes);
+    assert!(takes(true, 4 * KIB).is_ok());
+    assert!(takes(false, 4 * KIB).is_err() && takes(true, 100 * KIB).is_err());
+}
+
+#[test]
 fn a_job_counts_until_the_measurement_has_it() {
     let machine = Machine::new();
     machine.uses(100, 0);

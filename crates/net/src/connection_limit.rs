@@ -17,7 +17,7 @@ use tracing::warn;
 
 use crate::{Ending, LogThrottle};
 
-/// So many over the limit are accepted, for so long, only to tell their caller why it is refused.
+/// So many over the limit are accepted, for so long, to tell their caller why it is refused.
 const SURPLUS_MAX: u64 = 64;
 const SURPLUS_LASTS: Duration = Duration::from_secs(2);
 /// Descriptors that are kept in reserve, or a quarter of all.
@@ -40,7 +40,7 @@ struct Counts {
     warning: LogThrottle,
 }
 
-/// Why a connection is only told that it is refused.
+/// Why the calls of a connection are refused.
 #[derive(Debug, Clone, Copy)]
 pub enum Excess {
     /// Its address has too many.
@@ -53,8 +53,9 @@ pub enum Excess {
 pub struct Permit {
     limit: ConnectionLimit,
     address: IpAddr,
-    /// Or else why it has none, and when it is closed.
-    memory: Result<memory::Connection, (Excess, Pin<Box<Sleep>>)>,
+    memory: memory::Connection,
+    /// Why it is over a limit, and when it is closed.
+    surplus: Option<(Excess, Pin<Box<Sleep>>)>,
     pub(crate) ending: Arc<Ending>,
 }
 
@@ -110,7 +111,7 @@ impl ConnectionLimit {
             }
             return None;
         }
-        let (address, memory) = if held >= (*max).max(1) {
+        let (counted, memory) = if held >= (*max).max(1) {
             if warning.allows() {
                 warn!(%address, max, "an address is over limits.connections");
             }
@@ -127,13 +128,15 @@ impl ConnectionLimit {
                 }
             }
         };
-        let count = open.entry((address, memory.is_err())).or_default();
+        let count = open.entry((counted, memory.is_err())).or_default();
         if memory.is_err() && *count >= SURPLUS_MAX {
             return None;
         }
         *count += 1;
-        let memory = memory.map_err(|excess| (excess, Box::pin(sleep(SURPLUS_LASTS))));
-        Some(Permit { limit: self.clone(), address, memory, ending: Arc::default() })
+        let surplus = memory.as_ref().err().map(|it| (*it, Box::pin(sleep(SURPLUS_LASTS))));
+        let memory = memory.unwrap_or_else(|_| budget.connect_without_share(address, port));
+        let (limit, ending) = (self.clone(), Arc::default());
+        Some(Permit { limit, address: counted, memory, surplus, ending })
     }
 
     fn counts(&self) -> MutexGuard<'_, Counts> {
@@ -143,24 +146,21 @@ impl ConnectionLimit {
 
 impl Permit {
     fn is_surplus(&self) -> bool {
-        self.memory.is_err()
+        self.surplus.is_some()
     }
 
     pub(crate) fn excess(&self) -> Option<Excess> {
-        self.memory.as_ref().err().map(|(excess, _)| *excess)
+        self.surplus.as_ref().map(|(excess, _)| *excess)
     }
 
-    /// No call of a surplus connection is served, so it needs none.
     pub(crate) fn account(&self) -> Account {
-        self.memory.as_ref().map_or(Account::UNLIMITED, memory::Connection::account)
+        self.memory.account()
     }
 
     /// Wakes the task when that changes.
     pub(crate) fn has_ended(&mut self, cx: &mut Context<'_>) -> bool {
-        match &mut self.memory {
-            Ok(memory) => memory.must_close(cx),
-            Err((_, end)) => end.as_mut().poll(cx).is_ready(),
-        }
+        self.memory.must_close(cx)
+            || self.surplus.as_mut().is_some_and(|(_, end)| end.as_mut().poll(cx).is_ready())
     }
 }
 

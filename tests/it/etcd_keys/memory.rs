@@ -59,6 +59,23 @@ fn connections_are_refused_with_the_cause_while_others_are_served() {
 }
 
 #[test]
+fn health_is_answered_at_an_address_that_gets_no_more_connections() {
+    let mut group = small_member();
+    server::raise_open_files();
+    let (address, mut idle) = (group.member(1).addresses.client.clone(), Vec::new());
+    let is_refused = |group: &mut Group| {
+        let mut late = ChannelServiceClient::new(group.channel(&address, &Default::default()));
+        let listed = group.runtime.block_on(late.list_channels(v1::ListChannelsRequest::default()));
+        listed.is_err_and(|it| it.code() == Code::ResourceExhausted)
+    };
+    while !is_refused(&mut group) {
+        assert!(idle.len() < 3_000, "no connection was refused");
+        idle.extend((0..30).map(|_| std::net::TcpStream::connect(&address).unwrap()));
+    }
+    assert!(group.must("health").to_string().contains("too little memory for connections"));
+}
+
+#[test]
 fn a_client_that_leaks_leases_in_a_full_store_leaves_room_for_the_sessions_of_another() {
     let mut group = small_member();
     let [leaking, starting] = [(); 2].map(|()| connect(&mut group, 1));

@@ -206,11 +206,11 @@ impl Gate {
             Some(Excess::Connections) => {
                 return Err(Refusal::Limit { name: "limits.connections", max: config.connections });
             }
-            Some(Excess::Memory(shortage)) => return Err(Refusal::Memory(shortage)),
-            None if rule.is_stream => (Purpose::Streams, STREAM_BYTES),
-            None => (Purpose::Requests, CALL_BYTES),
+            Some(Excess::Memory(it)) if !rule.is_health => return Err(Refusal::Memory(it)),
+            _ if rule.is_stream => (Purpose::Streams, STREAM_BYTES),
+            _ => (Purpose::Requests, CALL_BYTES),
         };
-        let mut share = remote.account.empty(purpose, rule.is_renewal);
+        let mut share = remote.account.empty(purpose, rule.is_renewal || rule.is_health);
         share.resize(bytes).map(|()| share).map_err(Refusal::Memory)
     }
 

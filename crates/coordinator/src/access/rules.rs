@@ -39,6 +39,8 @@ pub struct Rule {
     pub is_audited: bool,
     /// A lease or session depends on it, so it never waits for bytes that other calls used.
     pub is_renewal: bool,
+    /// It says how the member is, so it is served while memory is short.
+    pub is_health: bool,
     /// A caller over its rate waits, and is not refused.
     pub waits: bool,
     /// Where a token is looked for, in this order.
@@ -55,6 +57,7 @@ impl Rule {
             is_stream: false,
             is_audited: false,
             is_renewal: false,
+            is_health: false,
             waits: false,
             token_headers: ["authorization", "token"],
         }

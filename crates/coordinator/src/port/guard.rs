@@ -86,7 +86,7 @@ impl Guard {
             None => {
                 let message = self.port.holds_messages.then(|| {
                     // A restore has checked that its data fits, and cannot be resumed.
-                    let is_vital = rule.is_renewal || rule.replaces_users;
+                    let is_vital = rule.is_renewal || rule.is_health || rule.replaces_users;
                     let share = pass.account.empty(Purpose::Requests, is_vital);
                     Box::new(Mutex::new((Framing::default(), share)))
                 });
