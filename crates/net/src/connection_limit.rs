@@ -55,7 +55,7 @@ pub struct Permit {
     address: IpAddr,
     memory: memory::Connection,
     /// Why it is over a limit, and when it is closed.
-    surplus: Option<(Excess, Pin<Box<Sleep>>)>,
+    surplus: Option<Box<(Excess, Pin<Box<Sleep>>)>>,
     pub(crate) ending: Arc<Ending>,
 }
 
@@ -133,7 +133,7 @@ impl ConnectionLimit {
             return None;
         }
         *count += 1;
-        let surplus = memory.as_ref().err().map(|it| (*it, Box::pin(sleep(SURPLUS_LASTS))));
+        let surplus = memory.as_ref().err().map(|it| (*it, Box::pin(sleep(SURPLUS_LASTS))).into());
         let memory = memory.unwrap_or_else(|_| budget.connect_without_share(address, port));
         let (limit, ending) = (self.clone(), Arc::default());
         Some(Permit { limit, address: counted, memory, surplus, ending })
@@ -150,7 +150,7 @@ impl Permit {
     }
 
     pub(crate) fn excess(&self) -> Option<Excess> {
-        self.surplus.as_ref().map(|(excess, _)| *excess)
+        self.surplus.as_deref().map(|(excess, _)| *excess)
     }
 
     pub(crate) fn account(&self) -> Account {
@@ -160,7 +160,7 @@ impl Permit {
     /// Wakes the task when that changes.
     pub(crate) fn has_ended(&mut self, cx: &mut Context<'_>) -> bool {
         self.memory.must_close(cx)
-            || self.surplus.as_mut().is_some_and(|(_, end)| end.as_mut().poll(cx).is_ready())
+            || self.surplus.as_deref_mut().is_some_and(|(_, end)| end.as_mut().poll(cx).is_ready())
     }
 }
 
