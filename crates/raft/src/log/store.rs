@@ -28,8 +28,9 @@ use crate::member_status::MemberStatus;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 use net::host;
 
-/// Bytes of entries that are read at once for a follower; `transport::pace` cuts them further.
-const APPEND_BYTES: usize = 4 << 20;
+/// Bytes of entries that are read at once for a follower: the largest message of `transport::pace`.
+/// They come out of the last reserve of memory, and each stalled stream keeps so many for a while.
+const APPEND_BYTES: usize = 1 << 20;
 /// The same for a read that does not continue the one before. A leader may look for the end of a
 /// follower's log by bisection, and commits nothing meanwhile; a follower that is down is offered
 /// the same entries again and again.

@@ -14,7 +14,7 @@ use crate::types::{Body, Entry, Payload};
 use net::{background, host};
 
 /// Bytes of entries that are read at a time.
-const CHUNK_BYTES: usize = 8 << 20;
+const CHUNK_BYTES_MAX: usize = 8 << 20;
 
 /// What is brought to an earlier entry: whatever it is made of at the beginning, then a snapshot if
 /// one fits, then entry after entry.
@@ -92,7 +92,9 @@ pub(crate) async fn entries(
     first: u64,
     last: u64,
 ) -> Result<Vec<AppliedEntry>, PastError> {
-    let read = replica.log.read(first, last.saturating_add(1), CHUNK_BYTES).await;
+    // They have no share of the budget, and the continuous backup holds them three times over.
+    let bytes_max = CHUNK_BYTES_MAX.min(replica.options.budget.buffer_bytes() / 8);
+    let read = replica.log.read(first, last.saturating_add(1), bytes_max).await;
     let oldest = replica.log.first();
     match read {
         Ok(entries) if entries.first().is_some_and(|entry| entry.log_id.index == first) => {
