@@ -56,6 +56,9 @@ def members(
     else:
         group = Single(processes, data)
         group.arguments += ["--backup-to", continuous]
+    if isinstance(group, Quorate):
+        # The greedy commands run at 127.0.0.1, and an address that holds much is refused.
+        group.scraper = "127.200.1.1"
     with Confined(group, weather.mib) as members:
         for member in group.numbers:
             group.start_member(member)

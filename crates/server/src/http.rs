@@ -90,14 +90,15 @@ async fn guard(
 ) -> Response {
     let (mut head, body) = request.into_parts();
     let listed = |path| Rule::new(path, Needs::Listed(path));
+    let probe = |path| Rule { is_health: true, ..listed(path) };
     let rule = match head.uri.path() {
-        "/livez" => listed("/livez"),
+        "/livez" => probe("/livez"),
         // The verdict names workers, collections and keys, which is more than a probe needs.
         "/readyz" if is_verbose(head.uri.query()) => {
             let is_public = gate.config().public_paths.iter().any(|path| path == "/metrics");
             Rule::new("/readyz?verbose", if is_public { Needs::Listed("/metrics") } else { READ })
         }
-        "/readyz" => listed("/readyz"),
+        "/readyz" => probe("/readyz"),
         _ => listed("/metrics"),
     };
     match gate.admit(rule, &remote, &head.headers).await {

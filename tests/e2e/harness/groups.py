@@ -172,6 +172,7 @@ class Quorate(Group):
         super().__init__(processes, data, coordinator)
         self.variables = dict[str, str]()  # of commands
         self.context: ssl.SSLContext | None = None  # of probes
+        self.scraper = ""  # the address that asks for metrics
 
     @property
     def binary(self) -> Path:
@@ -230,7 +231,7 @@ class Quorate(Group):
         return f"{scheme}://{self.environment(member)['QUORATE_HTTP_LISTEN']}"
 
     def metric(self, member: int, name: str) -> float:
-        return metric(self.url(member), name, self.context)
+        return metric(self.url(member), name, self.context, self.scraper)
 
     def start_empty(self, member: int) -> None:
         """Starts a member that has no group to catch up with, and waits until it is alive."""

@@ -9,13 +9,16 @@ from urllib.parse import urlsplit
 from harness.checks import Failed
 
 
-def get(url: str, timeout: float = 10, context: SSLContext | None = None) -> str:
-    """The page, which must be answered with success."""
+def get(
+    url: str, timeout: float = 10, context: SSLContext | None = None, source: str = ""
+) -> str:
+    """The page, which must be answered with success. `source` is the address that asks."""
     scheme, address, path, query, _ = urlsplit(url)
+    own = (source, 0) if source else None
     connection = (
-        HTTPSConnection(address, timeout=timeout, context=context)
+        HTTPSConnection(address, timeout=timeout, source_address=own, context=context)
         if scheme == "https"
-        else HTTPConnection(address, timeout=timeout)
+        else HTTPConnection(address, timeout=timeout, source_address=own)
     )
     try:
         with closing(connection):
@@ -36,7 +39,7 @@ def probe(url: str, timeout: float = 10, context: SSLContext | None = None) -> s
         return None
 
 
-def metric(url: str, name: str, context: SSLContext | None = None) -> float:
+def metric(url: str, name: str, context: SSLContext | None = None, source: str = "") -> float:
     """Summed over its labels; 0 if the server has not counted any yet."""
-    page = get(f"{url}/metrics", 30, context)
+    page = get(f"{url}/metrics", 30, context, source)
     return sum(map(float, re.findall(rf"^{name}\b.* (\S+)$", page, re.M)))

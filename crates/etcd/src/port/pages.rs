@@ -39,7 +39,8 @@ pub(super) async fn answer(shared: &Arc<Shared>, head: &Parts) -> Response<Body>
             "" => checks,
             one => checks.chunks(1).find(|check| one.strip_prefix('/') == Some(check[0]))?,
         };
-        Some((Rule { waits: true, ..Rule::new(name, Needs::Listed(listed_as)) }, checks))
+        let is_health = listed_as != "/metrics";
+        Some((Rule { waits: true, is_health, ..Rule::new(name, Needs::Listed(listed_as)) }, checks))
     });
     let Some((rule, checks)) = found else {
         return page(StatusCode::NOT_FOUND, TEXT, "404 page not found\n");
