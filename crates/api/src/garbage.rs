@@ -56,7 +56,7 @@ impl GarbageService for Garbage {
         let segments = segments.iter().map(key).collect::<Result<_, _>>()?;
         let channel = |it: &v1::GarbageChannel| {
             let name = convert::channel_name("channels.channel", &it.channel)?;
-            Ok((name, Timestamp(id("channels.unneeded_since_ms", it.unneeded_since_ms)?)))
+            Ok((name, Timestamp(it.unneeded_since_ms)))
         };
         let channels = channels.iter().map(channel).collect::<Result<_, Status>>()?;
         let command = Command::Query(QueryCommand::ConfirmGarbage { segments, channels });

@@ -59,6 +59,10 @@ pub const CLEANERS_MAX: usize = 16;
 pub const SETTINGS_MAX: usize = 64;
 /// Collections in the catalogue.
 pub const COLLECTIONS_MAX: usize = 200_000;
+/// Ranges in which a collection remembers the ids of the segments that its writers have removed.
+pub const RETIRED_RANGES_MAX: usize = 256;
+/// Names of dropped channels that are remembered; beyond them, the oldest is forgotten.
+pub const RETIRED_CHANNELS_MAX: usize = 200_000;
 /// Databases that say something of their collections.
 pub const DATABASES_MAX: usize = 10_000;
 /// Partitions of one collection.

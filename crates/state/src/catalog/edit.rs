@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::put::{known, put_catalog, refuse};
-use super::{CatalogChange, Collection, CollectionSpec};
+use super::{CatalogChange, Collection, CollectionSpec, retired};
 use crate::ids::{CollectionId, Text};
 use crate::loads::settle::emit;
 use crate::outcome::Rejection;
@@ -130,6 +130,7 @@ fn drop_collection(tx: &mut Tx<'_>, collection: CollectionId, with_channels: boo
     if tx.state().load(collection).is_some() {
         emit(tx, QueryEvent::CollectionReleased { collection });
     }
+    retired::retire_channels(tx, collection);
     let changes = Arc::new(Vec::from([CatalogChange::DropCollection { collection }]));
     emit(tx, QueryEvent::CatalogChanged { changes });
     for channel in found.channels.iter().filter(|_| with_channels) {

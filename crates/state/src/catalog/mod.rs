@@ -5,6 +5,7 @@ pub mod edit;
 mod evolve;
 pub mod publish;
 pub(crate) mod put;
+pub mod retired;
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::put::{self, refuse};
-use super::{CatalogChange, GrowingSpec, Opaque, PRESENT, SegmentKey, SegmentSpec};
+use super::{CatalogChange, GrowingSpec, Opaque, PRESENT, SegmentKey, SegmentSpec, retired};
 use crate::command::OwnerClaim;
 use crate::digest::hash128;
 use crate::epoch::{ChannelTerm, Revision};
@@ -120,6 +120,7 @@ pub(crate) fn publish(tx: &mut Tx<'_>, publication: &Publication) -> Handled {
     if put::would_change(tx, &changes)? {
         emit(tx, QueryEvent::CatalogChanged { changes: Arc::new(changes) });
     }
+    retired::retire_segments(tx, collection, &publication.remove);
     tx.emit(Event::MetaCommitted { channel, term, positions: position.0.clone() });
     emit(tx, QueryEvent::PositionPublished { collection, shard, id, position });
     prepare(tx, collection, false);

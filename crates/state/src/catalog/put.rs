@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use crate::catalog::{
     CatalogChange, Collection, CollectionSpec, GrowingSpec, Opaque, SegmentKey, SegmentSpec,
+    retired,
 };
 use crate::digest::Sum;
 use crate::event::Event;
@@ -25,6 +26,12 @@ use crate::tx::{ALREADY, Handled, Tx, Verdict};
 pub(crate) fn put_catalog(tx: &mut Tx<'_>, changes: &[CatalogChange]) -> Handled {
     if !would_change(tx, changes)? {
         return ALREADY;
+    }
+    retired::check(tx.state(), changes)?;
+    for change in changes {
+        if let CatalogChange::DropCollection { collection } = change {
+            retired::retire_channels(tx, *collection);
+        }
     }
     let changes = Arc::new(changes.to_vec());
     let mut touched: Vec<CollectionId> = changes.iter().filter_map(collection_of).collect();

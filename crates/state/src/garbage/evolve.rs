@@ -99,6 +99,9 @@ impl Writer<'_> {
         segments.iter().for_each(|key| self.query.take_removed(self.sum, key));
         for (channel, at) in channels {
             self.change_trim(channel, |trim| trim.marks.retain(|mark| *at < mark.unneeded_at));
+            if *at == Timestamp::default() || !self.query.trims.contains_key(channel) {
+                self.query.take_retired_channel(self.sum, channel);
+            }
         }
     }
 

@@ -174,13 +174,11 @@ pub(crate) fn confirm(
         let what = format!("{} of {}", key.segment, key.collection);
         return Err(QueryRejection::NotGarbage { what }.into());
     }
-    if let Some((channel, _)) = channels.iter().find(|(_, at)| !state.has_aged(*at)) {
-        let what = format!("that part of channel {channel}");
-        return Err(QueryRejection::NotGarbage { what }.into());
-    }
+    channels.iter().try_for_each(|(channel, at)| trims::check_deleted(state, channel, *at))?;
     let is_open = |(channel, at): &&(ChannelName, Timestamp)| {
         let first = state.query().trims.get(channel).and_then(|it| it.marks.first());
         first.is_some_and(|mark| mark.unneeded_at <= *at)
+            || (*at == Timestamp::default() && state.query().retired_channels.contains_key(channel))
     };
     let channels = Vec::from_iter(channels.iter().filter(is_open).cloned());
     if segments.is_empty() && channels.is_empty() {

@@ -13,8 +13,10 @@ use crate::catalog::put::refuse;
 use crate::epoch::Timestamp;
 use crate::ids::{ChannelName, CollectionId, Shard};
 use crate::items::{Item, ItemKey, Place, ShardKey};
+use crate::level;
 use crate::outcome::Rejection;
 use crate::serving::event::ChannelLook;
+use crate::serving::reject::QueryRejection;
 use crate::serving::{Serving, Writer};
 use crate::state::State;
 
@@ -70,6 +72,28 @@ pub(crate) fn check_channel(
          wait until its deletion is confirmed"
     );
     Err(refuse(trim.collection, problem))
+}
+
+/// Refuses the confirmation of a part of a channel that is still needed. Without the time of a
+/// mark it is about a whole channel that is on no list, and only frees its name.
+pub(super) fn check_deleted(
+    state: &State,
+    name: &ChannelName,
+    mark: Timestamp,
+) -> Result<(), Rejection> {
+    let what = if mark != Timestamp::default() || state.level() < level::RETIRED {
+        if state.has_aged(mark) {
+            return Ok(());
+        }
+        format!("that part of channel {name}")
+    } else if state.channel(name).is_some() || state.shard_named(name).is_some() {
+        format!("channel {name}, which a writer or a collection still has,")
+    } else if state.collects_garbage() && state.query().trims.contains_key(name) {
+        format!("channel {name}, which is left to the cleaner,")
+    } else {
+        return Ok(());
+    };
+    Err(QueryRejection::NotGarbage { what }.into())
 }
 
 /// What nobody needs of this channel now.

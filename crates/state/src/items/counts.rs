@@ -7,7 +7,7 @@ use imbl::{OrdMap, OrdSet};
 
 use crate::DenseMap;
 use crate::catalog::{Segment, SegmentKey};
-use crate::epoch::{AssignmentEpoch, Timestamp};
+use crate::epoch::{AssignmentEpoch, Revision, Timestamp};
 use crate::ids::{ChannelName, CollectionId, GroupName, NodeId, ReplicaId, Shard, Text};
 use crate::items::{CopyKey, Item, ItemKey, ShardKey};
 use crate::loads::Load;
@@ -169,6 +169,8 @@ pub(crate) struct Counts {
     pub(crate) marks: OrdMap<Timestamp, OrdSet<ChannelName>>,
     /// Channels that have moved on since their last mark, by the time since which that is so.
     pub(crate) behind: OrdSet<(Timestamp, ChannelName)>,
+    /// The names of dropped channels, the oldest first.
+    pub(crate) retired_channels: OrdSet<(Revision, ChannelName)>,
     /// Items for which a node cools down.
     pub(crate) cooling: OrdMap<NodeId, OrdSet<ItemKey>>,
     /// Items whose index was finished after they were loaded.

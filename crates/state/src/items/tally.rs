@@ -89,6 +89,9 @@ impl Serving {
         self.item_loads.iter().for_each(|(key, it)| query.count_item_load(key, it, Change::Add));
         self.removed.iter().for_each(|(key, it)| query.count_removed(key, it, Change::Add));
         self.trims.iter().for_each(|(key, it)| query.count_trim(key, it, Change::Add));
+        for (name, retired) in &self.retired_channels {
+            query.count_retired_channel(name, retired, Change::Add);
+        }
         query.index_files(self.counts.files.is_some());
         query.counts
     }

@@ -8,6 +8,7 @@ pub mod replica;
 pub(crate) mod request;
 mod reshape;
 mod room;
+pub mod served;
 pub(crate) mod settle;
 pub mod timeout;
 pub(crate) mod update;

@@ -80,6 +80,8 @@ pub const HEADROOM: u32 = 10;
 pub(crate) const TRIALS_END: u32 = 10;
 /// From here on the whole state counts towards the members' memory, of which it gets most.
 pub const WHOLE_STATE: u32 = 10;
+/// From here on a put cannot bring back a segment that a writer has removed, or a dropped channel.
+pub(crate) const RETIRED: u32 = 10;
 
 /// The highest level this program knows.
 pub const KNOWN: u32 = 10;

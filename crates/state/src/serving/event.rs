@@ -11,7 +11,9 @@ use crate::decision::Cause;
 use crate::epoch::{Revision, Timestamp};
 use crate::garbage::Mark;
 use crate::groups::GroupConfig;
-use crate::ids::{ChannelName, CollectionId, GroupName, NodeId, NodeName, ReplicaId, Shard, Text};
+use crate::ids::{
+    ChannelName, CollectionId, GroupName, NodeId, NodeName, ReplicaId, SegmentId, Shard, Text,
+};
 use crate::items::decision::ItemAction;
 use crate::items::reservation::Reservation;
 use crate::items::suspects::{CollectionItem, Death};
@@ -201,6 +203,10 @@ pub enum QueryEvent {
     DemandDecided { collection: CollectionId, decision: Decision },
     /// These were searched repeatedly while they were loaded.
     CollectionsHot { collections: Vec<CollectionId> },
+    /// A writer has removed these, so no put may bring them back.
+    SegmentIdsRetired { of: CollectionId, segments: Vec<SegmentId> },
+    /// These have rows of a collection that is being dropped, so no other may have them.
+    ChannelNamesRetired { of: CollectionId, channels: Vec<ChannelName> },
 }
 
 /// What was found unneeded of a channel.
@@ -262,6 +268,8 @@ impl QueryEvent {
             Self::OnDemandSet { .. } => "OnDemandSet",
             Self::DemandDecided { .. } => "DemandDecided",
             Self::CollectionsHot { .. } => "CollectionsHot",
+            Self::SegmentIdsRetired { .. } => "SegmentIdsRetired",
+            Self::ChannelNamesRetired { .. } => "ChannelNamesRetired",
         }
     }
 
@@ -298,6 +306,8 @@ impl QueryEvent {
                 metadata.fold(many(orphans.len(), 40), usize::saturating_add)
             }
             Self::CollectionsHot { collections } => many(collections.len(), 8),
+            Self::SegmentIdsRetired { segments, .. } => many(segments.len(), 8),
+            Self::ChannelNamesRetired { channels, .. } => many(channels.len(), 64),
             _ => 256,
         }
     }

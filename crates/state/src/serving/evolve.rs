@@ -28,9 +28,7 @@ pub(crate) struct Writer<'a> {
 impl Writer<'_> {
     pub(crate) fn evolve(&mut self, event: &QueryEvent) {
         match event {
-            QueryEvent::CatalogChanged { changes } => {
-                changes.iter().for_each(|it| self.catalog(it))
-            }
+            QueryEvent::CatalogChanged { changes } => self.catalog_changed(changes),
             QueryEvent::GroupPut { name, config } => {
                 self.query.put_group(self.sum, name, Arc::clone(config));
             }
@@ -94,7 +92,13 @@ impl Writer<'_> {
                 self.demand_decided(*collection, decision);
             }
             QueryEvent::CollectionsHot { collections } => self.collections_hot(collections),
+            QueryEvent::SegmentIdsRetired { of, segments } => self.ids_retired(*of, segments),
+            QueryEvent::ChannelNamesRetired { of, channels } => self.names_retired(*of, channels),
         }
+    }
+
+    fn catalog_changed(&mut self, changes: &[crate::catalog::CatalogChange]) {
+        changes.iter().for_each(|it| self.catalog(it));
     }
 
     fn all_served(&mut self, node: NodeId, keys: &[crate::items::ItemKey]) {

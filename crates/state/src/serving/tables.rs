@@ -10,6 +10,7 @@ use imbl::OrdMap;
 
 use crate::DenseMap;
 use crate::catalog::publish::Published;
+use crate::catalog::retired::{RetiredChannel, RetiredIds};
 use crate::catalog::{Collection, Database, Growing, Opaque, Segment, SegmentKey};
 use crate::digest::{Sum, Table};
 use crate::epoch::{AssignmentEpoch, Revision, Timestamp};
@@ -226,10 +227,21 @@ macro_rules! tables {
 
 impl Tags {
     /// Those of the catalogue and its garbage, but for the sealed segments.
-    pub(crate) const fn of_catalogue(&self) -> [Table; 8] {
+    pub(crate) const fn of_catalogue(&self) -> [Table; 10] {
         let Self { databases, collections, growing, metadata, published, .. } = *self;
-        let Self { removed, former_indexes, trims, .. } = *self;
-        [databases, collections, growing, metadata, published, removed, former_indexes, trims]
+        let Self { removed, former_indexes, trims, retired_ids, retired_channels, .. } = *self;
+        [
+            databases,
+            collections,
+            growing,
+            metadata,
+            published,
+            removed,
+            former_indexes,
+            trims,
+            retired_ids,
+            retired_channels,
+        ]
     }
 }
 
@@ -339,6 +351,13 @@ tables! {
     /// Since when loaded collections are known to be searched repeatedly.
     hot: OrdMap<CollectionId, Timestamp>, HOT = 57, tag 54,
         planned false, loads None, [put_hot, take_hot];
+    /// The segments that writers have removed, by collection.
+    retired_ids: OrdMap<CollectionId, RetiredIds> in Arc, RETIRED_IDS = 58, tag 55,
+        planned false, loads None, [put_retired_ids, take_retired_ids];
+    /// Channels of dropped collections whose rows are not known to be deleted.
+    retired_channels: OrdMap<ChannelName, RetiredChannel>, RETIRED_CHANNELS = 59, tag 56,
+        planned false, loads None,
+        [put_retired_channel, take_retired_channel, count_retired_channel];
 }
 
 impl Serving {

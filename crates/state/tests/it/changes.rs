@@ -63,7 +63,8 @@ fn all(before: &State, after: &State) -> Vec<String> {
         databases collections segments growing groups memberships loads failed replicas items
         troubles leaving views capacities exhausted switches pins pauses plans usages counters
         metadata published staged reservations item_loads trends
-        removed former_indexes trims suspects trials demand_marks decided hot;);
+        removed former_indexes trims suspects trials demand_marks decided hot retired_ids
+        retired_channels;);
     compare!(out, KeysRecords, &before.keys, &after.keys;
         entries changes leases counters notes staged lost; lean_changes earlier beside);
     out

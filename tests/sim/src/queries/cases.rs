@@ -140,12 +140,10 @@ pub(super) const CASES: [Cases; 4] = [
 pub(super) fn count(event: &QueryEvent, seen: &mut Coverage) {
     match event {
         QueryEvent::ItemsPlaced { items, .. } => {
-            for item in items {
-                match placed(item.action, item.cause) {
-                    Ok(case) => seen.hit(Kind::Transition, case),
-                    Err(note) => seen.hit(Kind::Note, note),
-                }
-            }
+            items.iter().for_each(|item| match placed(item.action, item.cause) {
+                Ok(case) => seen.hit(Kind::Transition, case),
+                Err(note) => seen.hit(Kind::Note, note),
+            });
         }
         QueryEvent::ItemFailed { kind, .. } => {
             let case = match kind {
@@ -204,6 +202,8 @@ pub(super) fn count(event: &QueryEvent, seen: &mut Coverage) {
         | QueryEvent::GarbageAged { .. }
         | QueryEvent::GarbageConfirmed { .. }
         | QueryEvent::GarbageForgotten { .. }
+        | QueryEvent::SegmentIdsRetired { .. }
+        | QueryEvent::ChannelNamesRetired { .. }
         | QueryEvent::OrphansFound { .. }
         | QueryEvent::OnDemandSet { .. }
         | QueryEvent::CollectionsHot { .. } => seen.hit(Kind::Transition, event.kind()),

@@ -133,6 +133,8 @@ fn query(event: &QueryEvent, person: bool) -> bool {
         | QueryEvent::GarbageAged { .. }
         | QueryEvent::GarbageConfirmed { .. }
         | QueryEvent::GarbageForgotten { .. }
+        | QueryEvent::SegmentIdsRetired { .. }
+        | QueryEvent::ChannelNamesRetired { .. }
         | QueryEvent::OrphansFound { .. }
         | QueryEvent::DemandDecided { .. }
         | QueryEvent::CollectionsHot { .. }

@@ -395,6 +395,12 @@ fn fmt_of_level_9(event: &QueryEvent, f: &mut fmt::Formatter<'_>) -> fmt::Result
         QueryEvent::CollectionsHot { collections } => {
             write!(f, "CollectionsHot {}", Some3(collections))
         }
+        QueryEvent::SegmentIdsRetired { of, segments } => {
+            write!(f, "SegmentIdsRetired {of} {}", Some3(segments))
+        }
+        QueryEvent::ChannelNamesRetired { of, channels } => {
+            write!(f, "ChannelNamesRetired {of} {}", Some3(channels))
+        }
         _ => Ok(()),
     }
 }

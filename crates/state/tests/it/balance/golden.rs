@@ -167,7 +167,12 @@ fn the_hash_of_a_plan_is_fixed() {
 fn a_snapshot_of_level_4_keeps_its_bytes() {
     let full = |state: &State| {
         state::internals::query_records(state).empty()
-            == [&crate::query::publishing::TABLES[..], &crate::query::level_9::TABLES].concat()
+            == [
+                &crate::query::publishing::TABLES[..],
+                &crate::query::level_9::TABLES,
+                &crate::query::retired::TABLES,
+            ]
+            .concat()
     };
     let state = kept_snapshot("snapshot-level-4");
     assert!(full(&state));

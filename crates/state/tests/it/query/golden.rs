@@ -51,6 +51,7 @@ fn full(state: &State) -> bool {
         LATER.contains(table)
             || super::publishing::TABLES.contains(table)
             || super::level_9::TABLES.contains(table)
+            || super::retired::TABLES.contains(table)
     })
 }
 

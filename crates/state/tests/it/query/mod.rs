@@ -21,6 +21,7 @@ mod plan;
 pub(super) mod properties;
 pub(super) mod publishing;
 mod readable;
+pub(super) mod retired;
 mod room;
 mod said;
 pub(super) mod samples;

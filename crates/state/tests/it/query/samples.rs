@@ -323,5 +323,7 @@ pub(crate) const fn event_place(event: &QueryEvent) -> u8 {
         QueryEvent::OnDemandSet { .. } => 41,
         QueryEvent::DemandDecided { .. } => 42,
         QueryEvent::CollectionsHot { .. } => 43,
+        QueryEvent::SegmentIdsRetired { .. } => 44,
+        QueryEvent::ChannelNamesRetired { .. } => 45,
     }
 }
