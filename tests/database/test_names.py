@@ -85,29 +85,54 @@ async def two_tenants(cluster: Cluster) -> None:
     await cluster.operator.set_alias("live", 1)
 
 
+@pytest.mark.gate
 @EACH_CHANGE
-async def test_a_change_through_the_same_client_counts_at_once(
+async def test_a_change_counts_once_it_has_returned_however_late_the_watch_is(
     work: Path, name: str, change: Change, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     Ear(monkeypatch, is_deaf=True)
     async with Cluster(work).group() as cluster:
         await two_tenants(cluster)
         assert await found(cluster.router, name) == ["old"]
-        await change(quorate.Operator(cluster.routing))
+        await change(cluster.operator)
         assert await found(cluster.router, name) == ["new"]
 
 
-@EACH_CHANGE
-async def test_the_first_search_after_a_change_by_another_client(
-    work: Path, name: str, change: Change, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("is_new_leader", [False, True])
+async def test_a_router_that_is_cut_off_answers_under_no_old_name(
+    work: Path, is_new_leader: bool
 ) -> None:
-    ear = Ear(monkeypatch)
+    async with Cluster(work).group(stale_read_ms=60_000) as cluster:
+        await two_tenants(cluster)
+        assert await found(cluster.router, "live") == ["old"]
+        for relay in cluster.relays:
+            relay.is_silent = True
+        if is_new_leader:
+            await cluster.cli("member", "transfer-leader")
+        moved = await cluster.cli("collection", "alias", "live", "new")
+        assert "the change is stored, but router" in moved.stderr
+        async with refused("NO_QUORUM"):
+            await found(cluster.router, "live", timeout=0.5)
+        assert (await cluster.router.search("live", b"", accept_stale=True)).stale
+        for relay in cluster.relays:
+            relay.is_silent = False
+            relay.reset()
+        assert await found(cluster.router, "live", timeout=45) == ["new"]
+
+
+async def test_a_rename_by_name_outlasts_its_wait_and_a_closed_router_causes_none(
+    work: Path,
+) -> None:
     async with Cluster(work).group() as cluster:
         await two_tenants(cluster)
-        assert await found(cluster.router, name) == ["old"]
-        await change(cluster.operator)
-        await until("the router hears of it", lambda: ear.has_heard(cluster.router, 1))
-        assert await found(cluster.router, name) == ["new"]
+        async with quorate.Router(cluster.client) as router:
+            await found(router, "old")
+        assert "router" not in (await cluster.cli("collection", "rename", "old", "older")).stderr
+        for relay in cluster.relays:
+            relay.is_silent = True
+        request = pb.RenameCollectionRequest(collection={"name": "older"}, name="oldest")
+        await cluster.client.call(request, pb.RenameCollectionResponse)
+        assert (await cluster.operator.describe(1)).spec.name == "oldest"
 
 
 @pytest.mark.gate
@@ -135,7 +160,7 @@ async def test_no_stale_read_by_a_name_that_has_changed(
 async def test_an_answer_of_the_group_that_a_change_has_overtaken(
     work: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ear = Ear(monkeypatch)
+    Ear(monkeypatch, is_deaf=True)
     async with (
         Cluster(work).group() as cluster,
         Muffled(cluster.coordinators) as client,
@@ -146,7 +171,6 @@ async def test_an_answer_of_the_group_that_a_change_has_overtaken(
         search = asyncio.create_task(found(router, "live", timeout=45))
         await until("the group has answered", lambda: client.is_holding)
         await move_alias(cluster.operator)
-        await until("the router hears of it", lambda: ear.has_heard(router, 1))
         client.hold.set()
         assert await search == ["new"]
 

@@ -45,7 +45,7 @@ async def test_hand_off_stalled_by_a_paused_checker(processes: Processes, work: 
         await add_node(cluster, "a1", Words())
         await add_tenant(cluster, 1, "books", "old")
         await cluster.cli("checker", "deactivate", "segment")
-        await cluster.operator.import_segments(1, "books_0", [segment(2, "new")])
+        await cluster.operator.import_segments(1, "books_0", [segment(2, "new")], wait=0)
         said = await remedy(cluster, "hand_off_stalled")
         assert await found(cluster.router, "books") == ["old"]
         await follow(cluster, processes, said, "quorate checker activate")
@@ -63,7 +63,7 @@ async def test_hand_off_stalled_in_a_full_group(processes: Processes, work: Path
         await serve_in_a_group_of_one(cluster)
         await add_node(cluster, "b1", Large())
         new = quorate.NewSegment(segment_id=2, rows=1, memory_bytes=LARGE_BYTES, metadata=b"new")
-        await cluster.operator.import_segments(1, "books_0", [new])
+        await cluster.operator.import_segments(1, "books_0", [new], wait=0)
         said = await remedy(cluster, "hand_off_stalled")
         assert await found(cluster.router, "books") == ["old"]
         await follow(cluster, processes, said, "quorate rg update")

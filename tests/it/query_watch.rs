@@ -189,3 +189,36 @@ async fn a_next_leader_that_repeats_its_first_acknowledgement_takes_over() {
     .await;
     group.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cache_has_each_new_channel_and_the_drop_once_their_calls_have_returned() {
+    let group = Group::start(1).await;
+    let mut query = Query::connect(&group).await;
+    query.collection(1, &["c0"], &[11]).await;
+    let _node = QueryNode::start(&group, "a").await;
+    query.load(1, 1).await.unwrap();
+    query.loaded(1).await;
+    let operator = group.operator();
+    let cache = client::ShardLeaderCache::new(operator.clone());
+    let changing = async {
+        for count in 1..10 {
+            wait_for("the leaders to be kept", || async {
+                (cache.leaders(1).await.is_ok() && cache.is_kept(1)).then_some(())
+            })
+            .await;
+            let change =
+                Some(v1::catalog_change::Change::Collection(spec(1, &[&format!("c{count}")])));
+            let changes = vec![v1::CatalogChange { change }];
+            operator.put_catalog(v1::PutCatalogRequest { write: None, changes }).await.unwrap();
+            assert_eq!(cache.leaders(1).await.unwrap().shards.len(), count + 1);
+        }
+        let drop = v1::DropCollectionRequest { collection: by_id(1), ..Default::default() };
+        operator.drop_collection(drop).await.unwrap();
+        assert_eq!(cache.leaders(1).await.unwrap_err().reason(), Some("COLLECTION_NOT_FOUND"));
+    };
+    tokio::select! {
+        () = cache.run("proxy") => unreachable!(),
+        () = changing => {}
+    }
+    group.end().await;
+}

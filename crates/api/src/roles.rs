@@ -20,7 +20,7 @@ const TABLE: Table = &[
     ("quorate.v1.CollectionService", &[
         (ROUTE, "ListCollections ListDatabases DescribeCollection ListSegments GetLoadProgress
             GetPartitionStates GetShardLeaders WatchShardLeaders GetShardView ListReplicas
-            ListSuspects LoadOnDemand ReportUse"),
+            ListSuspects LoadOnDemand ReportUse AwaitServed RenewRouterLease"),
         (WORKER, "PublishSegments AllocateIds"),
         (OPERATE, "PutCatalog LoadCollection ReleaseCollection UpdateLoad SyncPartition
             RefreshTarget CreateCollection RenameCollection SetAlias DropCollection
@@ -79,7 +79,7 @@ const AUDITED: &str = "ChangeMembers TransferLeader SaveSnapshot Backup Unfence 
 
 pub(crate) fn rules() -> Rules {
     Rules::by_path(TABLE, STREAMS, AUDITED, |rule| Rule {
-        is_renewal: rule.call == "Session",
+        is_renewal: matches!(rule.call, "Session" | "RenewRouterLease"),
         is_health: matches!(rule.call, "Identify" | "ListFindings" | "CheckHealth" | "Check"),
         granted: if matches!(rule.call, "ListKeys" | "DescribeKey" | "FindMoment") {
             Granted::ByRange

@@ -119,6 +119,18 @@ pub fn stopping() -> Status {
     )
 }
 
+/// A change is made, but some router may still search as if it were not.
+pub fn routers_behind(why: &str) -> Status {
+    let message = format!("the change is stored, but {why}");
+    retriable(Code::Unavailable, "ROUTERS_BEHIND", message, Duration::from_millis(10))
+}
+
+/// The leader keeps no more leases.
+pub fn too_many_routers(most: usize) -> Status {
+    let message = format!("{most} routers hold a lease already");
+    retriable(Code::ResourceExhausted, "OVERLOADED", message, Duration::from_secs(1))
+}
+
 /// What the Raft crate says of a proposal.
 pub fn propose(error: &ProposeError) -> Status {
     match error {

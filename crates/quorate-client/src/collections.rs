@@ -1,5 +1,5 @@
 //! Calls of CollectionService: the catalogue, loads, where collections are served.
-//! Attempts and retries are in call.rs; the watch of shard leaders is in leaders.rs.
+//! Attempts and retries are in call.rs, puts in served.rs, the watch of shard leaders in leaders.rs.
 //! Called by the command line, the tests, query nodes and proxies.
 
 use crate::call::{reads, writes};
@@ -32,8 +32,6 @@ reads! { CollectionServiceClient:
 }
 
 writes! { CollectionServiceClient:
-    /// Changes the catalogue, all or none.
-    put_catalog(PutCatalogRequest) -> PutCatalogResponse;
     /// Creates a collection, changes nothing if it is there already, or refuses.
     create_collection(CreateCollectionRequest) -> CreateCollectionResponse;
     /// Changes the name of a collection, and nothing else.

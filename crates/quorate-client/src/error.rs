@@ -263,7 +263,7 @@ impl Refused {
             ("CERTIFICATE_UNTRUSTED" | "CERTIFICATE_REFUSED", _) => {
                 NextStep::Elsewhere { unknown: false }
             }
-            ("OVERLOADED", _) => NextStep::Later,
+            ("OVERLOADED" | "ROUTERS_BEHIND", _) => NextStep::Later,
             ("UNKNOWN_OUTCOME", _) => NextStep::Elsewhere { unknown: true },
             (_, Code::Unavailable) => NextStep::Elsewhere { unknown: true },
             ("", Code::DeadlineExceeded | Code::Cancelled) => NextStep::Elsewhere { unknown: true },

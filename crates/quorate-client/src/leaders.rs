@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::codec::Streaming;
 
+use crate::agent::clock::Clock;
 use crate::channel::DECODE_BYTES_MAX;
 use crate::collections::collection_numbered;
 use crate::demand::{Demands, InUse};
@@ -16,6 +17,7 @@ use crate::error::Error;
 use crate::operator::Operator;
 use crate::proto;
 use crate::proto::collection_service_client::CollectionServiceClient;
+use crate::router_lease::RouterLease;
 
 /// Before a watch that nobody served for the whole deadline is opened again.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -132,12 +134,13 @@ impl LeaderWatch {
 }
 
 /// The leaders of collections as last read, without those that the watch has invalidated since.
-/// While nobody serves the watch, every question is asked anew.
+/// While nobody serves the watch, or the leader renews no lease, every question is asked anew.
 #[derive(Debug)]
 pub struct ShardLeaderCache {
     operator: Operator,
     kept: Mutex<Kept>,
     demands: Demands,
+    clock: Clock,
 }
 
 /// The leaders of a collection for a caller that accepts stale answers.
@@ -153,6 +156,8 @@ pub enum Leaders {
 struct Kept {
     /// A watch is served and has said from which revision on.
     followed: bool,
+    /// None: the lease has ended.
+    leased_until: Option<Instant>,
     leaders: BTreeMap<u64, Arc<proto::GetShardLeadersResponse>>,
     stale: BTreeMap<u64, Stale>,
     /// By collection, the revision of its last change: an answer of before is not kept.
@@ -172,7 +177,12 @@ struct Stale {
 impl ShardLeaderCache {
     /// An empty cache; it keeps nothing until it is `run`.
     pub fn new(operator: Operator) -> Self {
-        Self { operator, kept: Mutex::default(), demands: Demands::default() }
+        Self {
+            operator,
+            kept: Mutex::default(),
+            demands: Demands::default(),
+            clock: Clock::default(),
+        }
     }
 
     /// The leaders of a collection: kept, or asked for at the revision of their last change.
@@ -224,7 +234,8 @@ impl ShardLeaderCache {
         let revision = answer.header.as_ref().map_or(0, |header| header.revision);
         // 1. The leaders are read. 2. They change, and the watch says so. 3. The answer arrives:
         // kept, it would stay until the next change.
-        if kept.followed && revision >= kept.floor_of(collection_id) {
+        if kept.followed && kept.leased_until.is_some() && revision >= kept.floor_of(collection_id)
+        {
             kept.leaders.insert(collection_id, Arc::clone(answer));
             kept.stale.remove(&collection_id);
         }
@@ -275,7 +286,27 @@ impl ShardLeaderCache {
 
     /// Follows the watch under the name of this proxy, and reports use, until it is dropped.
     pub async fn run(&self, proxy: &str) {
-        futures::future::join(self.follow(proxy), self.demands.report(&self.operator)).await;
+        futures::future::join(self.hold(proxy), self.demands.report(&self.operator)).await;
+    }
+
+    async fn hold(&self, proxy: &str) {
+        let mut lease = match RouterLease::new(&self.operator, proxy, self.clock.clone()) {
+            Ok(lease) => lease,
+            Err(error) => return tracing::warn!(%error, "no shard leaders are cached"),
+        };
+        self.renew(&mut lease).await;
+        let renewing = async {
+            loop {
+                self.renew(&mut lease).await;
+            }
+        };
+        futures::future::join(self.follow(proxy), renewing).await;
+    }
+
+    async fn renew(&self, lease: &mut RouterLease) {
+        let (change, until) = lease.renew().await;
+        change.inspect(|change| self.apply(change));
+        self.kept().leased_until = Some(until);
     }
 
     async fn follow(&self, proxy: &str) {
@@ -300,7 +331,11 @@ impl ShardLeaderCache {
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(end) = kept.leased_until.take_if(|end| *end <= self.clock.now()) {
+            kept.doubt(self.clock.now().duration_since(end));
+        }
+        kept
     }
 }
 
@@ -325,11 +360,19 @@ impl Kept {
     /// Nobody tells of changes: whoever leads now may be gone at any moment.
     fn unfollow(&mut self) {
         self.followed = false;
+        self.doubt(Duration::ZERO);
+    }
+
+    /// What is kept has not been certain for so long.
+    fn doubt(&mut self, lapsed: Duration) {
         let now = Instant::now();
+        let since = now.checked_sub(lapsed).unwrap_or(now);
         let last = std::mem::take(&mut self.leaders).into_iter();
-        self.stale.extend(last.map(|(collection_id, answer)| {
-            (collection_id, Stale { answer, since: now, ask_at: now })
-        }));
+        self.stale.extend(
+            last.map(|(collection_id, answer)| {
+                (collection_id, Stale { answer, since, ask_at: now })
+            }),
+        );
         self.stale.retain(|_, stale| stale.may_be_used());
     }
 

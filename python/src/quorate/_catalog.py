@@ -1,11 +1,14 @@
 """Creates, names and drops collections."""
 
+from collections.abc import Sequence
+
 from ._client import Client
 from ._errors import QuorateError
 from .v1 import channel_pb2
 from .v1 import collection_pb2 as pb
 
 CHANNEL_IS_GONE = ("UNKNOWN_CHANNEL", "DROPPED")
+SERVED_WAIT_MS = 500
 
 
 def reference(collection: str | int) -> pb.CollectionRef:
@@ -22,8 +25,22 @@ class Catalog:
         request = pb.DescribeCollectionRequest(collection=collection)
         return await self._client.call(request, pb.DescribeCollectionResponse)
 
-    async def put(self, *changes: pb.CatalogChange) -> None:
-        await self._client.call(pb.PutCatalogRequest(changes=changes), pb.PutCatalogResponse)
+    async def put(self, changes: Sequence[pb.CatalogChange]) -> int:
+        """Returns the revision from which on the catalogue has them."""
+        answer = await self._client.call(pb.PutCatalogRequest(changes=changes), pb.PutCatalogResponse)
+        return answer.receipt.revision
+
+    async def unserved(self, collection_ids: list[int], revision: int) -> str:
+        """Waits a moment for searches to see what was put by then. Returns why they may not yet."""
+        request = pb.AwaitServedRequest(collection_ids=collection_ids, revision=revision)
+        request.wait_ms = SERVED_WAIT_MS
+        try:
+            answer = await self._client.call(request, pb.AwaitServedResponse)
+        except QuorateError as error:
+            if error.reason != "UNIMPLEMENTED":  # the last release, during an upgrade
+                raise
+            return ""
+        return answer.waiting_for
 
     async def create(self, spec: pb.CollectionSpec, *, writers: bool) -> None:
         if not writers:
@@ -46,12 +63,10 @@ class Catalog:
         spec = (await self.describe(collection)).spec
         request = pb.RenameCollectionRequest(collection=reference(spec.collection_id), name=name)
         await self._client.call(request, pb.RenameCollectionResponse)
-        self._client._names_changed(spec.name, name)
 
     async def set_alias(self, alias: str, collection: pb.CollectionRef | None) -> None:
         request = pb.SetAliasRequest(alias=alias, collection=collection)
         await self._client.call(request, pb.SetAliasResponse)
-        self._client._names_changed(alias)
 
     async def drop(self, collection: pb.CollectionRef, *, channels: bool) -> pb.CollectionSpec:
         """Returns what it was."""
@@ -59,7 +74,6 @@ class Catalog:
         by_id = reference(spec.collection_id)
         request = pb.DropCollectionRequest(collection=by_id, with_channels=channels)
         await self._client.call(request, pb.DropCollectionResponse)
-        self._client._names_changed(spec.collection_id, spec.name, *spec.aliases)
         return spec
 
     async def is_being_dropped(self, channel: str) -> bool:

@@ -1,6 +1,7 @@
 """What a router knows: which collection a name stands for, and who leads its shards.
 
-A watch keeps that current. Only searches, and what the watch names, cause work.
+A watch keeps that current, and a lease says for how long that can be trusted. Only searches,
+and what the watch names, cause work.
 """
 
 import asyncio
@@ -16,6 +17,7 @@ from ._catalog import reference
 from ._client import ATTEMPT_SECONDS, Client, Tour
 from ._demand import Load, is_on_demand
 from ._errors import QuorateError, Unavailable
+from ._router_lease import RouterLease
 from ._runtime import Tasks, now
 from ._transport import method_of
 from .v1 import collection_pb2 as pb
@@ -53,13 +55,14 @@ class Entry:
     load: Load | None = None  # it waits for this
     # What the watch has said during that read.
     news: list[pb.WatchShardLeadersResponse] = field(default_factory=list)
-    is_overtaken: bool = False  # this client has changed the name during that read
+    # What came with the lease during that read. A change may have returned since.
+    confirmed: list[pb.WatchShardLeadersResponse] = field(default_factory=list)
 
 
 class Directory:
     def __init__(self, client: Client, name: str) -> None:
         self._client, self._name = client, name
-        self._tasks = Tasks()
+        self._tasks, self._lease = Tasks(), RouterLease(client, name, self._confirm)
         self._entries: dict[str | int, Entry] = {}
         self._by_id: dict[int, set[Entry]] = {}
         # An entry with leaders is either kept current by the watch, or due to be read again.
@@ -75,14 +78,13 @@ class Directory:
         self._heard_at, self._heard_revision = -math.inf, 0
 
     def open(self) -> None:
-        self._client._name_listeners.append(self._forget)
+        self._tasks.start(self._lease.run())
         self._tasks.start(self._watch())
         self._tasks.start(self._catch_up())
 
     async def close(self) -> None:
-        with contextlib.suppress(ValueError):
-            self._client._name_listeners.remove(self._forget)
         await self._tasks.cancel()
+        await self._lease.leave()
 
     @contextlib.contextmanager
     def searching(self, collection: str | int) -> Iterator[Entry]:
@@ -99,6 +101,13 @@ class Directory:
         self, entry: Entry, accept_stale: bool, deadline: float
     ) -> tuple[pb.GetShardLeadersResponse, bool]:
         """The leaders, and whether they are stale. Has a marked collection loaded."""
+        if not self._lease.is_held():
+            if accept_stale and self._last_known(entry):
+                await self._lease.wait(min(deadline, self._lease.until + STALE_AFTER_SECONDS))
+                if not self._lease.is_held() and (known := self._last_known(entry)):
+                    return known, True
+            if not await self._lease.wait(deadline):
+                raise self._silence(entry, deadline)
         if known := self._current(entry):
             if now() - entry.read_at > REFRESH_SECONDS:
                 self._refresh(entry)
@@ -118,16 +127,19 @@ class Directory:
             entry.deadlines.remove(deadline)
         if entry.load and (obstacle := entry.load.obstacle()):
             raise obstacle
-        silent = Unavailable("no coordinator with a quorum answers", "NO_QUORUM")
-        if deadline - self._crowded_at < CROWDED_SECONDS:
-            message = f"the router has too many names to look up; {entry.collection} had to wait"
-            silent = Unavailable(message, "TOO_MANY_LOOKUPS")
+        silent = self._silence(entry, deadline)
         error = reading.result() if reading.done() else silent
         if entry.known and not error:
             return entry.known, False
         if accept_stale and (known := self._last_known(entry)):
             return known, True
         raise error or silent
+
+    def _silence(self, entry: Entry, deadline: float) -> Unavailable:
+        if deadline - self._crowded_at < CROWDED_SECONDS:
+            message = f"the router has too many names to look up; {entry.collection} had to wait"
+            return Unavailable(message, "TOO_MANY_LOOKUPS")
+        return Unavailable("no coordinator with a quorum answers", "NO_QUORUM")
 
     def _schedule_lag_check(self) -> None:
         if not self._lag_check:
@@ -153,12 +165,6 @@ class Directory:
     def _last_known(self, entry: Entry) -> pb.GetShardLeadersResponse | None:
         lost_ms = (now() - self._true_at(entry)) * 1000
         return entry.known if entry.known and lost_ms < entry.known.stale_read_ms else None
-
-    def _forget(self, collection: str | int) -> None:
-        if entry := self._entries.get(collection):
-            self._note(entry, None)
-            entry.released, entry.is_overtaken = None, True
-            self._refresh(entry)
 
     def _note(self, entry: Entry, known: pb.GetShardLeadersResponse | None) -> None:
         if entry.known:
@@ -191,11 +197,11 @@ class Directory:
         self._reading.add(entry)
         try:
             while True:
-                entry.news, entry.is_overtaken = [], False
+                entry.news, entry.confirmed = [], []
                 known = await self._find(entry)
                 news = [it for it in entry.news if known.collection_id in it.collection_ids]
                 is_renamed = any(known.collection_id in it.renamed_ids for it in news)
-                if not (is_renamed or entry.is_overtaken):
+                if not (is_renamed or any(_outdates(it, known) for it in entry.confirmed)):
                     break
             self._note(entry, known)
             entry.read_at = now()
@@ -207,7 +213,7 @@ class Directory:
             self._note(entry, None)
             return Unavailable(str(error), error.reason) if error.reason in LOADING else error
         finally:
-            entry.reading, entry.news = None, []
+            entry.reading, entry.news, entry.confirmed = None, [], []
             self._reading.remove(entry)
             self._due.pop(entry, None)
             if entry.known and entry not in self._watched:
@@ -314,6 +320,18 @@ class Directory:
             self._is_behind.set()
         for entry in self._reading if news.collection_ids else ():
             entry.news.append(news)
+        self._drop(news)
+
+    def _confirm(self, changes: pb.WatchShardLeadersResponse) -> None:
+        """Acts on what came with the lease, of which the watch may not have told yet."""
+        for entry in self._reading if changes.everything or changes.collection_ids else ():
+            entry.confirmed.append(changes)
+        for entry in list(self._watched) if changes.everything else ():
+            if entry.known and _outdates(changes, entry.known):
+                self._unwatch(entry)
+        self._drop(changes)
+
+    def _drop(self, news: pb.WatchShardLeadersResponse) -> None:
         renamed = set(news.renamed_ids)
         for collection_id in news.collection_ids:
             for entry in list(self._by_id.get(collection_id, ())):
@@ -329,3 +347,8 @@ class Directory:
         self._watched.discard(entry)
         self._due[entry] = None
         self._is_behind.set()
+
+
+def _outdates(changes: pb.WatchShardLeadersResponse, known: pb.GetShardLeadersResponse) -> bool:
+    is_named = changes.everything or known.collection_id in changes.collection_ids
+    return is_named and known.header.revision < changes.revision

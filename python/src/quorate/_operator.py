@@ -122,15 +122,43 @@ class Operator:
         await self._call(request, pb.SetOnDemandResponse)
 
     async def import_segments(
-        self, collection_id: int, channel: str, segments: Sequence[NewSegment]
+        self,
+        collection_id: int,
+        channel: str,
+        segments: Sequence[NewSegment],
+        *,
+        wait: float = 600.0,
     ) -> None:
-        """Adds segments whose rows never were in the channel. A writer must `publish` instead."""
+        """Adds segments whose rows never were in the channel. A writer must `publish` instead.
+
+        It waits as `put_catalog` does.
+        """
         specs = [it._spec(channel) for it in segments]
         changes = [pb.CatalogChange(segments={"collection_id": collection_id, "put": specs})]
         if metadata := {it.segment_id: it.metadata for it in segments if it.metadata}:
             change = pb.SegmentMetadata(collection_id=collection_id, metadata=metadata)
             changes.append(pb.CatalogChange(metadata=change))
-        await self._catalog.put(*changes)
+        await self.put_catalog(changes, wait=wait)
+
+    async def put_catalog(self, changes: Sequence[pb.CatalogChange], *, wait: float = 600.0) -> None:
+        """Makes all of these changes or none, and waits until no search can miss them.
+
+        After a timeout they are stored, and the call can be repeated.
+        """
+        revision = await self._catalog.put(changes)
+        parts = [(it.collection, it.segments, it.drop_partition) for it in changes]
+        ids = list({it.collection_id for part in parts for it in part} - {0})
+
+        async def obstacle() -> Unavailable | None:
+            why = await self._catalog.unserved(ids, revision)
+            return Unavailable(why, "COLLECTION_NOT_FULLY_LOADED") if why else None
+
+        try:
+            if wait and ids:
+                await _wait_out(obstacle, wait)
+        except Unavailable as error:
+            message = f"the change is stored, but searches may not see it yet: {error}"
+            raise Unavailable(message, error.reason) from None
 
     async def allocate_ids(self, count: int) -> range:
         """Ids that nobody else gets, not even after a restore."""
@@ -146,12 +174,19 @@ class Operator:
             await self.wait_loaded(collection, wait=wait)
 
     async def wait_loaded(self, collection: str | int, wait: float = 600.0) -> None:
-        """Until it can be searched. Raises COLLECTION_NOT_LOADED if no load is under way."""
+        """Until it can be searched, with all that was put before this call.
+
+        Raises COLLECTION_NOT_LOADED if no load is under way.
+        """
+        revision = 0
 
         async def obstacle() -> Unavailable | None:
-            load = (await self.describe(collection)).load
+            nonlocal revision
+            found = await self.describe(collection)
+            load, revision = found.load, revision or found.header.revision
             if load.status == pb.LOAD_STATUS_LOADED and load.readable:
-                return None
+                why = await self._catalog.unserved([load.collection_id], revision)
+                return Unavailable(why, "COLLECTION_NOT_FULLY_LOADED") if why else None
             if load.status == pb.LOAD_STATUS_NOT_LOADED:
                 message = f"{collection} is not loaded: {load.failure or 'it was released'}"
                 raise QuorateError(message, "COLLECTION_NOT_LOADED")
@@ -209,7 +244,10 @@ class Operator:
         segments: Iterable[garbage_pb2.GarbageSegment] = (),
         channels: Iterable[garbage_pb2.GarbageChannel] = (),
     ) -> None:
-        """Takes what was deleted off the list. May be repeated; NOT_GARBAGE if any is needed."""
+        """Takes what was deleted off the list. May be repeated; NOT_GARBAGE if any is needed.
+
+        Without `collect_garbage`, a dropped channel is given by its name alone, which frees it.
+        """
         await _garbage.confirm(self._client, segments, channels)
 
     async def report_stored_segments(self, segments: Iterable[garbage_pb2.GarbageSegment]) -> None:

@@ -1,8 +1,10 @@
-//! The requests that change one collection, as commands. Names are looked up before the log, as a
+//! The requests that change the catalogue, as commands. Names are looked up before the log, as a
 //! read would find them; all else is judged by apply.
 
 use proto::v1;
+use state::catalog::CatalogChange;
 use state::catalog::edit::CollectionEdit;
+use state::ids::{CollectionId, RequestId};
 use state::serving::command::QueryCommand;
 use tonic::Status;
 
@@ -13,15 +15,33 @@ use crate::status;
 type Receipt = Result<Option<v1::WriteReceipt>, Status>;
 
 impl Collections {
+    pub(super) async fn put(&self, request: v1::PutCatalogRequest) -> Receipt {
+        let changes = catalog::changes(request.changes)?;
+        self.0.writes.leader_term().await?;
+        let state = self.0.core.views.now().state;
+        let may_rename = changes.iter().any(|change| match change {
+            CatalogChange::Collection(spec) => state.collection(spec.collection).is_some(),
+            other => matches!(other, CatalogChange::DropCollection { .. }),
+        });
+        drop(state);
+        let put = QueryCommand::PutCatalog { changes };
+        if may_rename {
+            self.write_names(request.write, put).await
+        } else {
+            self.write(request.write, put).await
+        }
+    }
+
     pub(super) async fn create(&self, request: v1::CreateCollectionRequest) -> Receipt {
         let missing = || status::bad_field("spec", "none", "a collection is required");
         let spec = catalog::collection("spec", request.spec.ok_or_else(missing)?)?;
-        self.edit(request.write, CollectionEdit::Create(spec)).await
+        let create = QueryCommand::EditCollection(Box::new(CollectionEdit::Create(spec)));
+        self.write(request.write, create).await
     }
 
     pub(super) async fn rename(&self, request: v1::RenameCollectionRequest) -> Receipt {
         let name = catalog::name("name", &request.name)?;
-        let collection = self.meant(request.collection.as_ref()).await?;
+        let collection = self.edited(request.write.as_ref(), request.collection.as_ref()).await?;
         self.edit(request.write, CollectionEdit::Rename { collection, name }).await
     }
 
@@ -29,7 +49,8 @@ impl Collections {
         let alias = catalog::name("alias", &request.alias)?;
         let edit = match &request.collection {
             Some(meant) => {
-                CollectionEdit::SetAlias { collection: self.meant(Some(meant)).await?, alias }
+                let collection = self.edited(request.write.as_ref(), Some(meant)).await?;
+                CollectionEdit::SetAlias { collection, alias }
             }
             None => {
                 let database = convert::text("database", &request.database)?;
@@ -40,12 +61,24 @@ impl Collections {
     }
 
     pub(super) async fn remove(&self, request: v1::DropCollectionRequest) -> Receipt {
-        let collection = self.meant(request.collection.as_ref()).await?;
+        let collection = self.edited(request.write.as_ref(), request.collection.as_ref()).await?;
         let with_channels = request.with_channels;
         self.edit(request.write, CollectionEdit::Drop { collection, with_channels }).await
     }
 
+    /// The first attempt of a request may have taken away the name that it gives. Apply answers a
+    /// repeat by its id alone.
+    async fn edited(
+        &self,
+        write: Option<&v1::WriteOptions>,
+        meant: Option<&v1::CollectionRef>,
+    ) -> Result<CollectionId, Status> {
+        let id = write.and_then(|it| it.request_id.as_ref().try_into().ok()).map(RequestId);
+        let is_repeat = || id.is_some_and(|id| self.0.core.views.now().state.remembers(&id));
+        self.meant(meant).await.or_else(|it| is_repeat().then_some(CollectionId(0)).ok_or(it))
+    }
+
     async fn edit(&self, write: Option<v1::WriteOptions>, edit: CollectionEdit) -> Receipt {
-        self.write(write, QueryCommand::EditCollection(Box::new(edit))).await
+        self.write_names(write, QueryCommand::EditCollection(Box::new(edit))).await
     }
 }

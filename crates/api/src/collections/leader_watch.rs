@@ -134,6 +134,36 @@ async fn tell(api: &ApiContext, from: u64, out: &Sender) -> Result<(), Status> {
     }
 }
 
+/// What would make a router's answer wrong that knows no more than this revision. Other leaders do
+/// not: the former ones refuse.
+pub(super) fn outdated(
+    api: &ApiContext,
+    known: Revision,
+    state: &State,
+) -> v1::WatchShardLeadersResponse {
+    let revision = state.revision();
+    let records = (known > Revision::default()).then(|| missed(api, known, revision)).flatten();
+    let everything = records.is_none();
+    let records = records.unwrap_or_default();
+    let renamed = BTreeSet::from_iter(put_or_dropped(&records).into_keys());
+    let events = records.iter().flat_map(|recorded| &recorded.record.events);
+    let promoted = events.filter_map(|event| match event {
+        Event::Query(QueryEvent::TargetPromoted { collection }) => Some(*collection),
+        _ => None,
+    });
+    let mut found = BTreeSet::from_iter(promoted.filter(|it| has_later_channels(state, *it)));
+    found.extend(&renamed);
+    let [collection_ids, renamed_ids] =
+        [found, renamed].map(|ids| ids.into_iter().map(|id| id.0).collect());
+    v1::WatchShardLeadersResponse { revision: revision.0, collection_ids, everything, renamed_ids }
+}
+
+/// Whether it did not get all its channels at once.
+pub(super) fn has_later_channels(state: &State, collection: CollectionId) -> bool {
+    let channels = state.collection(collection).map_or(&[][..], |it| &it.channels);
+    channels.first().map(|it| it.since) != channels.last().map(|it| it.since)
+}
+
 enum Told {
     /// `renamed` is a part of `found`.
     Collections {

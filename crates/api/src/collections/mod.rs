@@ -3,6 +3,7 @@
 pub mod databases;
 pub mod demand;
 mod edits;
+mod freshness;
 pub mod leader_watch;
 pub mod leaders;
 pub mod loads;
@@ -164,10 +165,22 @@ impl CollectionService for Collections {
         &self,
         request: Request<v1::PutCatalogRequest>,
     ) -> Result<Response<v1::PutCatalogResponse>, Status> {
-        let request = request.into_inner();
-        let changes = catalog::changes(request.changes)?;
-        let receipt = self.write(request.write, QueryCommand::PutCatalog { changes }).await?;
+        let receipt = self.put(request.into_inner()).await?;
         Ok(Response::new(v1::PutCatalogResponse { receipt }))
+    }
+
+    async fn await_served(
+        &self,
+        request: Request<v1::AwaitServedRequest>,
+    ) -> Result<Response<v1::AwaitServedResponse>, Status> {
+        self.served(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn renew_router_lease(
+        &self,
+        request: Request<v1::RenewRouterLeaseRequest>,
+    ) -> Result<Response<v1::RenewRouterLeaseResponse>, Status> {
+        self.renew_router(request.into_inner()).await.map(Response::new)
     }
 
     async fn create_collection(

@@ -33,6 +33,8 @@ struct Channel {
     /// The newest view it was told of, and the newest it said it knows.
     noticed: Revision,
     known: Revision,
+    /// Somebody waits until the log says that it knows this one.
+    awaited: Revision,
     /// Whether it has said that it has loaded the channel. Before, it could not use a notice.
     is_loaded: bool,
 }
@@ -131,9 +133,9 @@ impl ItemOutbox {
         }
         let epoch = told.epoch;
         if let Some(name) = state.told_channel(node, key) {
-            let (noticed, known) = (Revision::default(), Revision::default());
-            let name = name.to_string();
-            self.channels.insert(key, Channel { name, epoch, noticed, known, is_loaded: false });
+            let ([noticed, known, awaited], name) = ([Revision::default(); 3], name.to_string());
+            let channel = Channel { name, epoch, noticed, known, awaited, is_loaded: false };
+            self.channels.insert(key, channel);
         } else if told.release {
             self.nameless.push(ItemAck { key, epoch, result: ItemResult::Released });
         }
@@ -186,6 +188,15 @@ impl ItemOutbox {
         }
     }
 
+    /// Acknowledgements of this shard's views are due up to this one.
+    pub fn await_view(&mut self, shard: ShardKey, revision: Revision) {
+        let key = ItemKey::channel(shard.replica, shard.shard);
+        if let Some(channel) = self.channels.get_mut(&key) {
+            channel.awaited = revision;
+            self.to_ack.insert(key);
+        }
+    }
+
     /// The node says that it has loaded an item. Of a channel, the views that it has acknowledged
     /// since count as well: it repeats this with the view that it first had.
     ///
@@ -210,7 +221,10 @@ impl ItemOutbox {
         self.to_ack.retain(|key| {
             let Some(channel) = self.channels.get(key) else { return false };
             let revision = channel.known.min(state.revision());
-            let shard = led(state, node, *key).filter(|it| state.view_ack_matters(*it, revision));
+            let shard = led(state, node, *key).filter(|it| {
+                state.shard_view(*it).acked < revision.min(channel.awaited)
+                    || state.view_ack_matters(*it, revision)
+            });
             due.extend(shard.map(|shard| ViewAck { shard, revision }));
             shard.is_some() || channel.known > revision
         });

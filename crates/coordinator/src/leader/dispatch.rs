@@ -24,6 +24,7 @@ pub struct Dispatch {
     waiting: Mutex<BTreeMap<NodeId, Arc<Notify>>>,
     /// Live nodes whose last stream here has ended.
     hung_up: Mutex<BTreeSet<NodeId>>,
+    awaited_views: Mutex<BTreeMap<NodeId, BTreeSet<ShardKey>>>,
 }
 
 impl Dispatch {
@@ -42,8 +43,24 @@ impl Dispatch {
         let mut waiting = self.waiting.lock();
         if waiting.get(&node).is_some_and(|held| Arc::ptr_eq(held, notify)) {
             waiting.remove(&node);
+            self.awaited_views.lock().remove(&node);
             self.hung_up.lock().insert(node);
         }
+    }
+
+    /// Has it logged once the node knows the present view of this shard, which otherwise happens
+    /// only if the state waits for that.
+    pub fn await_view(&self, node: NodeId, shard: ShardKey) {
+        if let Some(stream) = self.waiting.lock().get(&node) {
+            self.awaited_views.lock().entry(node).or_default().insert(shard);
+            stream.notify_one();
+        }
+    }
+
+    /// The shards of [`Self::await_view`] since the last call.
+    #[must_use]
+    pub fn take_awaited_views(&self, node: NodeId) -> BTreeSet<ShardKey> {
+        self.awaited_views.lock().remove(&node).unwrap_or_default()
     }
 
     /// Whether this node has a stream.

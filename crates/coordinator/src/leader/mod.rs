@@ -32,6 +32,7 @@ pub mod effects;
 pub mod levels;
 pub mod planning;
 pub(crate) mod renewals;
+pub mod routers;
 pub mod sessions;
 pub mod silence;
 
@@ -76,6 +77,8 @@ pub struct LeaderTerm {
     pub item_planning: Planning<Items>,
     /// Which collections are searched, and which are waited for.
     pub demands: demand::Demands,
+    /// The leases of routers.
+    pub routers: routers::Routers,
     /// The highest generation for which a worker was refused; each is logged once.
     pub refused_generation: AtomicU32,
     /// Cancelled when the leadership ends.
@@ -91,6 +94,7 @@ net::shared_by_threads!(LeaderTerm {
     channel_planning,
     item_planning,
     demands,
+    routers,
     refused_generation,
     over
 });
@@ -245,6 +249,7 @@ async fn establish(
         channel_planning: Planning::default(),
         item_planning: Planning::default(),
         demands: demand::Demands::default(),
+        routers: routers::Routers::new(term, view.state.revision()),
         refused_generation: AtomicU32::new(0),
         over,
     });

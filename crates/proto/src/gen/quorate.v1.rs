@@ -4848,6 +4848,28 @@ pub struct PutCatalogResponse {
     #[prost(message, optional, tag = "1")]
     pub receipt: ::core::option::Option<WriteReceipt>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AwaitServedRequest {
+    /// At most 10,000. Those that are unknown or not loaded are not waited for.
+    #[prost(uint64, repeated, tag = "1")]
+    pub collection_ids: ::prost::alloc::vec::Vec<u64>,
+    /// What was put up to this revision counts: that of the receipt.
+    #[prost(uint64, tag = "2")]
+    pub revision: u64,
+    /// How long the leader waits before it answers with what is pending; it waits 1,000 at most.
+    #[prost(uint32, tag = "3")]
+    pub wait_ms: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AwaitServedResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    #[prost(uint64, repeated, tag = "2")]
+    pub pending_ids: ::prost::alloc::vec::Vec<u64>,
+    /// What the first of them waits for, in words.
+    #[prost(string, tag = "3")]
+    pub waiting_for: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateCollectionRequest {
     #[prost(message, optional, tag = "1")]
@@ -5513,6 +5535,33 @@ pub struct WatchShardLeadersResponse {
     pub renamed_ids: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenewRouterLeaseRequest {
+    /// Drawn at random when the router starts.
+    #[prost(uint64, tag = "1")]
+    pub router_id: u64,
+    /// For messages; 1 to 128 bytes.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// That of the last `changes` that the router has acted on; 0: none.
+    #[prost(uint64, tag = "3")]
+    pub revision: u64,
+    /// The router uses its cache no more, and nobody is to wait for it.
+    #[prost(bool, tag = "4")]
+    pub leaving: bool,
+}
+/// The leader holds the answer back for up to a second, unless somebody waits for this router.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenewRouterLeaseResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    /// Since the revision of the request: only what would make an answer wrong. What was read before their revision is not to be used.
+    #[prost(message, optional, tag = "2")]
+    pub changes: ::core::option::Option<WatchShardLeadersResponse>,
+    /// Counted from when the request was sent. It holds only once the router has acted on `changes`.
+    #[prost(uint32, tag = "3")]
+    pub lease_ms: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetShardViewRequest {
     #[prost(message, optional, tag = "1")]
     pub read: ::core::option::Option<ReadOptions>,
@@ -5862,6 +5911,7 @@ pub mod collection_service_client {
             self
         }
         /// Changes the catalogue, all or none. At most 10,000 changes and 10,000 segments in one message.
+        /// Searches of a loaded collection see new segments and channels only later: follow it with AwaitServed.
         pub async fn put_catalog(
             &mut self,
             request: impl tonic::IntoRequest<super::PutCatalogRequest>,
@@ -5876,6 +5926,23 @@ pub mod collection_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("quorate.v1.CollectionService", "PutCatalog"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
+        /// At the leader: waits a while until no search can miss what was put. Repeat it until nothing is pending.
+        pub async fn await_served(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AwaitServedRequest>,
+        ) -> std::result::Result<tonic::Response<super::AwaitServedResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.CollectionService/AwaitServed");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.CollectionService", "AwaitServed"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
         /// Creates a collection, changes nothing if it is there already, or refuses with COLLECTION_EXISTS.
@@ -6301,6 +6368,25 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("quorate.v1.CollectionService", "WatchShardLeaders"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// For routers, at the leader, in a loop: a router may use what it has cached only while it holds this lease. A call that changes
+        /// a name or drops a collection returns once every router has confirmed the change here, or lost its lease.
+        pub async fn renew_router_lease(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RenewRouterLeaseRequest>,
+        ) -> std::result::Result<tonic::Response<super::RenewRouterLeaseResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.CollectionService/RenewRouterLease",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.CollectionService", "RenewRouterLease"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
         /// What the leader of a shard has to know: which segments are served where, and which of them
         /// searches see. A leader searches by one answer until it has a newer one, never by parts of both.
         pub async fn get_shard_view(
@@ -6351,10 +6437,16 @@ pub mod collection_service_server {
     #[async_trait]
     pub trait CollectionService: std::marker::Send + std::marker::Sync + 'static {
         /// Changes the catalogue, all or none. At most 10,000 changes and 10,000 segments in one message.
+        /// Searches of a loaded collection see new segments and channels only later: follow it with AwaitServed.
         async fn put_catalog(
             &self,
             request: tonic::Request<super::PutCatalogRequest>,
         ) -> std::result::Result<tonic::Response<super::PutCatalogResponse>, tonic::Status>;
+        /// At the leader: waits a while until no search can miss what was put. Repeat it until nothing is pending.
+        async fn await_served(
+            &self,
+            request: tonic::Request<super::AwaitServedRequest>,
+        ) -> std::result::Result<tonic::Response<super::AwaitServedResponse>, tonic::Status>;
         /// Creates a collection, changes nothing if it is there already, or refuses with COLLECTION_EXISTS.
         async fn create_collection(
             &self,
@@ -6482,6 +6574,12 @@ pub mod collection_service_server {
             &self,
             request: tonic::Request<super::WatchShardLeadersRequest>,
         ) -> std::result::Result<tonic::Response<Self::WatchShardLeadersStream>, tonic::Status>;
+        /// For routers, at the leader, in a loop: a router may use what it has cached only while it holds this lease. A call that changes
+        /// a name or drops a collection returns once every router has confirmed the change here, or lost its lease.
+        async fn renew_router_lease(
+            &self,
+            request: tonic::Request<super::RenewRouterLeaseRequest>,
+        ) -> std::result::Result<tonic::Response<super::RenewRouterLeaseResponse>, tonic::Status>;
         /// What the leader of a shard has to know: which segments are served where, and which of them
         /// searches see. A leader searches by one answer until it has a newer one, never by parts of both.
         async fn get_shard_view(
@@ -6593,6 +6691,48 @@ pub mod collection_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PutCatalogSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.CollectionService/AwaitServed" => {
+                    #[allow(non_camel_case_types)]
+                    struct AwaitServedSvc<T: CollectionService>(pub Arc<T>);
+                    impl<T: CollectionService>
+                        tonic::server::UnaryService<super::AwaitServedRequest>
+                        for AwaitServedSvc<T>
+                    {
+                        type Response = super::AwaitServedResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AwaitServedRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::await_served(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AwaitServedSvc(inner);
                         let (method, codec) = crate::erased::serve(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -7610,6 +7750,48 @@ pub mod collection_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.CollectionService/RenewRouterLease" => {
+                    #[allow(non_camel_case_types)]
+                    struct RenewRouterLeaseSvc<T: CollectionService>(pub Arc<T>);
+                    impl<T: CollectionService>
+                        tonic::server::UnaryService<super::RenewRouterLeaseRequest>
+                        for RenewRouterLeaseSvc<T>
+                    {
+                        type Response = super::RenewRouterLeaseResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RenewRouterLeaseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CollectionService>::renew_router_lease(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RenewRouterLeaseSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -10980,6 +11162,7 @@ pub struct ConfirmGarbageRequest {
     #[prost(message, optional, tag = "1")]
     pub write: ::core::option::Option<WriteOptions>,
     /// As they were listed; at most 10,000 of each. Of a segment only its two ids count, of a channel its name and time.
+    /// Without collect_garbage, give only the name of a dropped channel whose rows are deleted: that frees the name.
     #[prost(message, repeated, tag = "2")]
     pub segments: ::prost::alloc::vec::Vec<GarbageSegment>,
     #[prost(message, repeated, tag = "3")]

@@ -252,6 +252,20 @@ impl CollectionService for Service {
         Err(Status::unimplemented("nothing here is marked"))
     }
 
+    async fn await_served(
+        &self,
+        _: Request<AwaitServedRequest>,
+    ) -> Result<Response<AwaitServedResponse>, Status> {
+        Err(Status::unimplemented("as in the last release"))
+    }
+
+    async fn renew_router_lease(
+        &self,
+        _: Request<RenewRouterLeaseRequest>,
+    ) -> Result<Response<RenewRouterLeaseResponse>, Status> {
+        Err(Status::unimplemented("as in the last release"))
+    }
+
     async fn report_use(
         &self,
         _: Request<ReportUseRequest>,

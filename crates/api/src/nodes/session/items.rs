@@ -32,6 +32,9 @@ impl Session<'_> {
         while let Some(piece) = pieces.next(state, node) {
             self.send(0, state, Down::Directives(piece)).await?;
         }
+        for shard in self.leader.dispatch.take_awaited_views(node) {
+            self.items.await_view(shard, state.shard_view(shard).changed);
+        }
         let (acks, views) = (self.items.take_nameless(), self.items.due(state, node));
         if !acks.is_empty() || !views.is_empty() {
             let node = self.node;
