@@ -38,11 +38,17 @@ async def test_names_aliases_and_drops(work: Path) -> None:
                 await operator.describe(name)
 
         await cluster.cli("collection", "rename", "two", "1")
-        doubtful = await cluster.cli("collection", "drop", "1", "--with-channels", check=False)
-        assert doubtful.returncode and "write /first or /1" in doubtful.stderr
-        await cluster.cli("collection", "rename", "/1", "two")
+        for command in (
+            *(f"collection {it}" for it in ("drop", "release", "load", "describe", "progress")),
+            *("explain collection", "replica list --collection", "channel list --collection"),
+        ):
+            doubtful = await cluster.cli(*command.split(), "1", check=False)
+            assert doubtful.returncode == 4 and "write /first or /1" in doubtful.stderr, command
+        await cluster.cli("collection", "rename", "id:2", "42")
+        assert "write /42" in (await cluster.cli("collection", "release", "42", check=False)).stderr
+        await cluster.cli("collection", "rename", "/42", "two")
 
-        await follow(cluster, (await cluster.cli("collection", "drop", "/first")).stderr)
+        await cluster.cli("collection", "drop", "/first")
         await cluster.cli("collection", "drop", "two", "--with-channels")
         assert not await operator.collections()
         assert not json.loads((await cluster.cli("channel", "list", "--output=json")).stdout)

@@ -91,19 +91,43 @@ pub(crate) enum Collection {
     Rename(edits::Rename),
     /// Point an alias at a collection, also if it meant another one; or remove it.
     Alias(edits::Alias),
-    /// Drop a collection from the catalogue; release it first.
+    /// Drop a collection and its data channels; release it first.
     Drop(edits::Drop),
 }
 
-/// A collection by id when `text` is a number, else by name in the default database, or
-/// `database/name`.
+/// A collection by id when `text` is a number or `id:NUMBER`, else by name in the default database,
+/// or `database/name`. See [`Names::refuse_if_ambiguous`].
 pub(crate) fn collection_ref(text: &str) -> CollectionRef {
-    if let Some(collection_id) = text.parse().ok().filter(|id| *id != 0) {
+    let number = text.strip_prefix("id:").unwrap_or(text);
+    if let Some(collection_id) = number.parse().ok().filter(|id| *id != 0) {
         return CollectionRef { collection_id, ..CollectionRef::default() };
     }
     let (database, name) = text.split_once('/').unwrap_or(("", text));
     let (database, name) = (database.to_owned(), name.to_owned());
     CollectionRef { collection_id: 0, name, database }
+}
+
+impl Collection {
+    /// The one collection that it is about.
+    fn collection(&self) -> Option<&String> {
+        match self {
+            Self::Put(_) | Self::List | Self::Databases | Self::Progress { .. } => None,
+            Self::Describe { collection }
+            | Self::Leaders { collection, .. }
+            | Self::Segments { collection, .. }
+            | Self::Refresh { collection }
+            | Self::Retry { collection }
+            | Self::Load(loads::Load { collection, .. })
+            | Self::Release(loads::Release { collection, .. })
+            | Self::Update(loads::Update { collection, .. })
+            | Self::Rename(edits::Rename { collection, .. })
+            | Self::Drop(edits::Drop { collection, .. }) => Some(collection),
+            Self::Suspects { collection } | Self::Alias(edits::Alias { collection, .. }) => {
+                collection.as_ref()
+            }
+            Self::OnDemand(mark) => (!mark.database).then_some(&mark.name),
+        }
+    }
 }
 
 /// Runs one of them.
@@ -113,6 +137,9 @@ pub(crate) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     let operator = connect(global)?;
+    if let Some(given) = command.collection() {
+        Names::new(&operator, global).refuse_if_ambiguous(given).await?;
+    }
     let receipt = match command {
         Collection::Put(arguments) => return put(&operator, &arguments, output).await,
         Collection::List => return list(&operator, global, output).await,

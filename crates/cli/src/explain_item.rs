@@ -77,10 +77,12 @@ pub(crate) struct Past {
 pub(crate) struct Question {
     what: What,
     at: Option<Moment>,
+    /// As it was typed.
+    collection: Option<String>,
 }
 
 fn request(past: &Past, what: What) -> Question {
-    Question { what, at: past.at }
+    Question { what, at: past.at, collection: None }
 }
 
 impl From<Segment> for Question {
@@ -91,7 +93,7 @@ impl From<Segment> for Question {
             channel: String::new(),
             segment_id: asked.segment,
         };
-        request(&asked.past, What::Item(item))
+        Self { collection: Some(asked.collection), ..request(&asked.past, What::Item(item)) }
     }
 }
 
@@ -103,7 +105,7 @@ impl From<Shard> for Question {
             channel: asked.channel,
             segment_id: 0,
         };
-        request(&asked.past, What::Item(item))
+        Self { collection: Some(asked.collection), ..request(&asked.past, What::Item(item)) }
     }
 }
 
@@ -115,7 +117,8 @@ impl From<Replica> for Question {
 
 impl Named {
     pub(crate) fn collection(&self) -> Question {
-        request(&self.past, What::Collection(collection_ref(&self.name)))
+        let what = What::Collection(collection_ref(&self.name));
+        Question { collection: Some(self.name.clone()), ..request(&self.past, what) }
     }
 
     pub(crate) fn node(&self) -> Question {
@@ -125,11 +128,14 @@ impl Named {
 
 /// Explains it.
 pub(crate) async fn run(
-    Question { mut what, at }: Question,
+    Question { mut what, at, collection }: Question,
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
     let operator = connect(global)?;
+    if let Some(given) = &collection {
+        Names::new(&operator, global).refuse_if_ambiguous(given).await?;
+    }
     if let What::Node(node) = &mut what {
         *node = Names::new(&operator, global).node(&node.name).await?;
     }

@@ -1,19 +1,34 @@
-//! `garbage list`: the files of segments that may be deleted, and how far channels may be trimmed.
+//! `garbage ...`: the files of segments that may be deleted, and how far channels may be trimmed.
 
 use clap::Subcommand;
-use client::proto::{GarbageChannel, GarbageSegment, ListGarbageRequest};
+use client::proto::{ConfirmGarbageRequest, GarbageChannel, GarbageSegment, ListGarbageRequest};
 use console::{Failure, Global, Output, connect, render, table};
 use serde_json::json;
+
+use crate::operator::show_receipt;
 
 /// Commands about what may be deleted.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Garbage {
     /// List the segments whose files may be deleted, and the parts of channels that may be.
     List,
+    /// Confirm that the rows of dropped channels are deleted, so that their names can be used again.
+    Confirm {
+        /// Names of the channels.
+        #[arg(required = true)]
+        channels: Vec<String>,
+    },
 }
 
 pub(crate) async fn run(command: Garbage, global: &Global, output: &Output) -> Result<(), Failure> {
-    let Garbage::List = command;
+    let Garbage::Confirm { channels } = command else { return list(global, output).await };
+    let named = |channel| GarbageChannel { channel, ..GarbageChannel::default() };
+    let channels = channels.into_iter().map(named).collect();
+    let request = ConfirmGarbageRequest { channels, ..ConfirmGarbageRequest::default() };
+    show_receipt(output, connect(global)?.confirm_garbage(request).await?.receipt)
+}
+
+async fn list(global: &Global, output: &Output) -> Result<(), Failure> {
     let request = ListGarbageRequest { read: global.read(), ..Default::default() };
     let all = connect(global)?.all_garbage(request).await?;
     if !all.enabled {

@@ -68,11 +68,12 @@ impl<'a> Names<'a> {
         Ok(if other.node_id == 0 { other.name } else { self.describe(other).await?.name })
     }
 
-    /// An id is taken as it is: data channels name collections that no catalogue has.
+    /// An id need not be in the catalogue: data channels name collections that none has.
     pub(crate) async fn collection_id(&self, given: &str) -> Result<u64, Failure> {
-        match given.parse() {
-            Ok(collection_id) => Ok(collection_id),
-            Err(_) => Ok(self.collection(given).await?.collection_id),
+        self.refuse_if_ambiguous(given).await?;
+        match collection_ref(given).collection_id {
+            0 if given.parse() != Ok(0) => Ok(self.collection(given).await?.collection_id),
+            collection_id => Ok(collection_id),
         }
     }
 
@@ -110,25 +111,37 @@ impl<'a> Names<'a> {
         Ok(self.operator.describe_collection(request).await?.spec.unwrap_or_default())
     }
 
-    /// A number that is one collection's id and another's name would change the wrong one.
-    pub(crate) async fn to_change(&self, given: &str) -> Result<CollectionSpec, Failure> {
-        let spec = self.collection(given).await?;
-        if id(given).is_none() || spec.name == given {
-            return Ok(spec);
+    /// Refuses the name of a collection that would be read as an id, or as `database/name`.
+    pub(crate) async fn refuse_if_ambiguous(&self, given: &str) -> Result<(), Failure> {
+        let (meant, literal) = (collection_ref(given), client::collection_named(given));
+        if meant == literal || given.starts_with('/') {
+            return Ok(());
         }
-        let collection = Some(client::collection_named(given));
-        let request = DescribeCollectionRequest { read: self.read, collection };
-        let named = found(self.operator.describe_collection(request).await)?.and_then(|it| it.spec);
-        let Some(other) = named.filter(|it| it.collection_id != spec.collection_id) else {
-            return Ok(spec);
+        let spec = async |collection| {
+            let request =
+                DescribeCollectionRequest { read: self.read, collection: Some(collection) };
+            found(self.operator.describe_collection(request).await).map(|it| it?.spec)
         };
-        let reason = format!(
-            "{given} is both the id of collection {:?} and a name of collection {}: write {} or \
-             /{given}",
-            spec.name,
-            other.collection_id,
-            restore::advice::quoted(&format!("{}/{}", spec.database, spec.name))
-        );
+        let Some(named) = spec(literal).await? else { return Ok(()) };
+        let (other, as_name) = (named.collection_id, restore::advice::quoted(&format!("/{given}")));
+        let reason = match spec(meant.clone()).await? {
+            Some(spec) if spec.collection_id == other => return Ok(()),
+            Some(spec) if meant.collection_id != 0 => format!(
+                "{given} is both the id of collection {:?} and a name of collection {other}: write \
+                 {} or {as_name}",
+                spec.name,
+                restore::advice::quoted(&format!("{}/{}", spec.database, spec.name))
+            ),
+            Some(spec) => format!(
+                "{given} is a name of both collection {0} and collection {other}: write id:{0} or \
+                 {as_name}",
+                spec.collection_id
+            ),
+            None => {
+                let reason = format!("for the collection that is named {given:?}, write {as_name}");
+                return Err(Failure::new(Code::NotFound, reason));
+            }
+        };
         Err(Failure::new(Code::Conflict, reason))
     }
 

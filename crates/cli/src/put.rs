@@ -20,6 +20,9 @@ pub(crate) struct Put {
     /// Show what would be created, changed and removed, and change nothing.
     #[arg(long)]
     dry_run: bool,
+    /// Do not wait until searches of loaded collections see the changes.
+    #[arg(long, conflicts_with = "dry_run")]
+    no_wait: bool,
 }
 
 #[derive(Serialize)]
@@ -40,8 +43,10 @@ pub(crate) async fn put(operator: &Operator, put: &Put, output: &Output) -> Resu
     let changes = file.compare(operator, put.prune).await?;
     if put.dry_run {
         file.rehearse(operator, &changes).await?;
-    } else {
-        file.put(operator, &changes.stale).await?;
+    } else if let Some(revision) = file.put(operator, &changes.stale).await?
+        && !put.no_wait
+    {
+        operator.until_served(file.collections.iter().map(|it| it.collection_id), revision).await?;
     }
     drop(spinner);
     let summary = Summary {

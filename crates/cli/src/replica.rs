@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::collection::collection_ref;
 use crate::labels::Labels;
+use crate::names::Names;
 
 /// Commands about replicas.
 #[derive(Debug, Subcommand)]
@@ -27,6 +28,9 @@ pub(crate) enum Replica {
 pub(crate) async fn run(command: Replica, global: &Global, output: &Output) -> Result<(), Failure> {
     let Replica::List { collection } = command;
     let operator = connect(global)?;
+    if let Some(given) = &collection {
+        Names::new(&operator, global).refuse_if_ambiguous(given).await?;
+    }
     let request = ListReplicasRequest {
         read: global.read(),
         collection: collection.as_deref().map(collection_ref),

@@ -21,6 +21,7 @@ use client::proto::{
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
+use self::json::Field;
 use crate::{Code, Failure};
 
 pub use comparison::{Comparison, Counts, Difference};
@@ -50,9 +51,9 @@ struct Database {
     /// Empty: the default one.
     name: String,
     #[serde(default, deserialize_with = "json::replicas")]
-    replica_number: u32,
-    #[serde(default, deserialize_with = "json::nullable")]
-    resource_groups: Vec<String>,
+    replica_number: Field<u32>,
+    #[serde(default)]
+    resource_groups: Field<Vec<String>>,
 }
 
 /// A collection of the file.
@@ -66,16 +67,16 @@ pub struct Collection {
     #[serde(deserialize_with = "json::number")]
     pub collection_id: u64,
     pub name: String,
-    #[serde(default, deserialize_with = "json::nullable")]
-    aliases: Vec<String>,
+    #[serde(default)]
+    aliases: Field<Vec<String>>,
     #[serde(default, deserialize_with = "json::nullable")]
     database: String,
-    #[serde(default, deserialize_with = "json::nullable")]
-    schema: String,
+    #[serde(default, deserialize_with = "json::bytes")]
+    schema: Field<Vec<u8>>,
     #[serde(default, deserialize_with = "json::replicas")]
-    replica_number: u32,
-    #[serde(default, deserialize_with = "json::nullable")]
-    resource_groups: Vec<String>,
+    replica_number: Field<u32>,
+    #[serde(default)]
+    resource_groups: Field<Vec<String>>,
     #[serde(default, deserialize_with = "json::nullable")]
     partitions: Vec<FilePartition>,
     #[serde(default, deserialize_with = "json::nullable")]
@@ -164,7 +165,11 @@ impl CatalogFile {
                 return Err(wrong(&at_name, format!("{name:?}"), "each only once"));
             }
             bounds::text(&at_name, name)?;
-            bounds::replicas(&place, database.replica_number, &database.resource_groups)?;
+            bounds::replicas(
+                &place,
+                database.replica_number.value,
+                &database.resource_groups.value,
+            )?;
         }
         let (mut ids, mut names, mut channels) =
             (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
@@ -189,16 +194,19 @@ impl CatalogFile {
         Ok(())
     }
 
-    /// Makes this the catalogue; `stale`: segments of its collections that go.
+    /// Makes this the catalogue; `stale`: segments of its collections that go. Returns the revision
+    /// from which on it is.
     pub async fn put(
         &self,
         operator: &Operator,
         stale: &BTreeMap<u64, Vec<u64>>,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<u64>, Failure> {
+        let mut receipt = None;
         for changes in self.messages(stale) {
-            operator.put_catalog(PutCatalogRequest { write: None, changes }).await?;
+            receipt =
+                operator.store_catalog(PutCatalogRequest { write: None, changes }).await?.receipt;
         }
-        Ok(())
+        Ok(receipt.map(|it| it.revision))
     }
 
     /// Everything as messages of bounded size: databases, then collections, then their segments,
@@ -236,8 +244,8 @@ impl Database {
     fn spec(&self) -> DatabaseSpec {
         DatabaseSpec {
             name: self.name.clone(),
-            replica_number: self.replica_number,
-            resource_groups: self.resource_groups.clone(),
+            replica_number: self.replica_number.value,
+            resource_groups: self.resource_groups.value.clone(),
         }
     }
 }
@@ -249,10 +257,10 @@ impl Collection {
         place: &str,
         names: &mut BTreeSet<(&'a str, &'a str)>,
     ) -> Result<(), Failure> {
-        bounds::aliases(&format!("{place}.aliases"), &self.aliases)?;
+        bounds::aliases(&format!("{place}.aliases"), &self.aliases.value)?;
         bounds::text(&format!("{place}.database"), &self.database)?;
         bounds::text(&format!("{place}.name"), &self.name)?;
-        let aliases = self.aliases.iter().enumerate();
+        let aliases = self.aliases.value.iter().enumerate();
         let aliases = aliases.map(|(at, alias)| (format!("{place}.aliases[{at}]"), alias));
         for (place, name) in [(format!("{place}.name"), &self.name)].into_iter().chain(aliases) {
             if name.is_empty() || !names.insert((&self.database, name)) {
@@ -264,8 +272,8 @@ impl Collection {
     }
 
     fn check(&self, place: &str) -> Result<(), Failure> {
-        bounds::schema(&format!("{place}.schema"), &self.schema)?;
-        bounds::replicas(place, self.replica_number, &self.resource_groups)?;
+        bounds::schema(&format!("{place}.schema"), &self.schema.value)?;
+        bounds::replicas(place, self.replica_number.value, &self.resource_groups.value)?;
         let (partitions, channels) = (self.partitions.len(), self.channels.len());
         bounds::at_most(&format!("{place}.partitions"), partitions, bounds::PARTITIONS_MAX)?;
         bounds::at_most(&format!("{place}.channels"), channels, bounds::CHANNELS_MAX)?;
@@ -325,11 +333,11 @@ impl Collection {
         CollectionSpec {
             collection_id: self.collection_id,
             name: self.name.clone(),
-            aliases: self.aliases.clone(),
+            aliases: self.aliases.value.clone(),
             database: self.database.clone(),
-            schema: self.schema.clone().into_bytes().into(),
-            replica_number: self.replica_number,
-            resource_groups: self.resource_groups.clone(),
+            schema: self.schema.value.clone().into(),
+            replica_number: self.replica_number.value,
+            resource_groups: self.resource_groups.value.clone(),
             partitions: self.partitions.iter().map(partition).collect(),
             channels: self.channels.clone(),
         }

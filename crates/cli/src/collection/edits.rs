@@ -5,7 +5,7 @@ use clap::Args;
 use client::proto::catalog_change::Change;
 use client::proto::{
     CatalogChange, DescribeChannelRequest, DropCollectionRequest, PutCatalogRequest,
-    RenameCollectionRequest, SetAliasRequest, SetOnDemandRequest, WriteReceipt,
+    RenameCollectionRequest, SetAliasRequest, SetOnDemandRequest, WriteOptions, WriteReceipt,
 };
 use client::{Operator, collection_numbered};
 use console::{Failure, Global, Output};
@@ -19,7 +19,7 @@ type Receipt = Result<Option<WriteReceipt>, Failure>;
 #[derive(Debug, Args)]
 pub(crate) struct Rename {
     /// Id or name of the collection.
-    collection: String,
+    pub(super) collection: String,
     /// Its new name, in the same database.
     name: String,
 }
@@ -31,7 +31,7 @@ pub(crate) struct Alias {
     alias: String,
     /// Id or name of the collection that it is to mean.
     #[arg(required_unless_present = "remove")]
-    collection: Option<String>,
+    pub(super) collection: Option<String>,
     /// Remove the alias.
     #[arg(long, conflicts_with = "collection")]
     remove: bool,
@@ -41,8 +41,8 @@ pub(crate) struct Alias {
 #[derive(Debug, Args)]
 pub(crate) struct Drop {
     /// Id or name of the collection.
-    collection: String,
-    /// Release it if it is loaded, and drop its data channels too.
+    pub(super) collection: String,
+    /// Drop it with its data channels even while it is loaded.
     #[arg(long)]
     with_channels: bool,
 }
@@ -51,13 +51,13 @@ pub(crate) struct Drop {
 #[derive(Debug, Args)]
 pub(crate) struct OnDemand {
     /// Id or name of the collection; with --database, a database, or '' for the default one.
-    name: String,
+    pub(super) name: String,
     /// With `inherit`, a collection follows its database.
     #[arg(value_parser = ["on", "off", "inherit"])]
     mark: String,
     /// Mark all collections of a database, also those that are created later.
     #[arg(long)]
-    database: bool,
+    pub(super) database: bool,
 }
 
 impl OnDemand {
@@ -67,7 +67,7 @@ impl OnDemand {
         if self.database {
             request.database = self.name;
         } else {
-            let id = Names::new(operator, global).to_change(&self.name).await?.collection_id;
+            let id = Names::new(operator, global).collection(&self.name).await?.collection_id;
             request.collection = Some(collection_numbered(id));
         }
         Ok(operator.set_on_demand(request).await?.receipt)
@@ -76,7 +76,7 @@ impl OnDemand {
 
 impl Rename {
     pub(super) async fn run(self, operator: &Operator, global: &Global) -> Receipt {
-        let id = Names::new(operator, global).to_change(&self.collection).await?.collection_id;
+        let id = Names::new(operator, global).collection(&self.collection).await?.collection_id;
         let collection = Some(collection_numbered(id));
         let request = RenameCollectionRequest { write: None, collection, name: self.name };
         Ok(operator.rename_collection(request).await?.receipt)
@@ -86,7 +86,7 @@ impl Rename {
 impl Alias {
     pub(super) async fn run(self, operator: &Operator, global: &Global) -> Receipt {
         let request = if let Some(collection) = &self.collection {
-            let id = Names::new(operator, global).to_change(collection).await?.collection_id;
+            let id = Names::new(operator, global).collection(collection).await?.collection_id;
             let collection = Some(collection_numbered(id));
             SetAliasRequest { alias: self.alias, collection, ..Default::default() }
         } else {
@@ -105,31 +105,24 @@ impl Drop {
         global: &Global,
         output: &Output,
     ) -> Receipt {
-        let spec = Names::new(operator, global).to_change(&self.collection).await?;
-        let receipt = if self.with_channels {
-            let collection = Some(collection_numbered(spec.collection_id));
-            let request = DropCollectionRequest { write: None, collection, with_channels: true };
-            operator.drop_collection(request).await?.receipt
-        } else {
+        let spec = Names::new(operator, global).collection(&self.collection).await?;
+        if !self.with_channels {
+            // A drop by a put is refused while the collection is loaded.
             let change = CatalogChange { change: Some(Change::DropCollection(spec.collection_id)) };
-            let request = PutCatalogRequest { write: None, changes: vec![change] };
-            operator.put_catalog(request).await?.receipt
-        };
+            let write = Some(WriteOptions { validate_only: true, ..WriteOptions::default() });
+            operator.store_catalog(PutCatalogRequest { write, changes: vec![change] }).await?;
+        }
+        let collection = Some(collection_numbered(spec.collection_id));
+        let request = DropCollectionRequest { write: None, collection, with_channels: true };
+        let receipt = operator.drop_collection(request).await?.receipt;
         for name in spec.channels {
             let request = DescribeChannelRequest { name: name.clone(), ..Default::default() };
             let found = operator.describe_channel(request).await.ok().and_then(|it| it.channel);
             let Some(fed) = found.filter(|it| !it.dropping).and_then(|it| it.spec) else {
                 continue;
             };
-            output.note(&if fed.collection == spec.collection_id {
-                format!(
-                    "the data channel {name} remains, and its writer can no longer publish; \
-                     `quorate channel drop -- {}` drops it",
-                    restore::advice::quoted(&name)
-                )
-            } else {
-                format!("the data channel {name} remains: it is of collection {}", fed.collection)
-            });
+            let owner = fed.collection;
+            output.note(&format!("the data channel {name} remains: it is of collection {owner}"));
         }
         Ok(receipt)
     }

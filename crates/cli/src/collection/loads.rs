@@ -16,7 +16,7 @@ use crate::names::Names;
 #[derive(Debug, Args)]
 pub(crate) struct Load {
     /// Id or name of the collection.
-    collection: String,
+    pub(super) collection: String,
     /// Only these partitions, by id or name.
     #[arg(long, value_delimiter = ',')]
     partition: Vec<String>,
@@ -40,7 +40,7 @@ pub(crate) struct Load {
 #[derive(Debug, Args)]
 pub(crate) struct Release {
     /// Id or name of the collection.
-    collection: String,
+    pub(super) collection: String,
     /// Only these partitions, by id or name.
     #[arg(long, value_delimiter = ',')]
     partition: Vec<String>,
@@ -52,7 +52,7 @@ pub(crate) struct Release {
 #[derive(Debug, Args)]
 pub(crate) struct Update {
     /// Id or name of the collection.
-    collection: String,
+    pub(super) collection: String,
     /// Number of replicas.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     replicas: Option<u32>,

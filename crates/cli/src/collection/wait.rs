@@ -1,5 +1,7 @@
 //! When a load, an update or a release is done.
 
+use std::time::Duration;
+
 use client::Operator;
 use client::proto::{
     DescribeCollectionRequest, DescribeCollectionResponse, ListTasksRequest, LoadStatus, Replica,
@@ -11,13 +13,14 @@ use crate::change::{ChangeFlags, held_up};
 
 /// As many as a coordinator lists.
 const TASKS_MAX: u32 = 10_000;
+const LOOK: Duration = Duration::from_millis(500);
 
 /// What `--wait` waits for.
 #[derive(PartialEq, Eq)]
 pub(super) enum Goal {
-    /// Every replica serves every shard.
+    /// Every replica serves every shard, with all that was put before.
     Loaded,
-    /// The same, and only on the nodes that they may use.
+    /// Every replica serves every shard, and only on the nodes that they may use.
     Updated,
     /// No worker holds these partitions any more; none: the whole collection.
     Released(Vec<u64>),
@@ -38,7 +41,7 @@ impl Goal {
             Self::Updated | Self::Released(_) => None,
         };
         // Linearizable whatever the flags say: a state from before the write could pass for done.
-        let read = Some(Default::default());
+        let (read, mut asked_at) = (Some(Default::default()), None);
         loop {
             let request =
                 DescribeCollectionRequest { read, collection: Some(collection_ref(collection)) };
@@ -46,8 +49,15 @@ impl Goal {
             if let Some((progress, load)) = progress.as_ref().zip(found.load.as_ref()) {
                 progress.set(load.percent.into());
             }
+            let asked_at =
+                *asked_at.get_or_insert(found.header.as_ref().map_or(0, |it| it.revision));
+            let id = found.spec.as_ref().map(|it| it.collection_id);
             let missing = match self {
-                Self::Loaded | Self::Updated => self.not_served(found)?,
+                Self::Loaded => match self.not_served(found)? {
+                    None => not_searched(operator, id, asked_at).await,
+                    missing => missing,
+                },
+                Self::Updated => self.not_served(found)?,
                 Self::Released(partitions) => still_held(operator, found, partitions).await?,
             };
             let Some(missing) = missing else { return Ok(()) };
@@ -76,6 +86,14 @@ impl Goal {
             _ => Err(Failure::failed(format!("the load failed: {}", load.failure))),
         }
     }
+}
+
+async fn not_searched(operator: &Operator, id: Option<u64>, revision: u64) -> Option<String> {
+    let waited = operator.with_deadline(LOOK).until_served(id, revision).await;
+    waited.err().map(|error| match error.refused() {
+        Some(refusal) => format!("is loaded, and {}", refusal.message),
+        None => error.to_string(),
+    })
 }
 
 async fn still_held(

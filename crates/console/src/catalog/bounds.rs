@@ -31,7 +31,8 @@ pub(super) fn text(place: &str, found: &str) -> Result<(), Failure> {
     within(place, found, NAME_BYTES_MAX)
 }
 
-fn within(place: &str, found: &str, max: usize) -> Result<(), Failure> {
+fn within(place: &str, found: impl AsRef<[u8]>, max: usize) -> Result<(), Failure> {
+    let found = found.as_ref();
     if found.len() <= max {
         return Ok(());
     }
@@ -39,7 +40,7 @@ fn within(place: &str, found: &str, max: usize) -> Result<(), Failure> {
 }
 
 /// An opaque schema.
-pub(super) fn schema(place: &str, found: &str) -> Result<(), Failure> {
+pub(super) fn schema(place: &str, found: &[u8]) -> Result<(), Failure> {
     within(place, found, SCHEMA_BYTES_MAX)
 }
 

@@ -25,7 +25,7 @@ pub struct Comparison {
     /// Segments to remove, by collection.
     #[serde(skip)]
     pub stale: BTreeMap<u64, Vec<u64>>,
-    /// Collection and id of the segments that the catalogue knows in another form.
+    /// Collection and id of the segments that the catalogue knows in another form, or may have had.
     #[serde(skip)]
     altered: BTreeSet<(u64, u64)>,
 }
@@ -59,6 +59,7 @@ impl CatalogFile {
     ) -> Result<Comparison, Failure> {
         let stored = Stored::read(operator, self).await?;
         stored.respell(self);
+        stored.complete(self);
         // Two names may have become one.
         self.check()?;
         let mut found = Comparison::default();
@@ -83,8 +84,8 @@ impl CatalogFile {
     /// Has the leader judge the file without applying it.
     pub async fn rehearse(&self, operator: &Operator, found: &Comparison) -> Result<(), Failure> {
         for mut changes in self.messages(&BTreeMap::new()) {
-            // New segments may need a collection from an earlier message, which was not applied.
-            // They contradict nothing, and `check` has judged them.
+            // The others may need a channel from an earlier message, which was not applied. They
+            // contradict nothing, and `check` has judged them.
             changes.retain_mut(|change| {
                 let Some(Change::Segments(segments)) = &mut change.change else { return true };
                 let is_altered = |id| found.altered.contains(&(segments.collection_id, id));
@@ -94,7 +95,7 @@ impl CatalogFile {
             });
             if !changes.is_empty() {
                 let write = Some(WriteOptions { validate_only: true, ..Default::default() });
-                operator.put_catalog(PutCatalogRequest { write, changes }).await?;
+                operator.store_catalog(PutCatalogRequest { write, changes }).await?;
             }
         }
         Ok(())
@@ -150,7 +151,9 @@ impl Comparison {
             });
             self.segments.count(same);
             differ |= same != Some(true);
-            if same == Some(false) {
+            let has_place = old.spec.channels.contains(&spec.channel)
+                && old.spec.partitions.iter().any(|it| it.partition_id == spec.partition_id);
+            if same == Some(false) || (same.is_none() && has_place) {
                 self.altered.insert((new.collection_id, spec.segment_id));
             }
         }

@@ -39,11 +39,43 @@ pub(super) fn number<'de, D: Deserializer<'de>, T: TryFrom<i128>>(from: D) -> Re
     T::try_from(found).map_err(|_error| Error::custom(format!("{found} is negative or too large")))
 }
 
-/// Reads a number of replicas, for which 0 and `null` both mean "not set".
-pub(super) fn replicas<'de, D: Deserializer<'de>>(from: D) -> Result<u32, D::Error> {
-    #[derive(Default, Deserialize)]
+/// An optional field. If the file leaves it out or has `null`, it keeps what the group has.
+#[derive(Debug, Default)]
+pub(super) struct Field<T> {
+    pub(super) value: T,
+    is_given: bool,
+}
+
+impl<T: Clone> Field<T> {
+    pub(super) fn keep(&mut self, stored: &T) {
+        if !self.is_given {
+            self.value.clone_from(stored);
+        }
+    }
+}
+
+impl<T: Default> From<Option<T>> for Field<T> {
+    fn from(given: Option<T>) -> Self {
+        Self { is_given: given.is_some(), value: given.unwrap_or_default() }
+    }
+}
+
+impl<'de, T: Deserialize<'de> + Default> Deserialize<'de> for Field<T> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        Option::deserialize(from).map(Self::from)
+    }
+}
+
+/// Reads a number of replicas, for which 0 means "not set".
+pub(super) fn replicas<'de, D: Deserializer<'de>>(from: D) -> Result<Field<u32>, D::Error> {
+    #[derive(Deserialize)]
     struct Replicas(#[serde(deserialize_with = "number")] u32);
-    nullable(from).map(|Replicas(count)| count)
+    Option::deserialize(from).map(|it| it.map(|Replicas(count)| count).into())
+}
+
+/// Reads a text as its bytes. A stored schema need not be text.
+pub(super) fn bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Field<Vec<u8>>, D::Error> {
+    Option::deserialize(from).map(|it| it.map(String::into_bytes).into())
 }
 
 fn explain(bytes: &[u8], error: &serde_json::Error) -> String {

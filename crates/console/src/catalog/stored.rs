@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::proto::{
-    CollectionSpec, DatabaseSpec, DescribeCollectionRequest, ListSegmentsRequest, Segment,
+    CollectionSpec, DatabaseSpec, DescribeCollectionRequest, IndexState, ListSegmentsRequest,
+    Segment,
 };
 use client::{Error, Operator, collection_numbered};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -46,20 +47,61 @@ impl Stored {
         })
     }
 
+    /// Gives the fields that the file leaves out their stored values. Otherwise an old file would
+    /// take away an alias, or an index, that was added since.
+    pub(super) fn complete(&self, file: &mut CatalogFile) {
+        for new in &mut file.databases {
+            let Some(old) = self.databases.get(&new.name) else { continue };
+            new.replica_number.keep(&old.replica_number);
+            new.resource_groups.keep(&old.resource_groups);
+        }
+        // The file may give one of the aliases to another collection, or make it the name.
+        let given = file.collections.iter().flat_map(|one| {
+            let names = one.aliases.value.iter().chain([&one.name]);
+            names.map(|name| (one.database.clone(), name.clone()))
+        });
+        let given = BTreeSet::from_iter(given);
+        for new in &mut file.collections {
+            let Some(StoredCollection { spec, segments }) =
+                self.collections.get(&new.collection_id)
+            else {
+                continue;
+            };
+            let mut aliases = spec.aliases.clone();
+            aliases.retain(|alias| !given.contains(&(spec.database.clone(), alias.clone())));
+            new.aliases.keep(&aliases);
+            new.schema.keep(&spec.schema.to_vec());
+            new.replica_number.keep(&spec.replica_number);
+            new.resource_groups.keep(&spec.resource_groups);
+            let indexed = segments.iter().filter_map(|one| {
+                let spec = one.spec.as_ref()?;
+                match spec.index() {
+                    IndexState::Building => Some((spec.segment_id, "building")),
+                    IndexState::Built => Some((spec.segment_id, "built")),
+                    IndexState::None | IndexState::Unspecified => None,
+                }
+            });
+            let indexed = BTreeMap::from_iter(indexed);
+            for segment in new.segments.iter_mut().flatten().filter(|one| one.index.is_none()) {
+                segment.index = indexed.get(&segment.segment_id).map(ToString::to_string);
+            }
+        }
+    }
+
     /// Without this a stray blank would look like a new name, or add a channel.
     pub(super) fn respell(&self, file: &mut CatalogFile) {
         let is_database = |name: &String| self.databases.contains_key(name);
         let is_group = |name: &String| self.groups.contains(name);
         for database in &mut file.databases {
             respell([&mut database.name], is_database);
-            respell(&mut database.resource_groups, is_group);
+            respell(&mut database.resource_groups.value, is_group);
         }
         let none = StoredCollection::default();
         for new in &mut file.collections {
             let old = &self.collections.get(&new.collection_id).unwrap_or(&none).spec;
             respell([&mut new.database], is_database);
-            respell(&mut new.resource_groups, is_group);
-            let names = new.aliases.iter_mut().chain([&mut new.name]);
+            respell(&mut new.resource_groups.value, is_group);
+            let names = new.aliases.value.iter_mut().chain([&mut new.name]);
             respell(names, |name| old.name == *name || old.aliases.contains(name));
             let partitions = new.partitions.iter_mut().map(|one| &mut one.name);
             respell(partitions, |name| old.partitions.iter().any(|one| one.name == *name));
