@@ -1,16 +1,13 @@
 """What the author of a query node writes. `S` is a loaded segment, in whatever form."""
 
 import abc
-import contextlib
-import os
 from collections.abc import Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Generic, TypeVar
 
-S = TypeVar("S")
+from ._memory import limit_bytes, resident_bytes
 
-CGROUP_LIMITS = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
+S = TypeVar("S")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -97,15 +94,8 @@ class Engine(abc.ABC, Generic[S]):
         return ShardLeader()
 
     def memory(self) -> Memory:
-        """By default that of the container or machine, and this process's resident set."""
-        page, used = os.sysconf("SC_PAGE_SIZE"), 0
-        total = os.sysconf("SC_PHYS_PAGES") * page
-        for limit in CGROUP_LIMITS:
-            with contextlib.suppress(OSError, ValueError):
-                total = min(total, int(Path(limit).read_text()))
-        with contextlib.suppress(OSError):
-            used = int(Path("/proc/self/statm").read_text().split()[1]) * page
-        return Memory(total, used)
+        """By default the lowest limit of its cgroups or the machine, and its resident set."""
+        return Memory(limit_bytes(), resident_bytes())
 
     def cost(self, loaded: S, query: bytes, cpu_microseconds: float) -> float:
         """What a search adds to its segment's load figure: by default its thread's CPU time."""
