@@ -60,7 +60,7 @@ async def test_the_demo_outlives_kills_and_cleans_up(binary: Path, work: Path) -
 
 def readme_example(number: int) -> str:
     blocks = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "python/README.md").read_text())
-    assert len(blocks) == 3, "each example needs a test"
+    assert len(blocks) == 4, "each example needs a test"
     return str(blocks[number])
 
 

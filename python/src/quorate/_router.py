@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Self
 
+from . import _forks
 from ._client import Client
 from ._demand import WAITS, Use
 from ._directory import Directory
@@ -40,11 +41,16 @@ class Router:
         self._failed_at: dict[tuple[str, str], float] = {}
 
     async def __aenter__(self) -> Self:
+        _forks.refuse_if_forked()
+        _forks.opened(self)
         self._directory.open()
         self._tasks.start(self._use.run())
         return self
 
     async def __aexit__(self, *_: object) -> None:
+        if _forks.is_forked():
+            return
+        _forks.closed(self)
         await self._tasks.cancel()
         await self._directory.close()
         await self._nodes.close()
@@ -62,6 +68,7 @@ class Router:
         A collection that is loaded on demand is loaded first, within the same time.
         `accept_stale` has an effect only within the group's setting `stale_read_ms`.
         """
+        _forks.refuse_if_forked()
         deadline, pause = now() + timeout, 0.01
         # By channel, each with the collection and replica that it is from.
         answers: dict[str, tuple[tuple[int, int], SearchResponse]] = {}

@@ -11,6 +11,7 @@ from typing import TypeVar
 import grpc
 from google.protobuf.message import Message
 
+from . import _forks
 from ._errors import Unavailable, from_wire
 from ._runtime import now
 
@@ -20,6 +21,7 @@ MESSAGE_LIMIT = ("grpc.max_receive_message_length", 256 << 20)
 # A new connection does not inherit the back-off of the one that it replaces.
 OPTIONS = [MESSAGE_LIMIT, ("grpc.use_local_subchannel_pool", 1), ("grpc.enable_http_proxy", 0)]
 IDLE_SECONDS = 300.0
+READY = grpc.ChannelConnectivity.READY
 
 
 @dataclass(frozen=True)
@@ -76,11 +78,19 @@ def method_of(request: type[Message]) -> tuple[str, str]:
     raise TypeError(f"no call takes a {request.__name__}")
 
 
-@dataclass
+@dataclass(eq=False)
 class _Connection:
     channel: grpc.aio.Channel
     used_at: float
     users: int = 0
+
+    def __post_init__(self) -> None:
+        _forks.opened(self)
+
+    async def close(self) -> None:
+        if not _forks.is_forked():
+            _forks.closed(self)
+            await self.channel.close(None)
 
 
 class Connections:
@@ -89,6 +99,11 @@ class Connections:
     def __init__(self, credentials: Credentials | None) -> None:
         self.credentials = credentials
         self._open: dict[str, _Connection] = {}
+
+    def is_ready(self, address: str) -> bool:
+        """Whether a call would reach a process, unless that ends this very moment."""
+        connection = self._open.get(address)
+        return connection is not None and connection.channel.get_state() is READY
 
     async def call(self, address: str, request: Message, response: type[M], timeout: float) -> M:
         path, expected = method_of(type(request))
@@ -101,6 +116,7 @@ class Connections:
     @contextlib.asynccontextmanager
     async def use(self, address: str) -> AsyncIterator[grpc.aio.Channel]:
         """Turns gRPC's errors, and a TimeoutError, into those of this package."""
+        _forks.refuse_if_forked()
         if address not in self._open:
             await self.close(idle_for=IDLE_SECONDS)
         connection = self._open.get(address) or _Connection(self._connect(address), now())
@@ -119,13 +135,13 @@ class Connections:
             connection.users -= 1
             connection.used_at = now()
             if not connection.users and self._open.get(address) is not connection:
-                await connection.channel.close(None)
+                await connection.close()
 
     async def close(self, idle_for: float = 0.0) -> None:
         idle = [address for address, it in self._open.items() if now() - it.used_at >= idle_for]
         for connection in [self._open.pop(address) for address in idle]:
             if not connection.users:
-                await connection.channel.close(None)
+                await connection.close()
 
     def _connect(self, address: str) -> grpc.aio.Channel:
         if not self.credentials:
