@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import json
 import os
 import re
 import subprocess
@@ -9,14 +10,18 @@ import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+import pytest
+import quorate
 from quorate.v1 import channel_pb2
 from quorate.v1.collection_pb2 import SEGMENT_LEVEL_L0
 
 import released
 from cluster import Cluster
+from flood import CAPACITY, SECONDS
 from harness.paths import ROOT, quorate_binary
 from harness.waiting import until
 from vectordb.database import COLLECTION
+from words import add_tenant, word_nodes
 
 CHANNELS = [f"orders_{it}" for it in range(6)]
 
@@ -109,6 +114,30 @@ async def test_its_database(work: Path, old: str) -> None:
     demo = [sys.executable, "-m", "vectordb", "--seconds=5", f"--quorate={quorate_binary()}"]
     said = await asyncio.to_thread(subprocess.check_output, demo, env=os.environ | env)
     assert re.search(rb"in all: [1-9]\d* answered, \d+ stale, 0 failed, 0 wrong", said)
+
+
+async def test_its_router_with_an_overloaded_node(work: Path, old: str) -> None:
+    _, env = sources(work, old)
+    async with word_nodes(work, "a1") as cluster:
+        await add_tenant(cluster, 1, "t")
+        command = [sys.executable, str(Path(__file__).with_name("flood.py")), "t"]
+        env = os.environ | env | {"QUORATE_COORDINATORS": cluster.coordinators}
+        said = await asyncio.to_thread(lambda: subprocess.check_output(command, env=env))
+        outcomes = json.loads(said)
+        print(outcomes)
+        assert outcomes["answered"] >= 0.8 * CAPACITY * SECONDS and outcomes["OVERLOADED"]
+
+
+async def test_its_query_nodes_with_a_fatal_query(work: Path, old: str) -> None:
+    _, env = sources(work, old)
+    names = ["a1", "b1", "a2", "b2"]
+    async with word_nodes(work) as cluster:
+        cluster.worker_env["PYTHONPATH"] = f"{env['PYTHONPATH']}:{Path(__file__).parent}"
+        await cluster.add_nodes(*names)
+        await add_tenant(cluster, 1, "t", replicas=len(names))
+        with pytest.raises(quorate.QuorateError, match="this query of collection t ended"):
+            await cluster.router.search("t", b"fatal 0", timeout=60)
+        assert (await cluster.router.search("t", b"", timeout=60)).parts == [b"t"]
 
 
 async def start_workers(cluster: Cluster, names: list[str], *flags: str) -> None:

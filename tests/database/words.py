@@ -3,6 +3,7 @@
 import contextlib
 from collections import Counter
 from collections.abc import AsyncIterator
+from pathlib import Path
 from typing import Any
 
 import quorate
@@ -54,6 +55,21 @@ async def add_node(
     cluster.beside(node.run())
     await until("it can take items", has_joined)
     return node
+
+
+@contextlib.asynccontextmanager
+async def word_nodes(work: Path, *names: str, **settings: str | float) -> AsyncIterator[Cluster]:
+    """A group whose nodes are processes of `word_node`."""
+
+    async def have_joined() -> bool:
+        return all(it.resource_group and it.memory_bytes for it in await cluster.operator.nodes())
+
+    cluster = Cluster(work)
+    cluster.worker_module = "word_node"
+    async with cluster.group(**settings):
+        await cluster.add_nodes(*names)
+        await until("they can take items", have_joined)
+        yield cluster
 
 
 async def add_tenant(

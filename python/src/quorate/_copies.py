@@ -9,6 +9,7 @@ from typing import Any, Generic
 from ._client import Client
 from ._engine import S, Segment, ShardLeader
 from ._errors import QuorateError
+from ._gauge import Gauge
 from ._runtime import log
 from .v1.collection_pb2 import GetShardViewRequest, GetShardViewResponse
 
@@ -23,6 +24,7 @@ class Copy:
         self.collection_id, self.release = collection_id, release
         self.searches: set[asyncio.Future[Any]] = set()
         self.cost = 0.0
+        self.gauge = Gauge()  # of the searches that begin with it
         self.good_query: bytes | None = None  # the last that it answered in time
         self.good_seconds = 0.0
         self.failures, self.failing_since = 0, 0.0  # in a row

@@ -57,7 +57,9 @@ def to_wire(error: QuorateError) -> tuple[grpc.StatusCode, str, tuple[tuple[str,
     is_passing = isinstance(error, Unavailable)
     code = grpc.StatusCode.UNAVAILABLE if is_passing else grpc.StatusCode.FAILED_PRECONDITION
     status = status_pb2.Status(code=code.value[0])
-    status.details.add().Pack(error_details_pb2.ErrorInfo(reason=error.reason, domain="quorate"))
+    info = error_details_pb2.ErrorInfo(reason=error.reason, domain="quorate")
+    info.metadata.update(error.metadata)
+    status.details.add().Pack(info)
     return code, shortened(str(error), 1024), ((DETAILS, status.SerializeToString()),)
 
 

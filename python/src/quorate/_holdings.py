@@ -160,6 +160,10 @@ class Holdings(Generic[S]):
     def _was_broken_in(self, key: Key, seq: int) -> bool:
         return self._acks.was_in(key, seq) and self._acks.latest[key] == self._broken.get(key)
 
+    def is_loading(self) -> bool:
+        """Whether the group would suspect an item if the node died now."""
+        return bool(self._loading or self._acks.pending)
+
     def is_idle(self) -> bool:
         return not self._wanted
 

@@ -11,6 +11,7 @@ import grpc
 from ._client import Client
 from ._engine import Engine, Memory, S
 from ._errors import QuorateError, to_wire
+from ._forks import refuse_if_forked
 from ._holdings import Holdings
 from ._runtime import log
 from ._search_pb2 import SearchResponse, SearchSegmentsRequest, SearchShardRequest
@@ -33,7 +34,8 @@ class QueryNode(Generic[S]):
     insecure: serve outside loopback without `tls`.
     keep_segments: keep them when the session lapses or ends. Stale reads need this.
     report_loads: tell the group how busy each item is; see `Engine.cost`.
-    loads_max, searches_max: loads that run at a time, and searches of each collection.
+    loads_max, searches_max: loads that run at a time, and searches of each collection. Fewer
+        searches run if more would only slow the engine down.
     load_timeout, search_timeout: seconds after which one callback counts as hanging.
     renewer: have a child process renew the session while a load holds the interpreter lock.
     """
@@ -81,6 +83,7 @@ class QueryNode(Generic[S]):
 
     async def run(self) -> None:
         """Until `stop`. Raises QuorateError if the group refuses this worker for good."""
+        refuse_if_forked()
         server = self._bind()
         await server.start()
         measured = asyncio.Event()
@@ -151,7 +154,8 @@ def _handler(
         asked: M, context: "grpc.aio.ServicerContext[M, SearchResponse]"
     ) -> SearchResponse:
         try:
-            return await search(asked, context.time_remaining() or SEARCH_SECONDS)
+            seconds = context.time_remaining()
+            return await search(asked, SEARCH_SECONDS if seconds is None else seconds)
         except QuorateError as error:
             await context.abort(*to_wire(error))
 

@@ -8,15 +8,20 @@ from typing import Self
 
 from . import _forks
 from ._client import Client
+from ._deaths import ask
 from ._demand import WAITS, Use
 from ._directory import Directory
 from ._errors import InvalidQuery, QuorateError, Unavailable
-from ._runtime import Tasks, all_of, now
+from ._runtime import Tasks, all_of, first_alone, now
 from ._search_pb2 import SearchResponse, SearchShardRequest
+from ._suspects import Attempt, Query, Suspects
 from ._transport import Connections, Credentials
+from ._turns import is_overload
 from .v1 import collection_pb2 as pb
 
 AVOID_SECONDS = 5.0
+# A call that fails so shortly before its deadline has run out of time.
+LATE_SECONDS = 0.02
 
 
 @dataclass(frozen=True)
@@ -37,6 +42,7 @@ class Router:
     ) -> None:
         self._directory, self._nodes = Directory(client, name), Connections(tls)
         self._use, self._tasks = Use(client), Tasks()
+        self._suspects = Suspects(self._nodes, self._tasks)
         # By address and channel; without a channel, the whole node failed.
         self._failed_at: dict[tuple[str, str], float] = {}
 
@@ -51,8 +57,8 @@ class Router:
         if _forks.is_forked():
             return
         _forks.closed(self)
-        await self._tasks.cancel()
         await self._directory.close()
+        await self._tasks.cancel()
         await self._nodes.close()
 
     async def search(
@@ -66,42 +72,47 @@ class Router:
         """Searches every shard, or raises. Tries other replicas and leaders for `timeout` seconds.
 
         A collection that is loaded on demand is loaded first, within the same time.
+        It raises at once if all replicas of a shard are overloaded, or if the query ends nodes.
         `accept_stale` has an effect only within the group's setting `stale_read_ms`.
         """
         _forks.refuse_if_forked()
-        deadline, pause = now() + timeout, 0.01
+        tries, asked = _Tries(timeout), Query(collection, query)
         # By channel, each with the collection and replica that it is from.
         answers: dict[str, tuple[tuple[int, int], SearchResponse]] = {}
-        obstacle: Unavailable | None = None
 
-        async def ask(collection_id: int, shard: pb.ShardLeaders) -> None:
+        async def cover(shard: pb.ShardLeaders, attempt: Attempt) -> None:
             # Between two tries the name may go to another collection, even one with the same id
             # and channels. Its replicas are others in any case.
+            collection_id = attempt.collection_id
             sources = [(collection_id, it.replica_id) for it in shard.leaders]
             if shard.channel not in answers or answers[shard.channel][0] not in sources:
-                request = SearchShardRequest(collection_id=collection_id, channel=shard.channel)
-                request.query, request.accept_stale = query, accept_stale
-                answer = await self._search_shard(shard, request, deadline)
+                request = SearchShardRequest(collection_id=collection_id, care=attempt.care)
+                request.channel, request.query = shard.channel, query
+                request.accept_stale = accept_stale
+                answer = await self._search_shard(shard, request, attempt, tries.deadline)
                 answers[shard.channel] = (collection_id, request.replica_id), answer
 
+        def is_open(shard: pb.ShardLeaders) -> bool:
+            return shard.channel not in answers
+
+        deadline = tries.deadline
         with self._directory.searching(collection) as entry, self._use.search() as uses:
             while True:
                 try:
                     known, stale = await self._directory.leaders(entry, accept_stale, deadline)
                     uses(known)
-                    await all_of(ask(known.collection_id, shard) for shard in known.shards)
+                    async with self._suspects.attempt(asked, known.collection_id, deadline) as it:
+                        due = sorted(known.shards, key=is_open, reverse=True)
+                        run = first_alone if it.care else all_of
+                        await run(cover(shard, it) for shard in due)
                     if _is_same(known, entry.known) or _is_same(known, entry.released):
                         break
                     message = f"{collection} changed during the search"
                     raise Unavailable(message, "COLLECTION_CHANGED")
                 except Unavailable as error:
-                    # That the last try ran out of time says less than why the one before failed.
-                    if not obstacle or now() < deadline or error.reason in WAITS:
-                        obstacle = error
-                    if now() + pause >= deadline:
-                        raise obstacle from None
-                    await asyncio.sleep(pause)
-                    pause = min(2 * pause, 0.1)
+                    if is_overload(error):  # to ask again would add to the load
+                        raise
+                    await tries.failed(error)
         shards = {it.channel: answers[it.channel][1] for it in known.shards}
         return Answer(
             [part for it in shards.values() for part in it.parts],
@@ -110,7 +121,7 @@ class Router:
         )
 
     async def _search_shard(
-        self, shard: pb.ShardLeaders, request: SearchShardRequest, deadline: float
+        self, shard: pb.ShardLeaders, request: SearchShardRequest, attempt: Attempt, deadline: float
     ) -> SearchResponse:
         """Leaves the replica that answered in `request`."""
 
@@ -121,26 +132,55 @@ class Router:
         lately = now() - AVOID_SECONDS
         self._failed_at = {it: at for it, at in self._failed_at.items() if at > lately}
         leaders = [it for it in shard.leaders if it.serviceable]
-        leaders.sort(key=lambda it: (failed_at(it), random.random()))
+        if not attempt.care:  # suspects all go the same way, and so end the same node
+            random.shuffle(leaders)
+        leaders.sort(key=failed_at)
         errors: list[QuorateError] = []
         for leader in leaders:
             request.replica_id = leader.replica_id
             # One that hangs leaves time for the next.
-            seconds = (deadline - now()) / (1 if leader is leaders[-1] else 2)
+            until = deadline if leader is leaders[-1] else (now() + deadline) / 2
             try:
-                return await self._nodes.call(leader.address, request, SearchResponse, seconds)
+                return await ask(self._nodes, leader.address, request, until, attempt.unanswered)
             except InvalidQuery:
                 raise
             except QuorateError as error:
+                errors.append(error)
+                if error.reason == "OVERLOADED":  # to avoid it would overload the next
+                    continue
                 # One collection's bad queries must not crowd all others onto the other replica.
                 # Nor must its release.
                 is_own = error.reason in ("SEARCH_FAILED", "NOT_SHARD_LEADER")
                 channel = shard.channel if is_own else ""
                 self._failed_at[leader.address, channel] = now()
-                errors.append(error)
+                is_broken = error.reason == "UNREACHABLE"
+                is_broken &= attempt.care is not None or now() < until - LATE_SECONDS
+                if attempt.unanswered and is_broken:  # the query may have ended a node
+                    raise
         # A query that made an engine raise is not repeated: that would count against the node.
-        nobody = Unavailable(f"no replica can serve {shard.channel}", "CHANNEL_NOT_AVAILABLE")
-        raise min(errors, key=lambda it: isinstance(it, Unavailable), default=nobody)
+        errors.sort(key=lambda it: (isinstance(it, Unavailable), it.reason != "OVERLOADED"))
+        raise errors[0] if errors else _nobody(shard)
+
+
+class _Tries:
+    """The pauses between the tries of one call, and its error when the time is over."""
+
+    def __init__(self, timeout: float) -> None:
+        self.deadline, self._pause = now() + timeout, 0.01
+        self._obstacle: Unavailable | None = None
+
+    async def failed(self, error: Unavailable) -> None:
+        # That the last try ran out of time says less than why the one before failed.
+        if not self._obstacle or now() < self.deadline or error.reason in WAITS:
+            self._obstacle = error
+        if now() + self._pause >= self.deadline:
+            raise self._obstacle from None
+        await asyncio.sleep(self._pause)
+        self._pause = min(2 * self._pause, 0.1)
+
+
+def _nobody(shard: pb.ShardLeaders) -> Unavailable:
+    return Unavailable(f"no replica can serve {shard.channel}", "CHANNEL_NOT_AVAILABLE")
 
 
 def _is_same(known: pb.GetShardLeadersResponse, latest: pb.GetShardLeadersResponse | None) -> bool:

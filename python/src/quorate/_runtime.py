@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 import logging
 import queue
 import threading
@@ -98,3 +99,9 @@ async def all_of(work: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
     finally:
         for task in tasks:
             task.cancel()
+
+
+async def first_alone(work: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
+    """As `all_of`, but the rest is drawn from `work` only when the first has succeeded."""
+    rest = iter(work)
+    return await all_of(itertools.islice(rest, 1)) + await all_of(rest)

@@ -1,19 +1,21 @@
 """Searches on a query node. An answer covers the whole of one view, or there is none."""
 
 import asyncio
+import contextlib
 import time
-from collections.abc import Callable, Iterable, Sequence
-from typing import Generic
-from weakref import WeakValueDictionary
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
+from typing import Any, Generic
 
 from ._client import generation_of
 from ._copies import Copy, Key, Sealed, Shard, pinned
+from ._deaths import ask, pass_on
 from ._engine import Growing, S, View
 from ._errors import InvalidQuery, QuorateError, Unavailable
 from ._holdings import Holdings
-from ._runtime import all_of, ends_within, log, now
-from ._search_pb2 import SearchResponse, SearchSegmentsRequest, SearchShardRequest
+from ._runtime import all_of, ends_within, first_alone, log, now
+from ._search_pb2 import Care, SearchResponse, SearchSegmentsRequest, SearchShardRequest
 from ._transport import Connections
+from ._turns import Turn, Turns
 
 # A callback in one copy. It takes the query, and returns its cost.
 Step = tuple[Copy, Callable[[bytes], float]]
@@ -23,6 +25,8 @@ Step = tuple[Copy, Callable[[bytes], float]]
 FAILING_SECONDS, FAILURES_MAX = 1.0, 5
 # A trial ends so long after a caller first went without an answer: `health` must know within 5 s.
 TRIAL_SECONDS, TRIAL_SECONDS_MIN = 3.5, 0.5
+# Other nodes get less time, so that the router still hears which of them did not answer.
+REPLY_SHARE, REPLY_SECONDS_MAX = 0.15, 0.2
 
 
 class Searches(Generic[S]):
@@ -30,12 +34,13 @@ class Searches(Generic[S]):
         self, holdings: Holdings[S], peers: Connections, searches_max: int, search_timeout: float
     ) -> None:
         self._holdings, self._peers, self._session = holdings, peers, holdings.session
-        self._timeout, self._searches_max = search_timeout, searches_max
+        self._timeout, self._turns = search_timeout, Turns(searches_max)
         self._neighbour_turns = asyncio.Semaphore(searches_max)
-        # By collection, so that one whose searches hang does not hold up the others.
-        self._turns = WeakValueDictionary[int, asyncio.Semaphore]()
+        # The number of a router's trial, and the requests and threads that belong to it.
+        self._trial, self._trial_work = 0, set[object]()
 
     async def shard(self, request: SearchShardRequest, seconds: float) -> SearchResponse:
+        deadline = now() + seconds
         shard = self._holdings.held.get((request.replica_id, request.channel))
         if not isinstance(shard, Shard) or shard.collection_id != request.collection_id:
             raise Unavailable(f"this node does not lead {request.channel}", "NOT_SHARD_LEADER")
@@ -50,6 +55,7 @@ class Searches(Generic[S]):
                 replica_id=request.replica_id,
                 accept_stale=request.accept_stale,
                 generation=generation_of(view.revision),
+                care=request.care if request.HasField("care") else None,
             )
             deletions = [self._sealed(common, it.segment_id) for it in routes if it.level_zero]
             seen = View(view.position, [it.loaded for it in deletions], tuple(view.growing))
@@ -69,27 +75,87 @@ class Searches(Generic[S]):
                     by_address.setdefault(addresses[route.node_id], []).append(route.segment_id)
             # Taken now, so that a release meanwhile does not cut the search off.
             own = [self._sealed(common, it) for it in by_address.pop(self._session.who.address, ())]
-            with pinned(own):
-                await self._run([(shard, lead)], request.query, deletions)
-                asked = [self._ask(it, ids, common, seconds) for it, ids in by_address.items()]
-                if own:
-                    asked.append(self._search(own, common))
-                for other in await all_of(asked):
+            async with self._turn([shard, *own], request.care, deadline, deletions) as turn:
+                await self._run([(shard, lead)], request.query, turn, deletions)
+                for other in await self._spread(common, turn, own, by_address):
                     answer.parts.extend(other.parts)
                     stale |= other.stale
         answer.stale = stale
         return answer
 
     async def segments(self, request: SearchSegmentsRequest, seconds: float) -> SearchResponse:
-        return await self._search(
-            (self._sealed(request, it) for it in request.segment_ids), request
+        deadline = now() + seconds
+        stale = self._is_stale(request.accept_stale)
+        if not (copies := [self._sealed(request, it) for it in request.segment_ids]):
+            return SearchResponse(stale=stale)
+        async with self._turn(copies, request.care, deadline) as turn:
+            return await self._search(copies, request, turn)
+
+    @contextlib.asynccontextmanager
+    async def _turn(
+        self, copies: Sequence[Copy], care: Care, deadline: float, also_read: Sequence[Copy] = ()
+    ) -> AsyncIterator[Turn]:
+        """One for all that a request does on this node, so that it is not refused half way."""
+        self._refuse_if_unsafe(care)
+        for copy in copies:
+            copy.unanswered += 1
+        with pinned([*copies, *also_read]), contextlib.ExitStack() as stack:
+            if care.trial:
+                self._trial = care.trial
+                self._trial_work.add(stack)
+                stack.callback(self._trial_work.remove, stack)
+            turn = await self._turns.take(copies[0].collection_id, copies[0].gauge, deadline)
+            stack.callback(turn.leave)
+            if care.trial:
+                self._trial_work.add(turn.ended)
+                turn.ended.add_done_callback(self._trial_work.remove)
+            yield turn
+
+    def _refuse_if_unsafe(self, care: Care) -> None:
+        if self._trial_work and care.trial not in (0, self._trial):
+            busy = "tries another one"
+        elif care.spares_loads and self._holdings.is_loading():
+            busy = "loads"
+        else:
+            return
+        message = (
+            f"a query under which nodes have ended waits while {self._session.who.name} {busy}"
         )
+        raise Unavailable(message, "OVERLOADED", {"limit": "suspects"})
+
+    async def _spread(
+        self,
+        common: SearchSegmentsRequest,
+        turn: Turn,
+        own: Sequence[Sealed[S]],
+        by_address: dict[str, list[int]],
+    ) -> list[SearchResponse]:
+        """Has the sealed segments of a shard searched, here and on other nodes."""
+        unanswered: list[str] = []
+        until = turn.deadline - min(REPLY_SHARE * (turn.deadline - now()), REPLY_SECONDS_MAX)
+
+        def work() -> Iterator[Coroutine[Any, Any, SearchResponse]]:
+            if own:
+                yield self._search(own, common, turn)
+            for address, ids in sorted(by_address.items()):
+                asked = SearchSegmentsRequest(segment_ids=ids)
+                asked.MergeFrom(common)
+                yield ask(self._peers, address, asked, until, unanswered)
+
+        if not own:
+            turn.leave()
+        try:
+            return await (first_alone if common.HasField("care") else all_of)(work())
+        except QuorateError as error:
+            pass_on(error, unanswered)
+            raise
 
     async def _search(
-        self, copies: Iterable[Sealed[S]], request: SearchSegmentsRequest
+        self, copies: Sequence[Sealed[S]], request: SearchSegmentsRequest, turn: Turn
     ) -> SearchResponse:
         answer = SearchResponse(stale=self._is_stale(request.accept_stale))
-        await self._run([self._step(it, answer) for it in copies], request.query)
+        await self._run([self._step(it, answer) for it in copies], request.query, turn)
+        turn.leave()  # two nodes that kept their turns would wait for each other
         return answer
 
     def _step(self, copy: Sealed[S], answer: SearchResponse) -> Step:
@@ -99,13 +165,6 @@ class Searches(Generic[S]):
             return engine.cost(copy.loaded, query, (time.thread_time() - began) * 1e6)
 
         return copy, search
-
-    async def _ask(
-        self, address: str, ids: list[int], common: SearchSegmentsRequest, seconds: float
-    ) -> SearchResponse:
-        request = SearchSegmentsRequest(segment_ids=ids)
-        request.MergeFrom(common)
-        return await self._peers.call(address, request, SearchResponse, seconds)
 
     def _is_stale(self, is_accepted: bool) -> bool:
         lapsed_ms = (now() - self._session.lease_until) * 1000
@@ -127,19 +186,12 @@ class Searches(Generic[S]):
         raise Unavailable(message, "SEGMENT_NOT_LOADED")
 
     async def _run(
-        self, steps: Sequence[Step], query: bytes, also_read: Sequence[Copy] = ()
+        self, steps: Sequence[Step], query: bytes, turn: Turn, also_read: Sequence[Copy] = ()
     ) -> None:
-        """Once the steps have their turn, they are run and judged even if the caller goes."""
-        if not steps:
-            return
-        used, collection_id = [*(it for it, _ in steps), *also_read], steps[0][0].collection_id
-        turns = self._turns.setdefault(collection_id, asyncio.Semaphore(self._searches_max))
-        for copy, _ in steps:
-            copy.unanswered += 1
-        with pinned(used):
-            await turns.acquire()
-        judging = self._holdings.tasks.start(self._judge(steps, query, used))
-        judging.add_done_callback(lambda _: turns.release())
+        """The steps are run and judged even if the caller goes."""
+        used = [*(it for it, _ in steps), *also_read]
+        judging = self._holdings.tasks.start(self._judge(steps, query, used, turn))
+        turn.last_until(judging)
         for copy in used:
             copy.pin(judging)
         try:
@@ -152,9 +204,10 @@ class Searches(Generic[S]):
             raise
 
     async def _judge(
-        self, steps: Sequence[Step], query: bytes, used: Sequence[Copy]
+        self, steps: Sequence[Step], query: bytes, used: Sequence[Copy], turn: Turn
     ) -> QuorateError | None:
         done, error = await self._in_thread(steps, query, used, self._timeout)
+        turn.has_failed |= error is not None
         if error is None or isinstance(error, InvalidQuery):
             return error
         copy = steps[done][0]
