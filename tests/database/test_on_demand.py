@@ -40,6 +40,41 @@ async def test_many_searches_cause_one_load_and_a_release_causes_none(work: Path
 
 
 @pytest.mark.gate
+async def test_a_tenant_is_woken_ahead_of_its_search(work: Path) -> None:
+    async with on_demand(Cluster(work), 2) as it:
+        await asyncio.gather(*(it.router.warm("t1", timeout=PATIENT) for _ in range(5)))
+        assert it.engine.held() == {"t1"} and (await it.operator.describe("t1")).load.readable
+        await until("the leader is told that it is in use", lambda: it.client.reports)
+        assert {(*one.searched, 0, *one.in_use) for one in it.client.reports} == {(0, 1)}
+        asked = it.client.calls[pb.LoadOnDemandRequest]
+        await it.answers("t1")
+        assert it.client.calls[pb.LoadOnDemandRequest] == asked
+
+        await it.operator.set_on_demand(False, collection="t2")
+        for name, reason in (("t2", "COLLECTION_NOT_LOADED"), ("t3", "COLLECTION_NOT_FOUND")):
+            async with refused(reason):
+                await it.router.warm(name)
+
+
+async def test_waking_a_tenant_does_not_make_it_hot(work: Path) -> None:
+    async def keep_waking() -> None:
+        while True:
+            await it.router.warm("t1", timeout=PATIENT)
+            await asyncio.sleep(0.05)
+
+    async with on_demand(Cluster(work), 3) as it:
+        it.engine.gates["load"].close()
+        async with refused("COLLECTION_NOT_FULLY_LOADED"):
+            await it.router.warm("t1", timeout=3)
+        it.engine.gates["load"].open()
+        await it.router.warm("t1", timeout=PATIENT)
+        it.cluster.beside(keep_waking())
+        await it.heat("t2")
+        # Only what is hot counts against the spare memory.
+        assert (ROOM - 1) * SEGMENT_BYTES < await it.spare_bytes() < ROOM * SEGMENT_BYTES
+
+
+@pytest.mark.gate
 async def test_the_program_in_the_manual(work: Path) -> None:
     (code,) = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "docs/on-demand.md").read_text())
     async with Cluster(work).group() as cluster:

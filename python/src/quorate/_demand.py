@@ -100,6 +100,13 @@ class Use:
                 if not self._running[it]:
                     del self._running[it]
 
+    def keep(self, known: pb.GetShardLeadersResponse) -> None:
+        """It is in use this moment, though not by a search."""
+        if known.report_use_ms:
+            self._ended.add(known.collection_id)
+            self._seconds = known.report_use_ms / 1000
+            self._has_news.set()
+
     async def run(self) -> None:
         while await self._has_news.wait():
             began = now()

@@ -120,6 +120,25 @@ class Router:
             stale or any(it.stale for it in shards.values()),
         )
 
+    async def warm(self, collection: str | int, *, timeout: float = 10.0) -> None:
+        """Has a collection on demand loaded ahead of its searches, and waits until it can answer.
+
+        It raises as `search` does. Unlike a search, it does not make the collection hot.
+        """
+        _forks.refuse_if_forked()
+        tries = _Tries(timeout)
+        with self._directory.searching(collection) as entry:
+            while True:
+                try:
+                    known, _ = await self._directory.leaders(entry, False, tries.deadline)
+                    self._use.keep(known)
+                    for shard in known.shards:
+                        if not any(it.serviceable for it in shard.leaders):
+                            raise _nobody(shard)
+                    return
+                except Unavailable as error:
+                    await tries.failed(error)
+
     async def _search_shard(
         self, shard: pb.ShardLeaders, request: SearchShardRequest, attempt: Attempt, deadline: float
     ) -> SearchResponse:
