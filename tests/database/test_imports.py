@@ -109,10 +109,10 @@ async def test_an_old_file_takes_nothing_away_and_brings_nothing_back(work: Path
         assert not (await operator.describe(COLLECTION)).spec.aliases
 
         async def is_compacted() -> bool:
-            cluster.judge.insert(100)
             left = {it.spec.segment_id for it in await operator.segments(COLLECTION)}
             return any(it.segment_id not in left for it in sealed)
 
+        cluster.beside(cluster.judge.keep_writing())
         await until("a segment of the file is replaced", is_compacted)
         for flags in ([], ["--dry-run"]):
             assert "would count twice" in await put_file(cluster, file, *flags)

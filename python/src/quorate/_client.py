@@ -5,7 +5,7 @@ import copy
 import os
 import random
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any, Self
 
 from google.protobuf.message import Message
@@ -49,8 +49,6 @@ class Client:
         self._connections = Connections(credentials or Credentials.from_env())
         self._preferred = self.addresses[0]
         self._generation = 0
-        # Routers, which must not wait for their watch to learn what this very client has changed.
-        self._name_listeners: list[Callable[[str | int], None]] = []
 
     async def call(self, request: Message, response: type[M], timeout: float | None = None) -> M:
         """Makes the unary call of `quorate.v1` that takes this request. A write is applied once."""
@@ -93,11 +91,6 @@ class Client:
             asked.page_token = pages[-1].next_page_token
             pages.append(await self.call(asked, response))
         return pages
-
-    def _names_changed(self, *names: str | int) -> None:
-        for listener in self._name_listeners:
-            for name in names:
-                listener(name)
 
 
 class Tour:
