@@ -97,7 +97,8 @@ class Counting(quorate.Client):
         self.reports: list[pb.ReportUseRequest] = []
 
     async def call(self, request: Message, response: type[M], timeout: float | None = None) -> M:
-        kind = type(request)
+        if (kind := type(request)) is pb.RenewRouterLeaseRequest:  # one a second, whatever happens
+            return await super().call(request, response, timeout)
         self.calls[kind] += 1
         self.running[kind] += 1
         self.most[kind] = max(self.most[kind], self.running[kind])

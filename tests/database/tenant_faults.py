@@ -12,7 +12,7 @@ from cluster import EVEN, NODES, Cluster
 from harness.checks import Failed
 from harness.waiting import until
 from service import Service
-from tenants import NEWS_SECONDS, Tenant
+from tenants import Tenant
 from vectordb.messages import Query
 
 # A query with this many neighbours has the effect that its name says.
@@ -112,7 +112,6 @@ async def move_names(service: Service, random: Random) -> None:
             await operator.rename(tenant.collection_id, name)
         await operator.set_alias("live", other.collection_id)
         one.name, other.name = other.name, one.name
-    await asyncio.sleep(NEWS_SECONDS)
     for tenant, name in ((other, "live"), (one, one.name), (other, other.name)):
         await answers(tenant, name)
 
@@ -143,7 +142,6 @@ async def drop_and_create(service: Service, random: Random) -> None:
     old = random.choice(tenants.busy)
     await tenants.answer(old)
     await tenants.drop(old)
-    await asyncio.sleep(NEWS_SECONDS)
     assert "COLLECTION_NOT_FOUND" in (await tenants.search(old)).error
     new = await tenants.add(old.name, random.choice([0, old.collection_id]))
     tenants.served.append(new)

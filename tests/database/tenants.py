@@ -17,8 +17,6 @@ from judge import Judge, K, Search, WrongAnswer
 from vectordb.database import Database
 from vectordb.messages import Query
 
-# The news of a name takes its time to reach the router, which may answer by the old one meanwhile.
-NEWS_SECONDS = 2.0
 # Among many tenants most are idle for longer, and so are loaded by nearly every search.
 IDLE_MS = 3000
 
@@ -138,7 +136,7 @@ class Tenants:
         new = [(name, tenant) for name, tenant in names.items() if tenant]
         self.meanings |= dict.fromkeys(new, math.inf)
         yield
-        self.meanings |= dict.fromkeys(set(old) - set(new), time.monotonic() + NEWS_SECONDS)
+        self.meanings |= dict.fromkeys(set(old) - set(new), time.monotonic())
 
     def idle(self, count: int) -> list[Tenant]:
         return self.random.sample([it for it in self.served if it not in self.busy], count)

@@ -109,13 +109,13 @@ async def test_an_old_file_takes_nothing_away_and_brings_nothing_back(work: Path
         assert not (await operator.describe(COLLECTION)).spec.aliases
 
         async def is_compacted() -> bool:
-            left = {it.spec.segment_id for it in await operator.segments(COLLECTION)}
-            return any(it.segment_id not in left for it in sealed)
+            """While a node holds a replaced segment, its id is refused in other words."""
+            return "would count twice" in await put_file(cluster, file, "--dry-run")
 
-        cluster.beside(cluster.judge.keep_writing())
-        await until("a segment of the file is replaced", is_compacted)
-        for flags in ([], ["--dry-run"]):
-            assert "would count twice" in await put_file(cluster, file, *flags)
+        writing = cluster.beside(cluster.judge.keep_writing())
+        await until("a segment of the file is replaced", is_compacted, 90)
+        writing.cancel()
+        assert "collection 1: segment" in await put_file(cluster, file)
         await cluster.answers()
 
 

@@ -9,6 +9,7 @@ import pytest
 import quorate
 from quorate.v1 import channel_pb2
 from quorate.v1 import collection_pb2 as pb
+from quorate.v1.garbage_pb2 import GarbageChannel
 
 from cluster import Cluster
 from harness.waiting import until
@@ -56,8 +57,12 @@ async def test_a_creation_creates_changes_nothing_or_refuses(work: Path) -> None
         assert await data_channels(cluster) == ["one_0", "one_1"]
 
         await operator.drop(1, channels=False)
-        async with refused("CONFLICT"):
+        async with refused("CATALOG"):
             await operator.create_collection(2, "two", ["one_0"])
+        stray = channel_pb2.WatchChannelsRequest(channels=[{"name": "two_0", "collection": 9}])
+        await cluster.client.call(stray, channel_pb2.WatchChannelsResponse)
+        async with refused("CONFLICT"):
+            await operator.create_collection(2, "two", ["two_0"])
         assert not await operator.collections()
 
 
@@ -130,6 +135,7 @@ async def test_a_drop_takes_its_own_channels_along(work: Path) -> None:
         assert await data_channels(cluster) == ["two_0"] and consumed == {"two_0"}
         async with refused("COLLECTION_NOT_FOUND"):
             await cluster.operator.drop("one")
+        await cluster.operator.confirm_garbage(channels=[GarbageChannel(channel="one_0")])
         await cluster.operator.create_collection(1, "one", ["one_0"])
         await until("the name is used again", lambda: "one_0" in consumed)
 
