@@ -133,6 +133,18 @@ async def test_every_query_of_a_tenant_is_fatal(work: Path, replicas: int, shard
         assert error.reason == REFUSED and "collection bad " in str(error)
 
 
+@pytest.mark.parametrize(("nodes", "timeout"), [(4, PATIENT), (1, 0.5)])
+async def test_new_fatal_queries_among_sound_ones(work: Path, nodes: int, timeout: float) -> None:
+    """With the short timeout, no search is still there for its trial when the node is back."""
+    async with ward(work, nodes, "w", replicas=1) as it:
+        for number in itertools.count():
+            sound = await outcome(it.cluster.router, "bad", b"", PATIENT)
+            if sound != "answered":
+                break
+            await it.refusal(FATAL + b" w %d" % number, timeout)
+        assert (await it.refusal(b"")).metadata["refused"] == "collection" and number > 1
+
+
 async def test_it_is_tried_again_after_a_pause(work: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def is_answered() -> bool:
         return await outcome(it.cluster.router, "bad", b"", PATIENT) == "answered"

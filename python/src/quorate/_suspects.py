@@ -36,7 +36,7 @@ PATIENCE_SECONDS = 1.0
 LOADS_SECONDS = 5.0
 # A node is watched for a multiple of the time that it had the query, within these bounds.
 WATCH_FACTOR, WATCH_SECONDS_MIN, WATCH_SECONDS_MAX = 4, 0.3, 10.0
-SETTLE_SECONDS = 0.25
+WATCH_TRIAL_SECONDS, SETTLE_SECONDS = 5.0, 0.25
 # In place of a digest: all queries of the collection.
 ALL = b""
 
@@ -110,6 +110,9 @@ class Suspects:
             yield attempt
         except BaseException as error:
             seconds = max(WATCH_FACTOR * (now() - attempt.began_at), WATCH_SECONDS_MIN)
+            is_silent = isinstance(error, Unavailable) and error.reason == "UNREACHABLE"
+            if is_silent and attempt.is_alone:  # it may have begun just before its deadline
+                seconds = max(seconds, WATCH_TRIAL_SECONDS)
             until = now() + min(seconds, WATCH_SECONDS_MAX)
             addresses = set(attempt.unanswered)
             attempt.calls = [Call(attempt, it, attempt.began_at, until) for it in addresses]
@@ -119,7 +122,7 @@ class Suspects:
             query.put_off_at = min(query.put_off_at, now()) if is_put_off else math.inf
             if attempt.care:
                 self._unsettled = [it for it in (*self._unsettled, attempt) if not it.is_over()]
-            if isinstance(error, Unavailable) and error.reason == "UNREACHABLE":
+            if is_silent:
                 with contextlib.suppress(TimeoutError):  # the next try is to know of all deaths
                     async with asyncio.timeout(min(SETTLE_SECONDS, (deadline - now()) / 2)):
                         for call in attempt.calls:

@@ -106,7 +106,8 @@ class Turns:
 
     def _may_stay(self, turn: Turn) -> bool:
         """Refuses it early enough for its caller to hear why."""
-        needs = max(1.25 * self._time_of(turn), 2 * TICK_SECONDS)
+        reply = min(2 * TICK_SECONDS, (turn.deadline - turn.came_at) / 4)
+        needs = max(1.25 * self._time_of(turn), reply)
         if not turn.verdict.done() and now() + needs > turn.deadline:
             turn.verdict.set_result(False)
         return not turn.verdict.done()
