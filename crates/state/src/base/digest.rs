@@ -166,8 +166,8 @@ impl Sum {
         Digest(self.total.to_le_bytes())
     }
 
-    /// A long record is hashed where it is. While memory is short, each copy would need fresh pages,
-    /// and a delete of many large values would hold up apply for seconds.
+    /// A long record is hashed where it is. While memory is short, each copy would need fresh
+    /// pages, and a delete of many large values would hold up apply for seconds.
     fn hash(&self, table: Table, record: &impl Serialize) -> u128 {
         if self.algorithm == Algorithm::Blake3 {
             return codec::with_encoded(record, |bytes| self.hash_encoded(table, bytes));
@@ -209,21 +209,4 @@ pub(crate) fn hash128(bytes: &[u8]) -> [u8; 16] {
 fn first_half(hash: blake3::Hash) -> [u8; 16] {
     let [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, ..] = *hash.as_bytes();
     [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::octets::Octets;
-
-    #[test]
-    fn a_record_has_the_hash_of_its_encoding_at_every_length() {
-        let sum = Sum::at_level(crate::level::KNOWN);
-        for length in (0..3_000).chain([100_000]) {
-            let value = alloc::vec::Vec::from_iter((0..=250_u8).cycle().take(length));
-            let record = (7_u64, Octets::from(value.as_slice()), [length; 5]);
-            let whole = codec::with_encoded(&record, |it| sum.hash_encoded(Table::Leases, it));
-            assert_eq!(sum.hash(Table::Leases, &record), whole, "{length}");
-        }
-    }
 }

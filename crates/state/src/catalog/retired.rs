@@ -186,22 +186,3 @@ impl Serving {
         change.in_set(&mut self.counts.retired_channels, (retired.since, name.clone()));
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_id_is_forgotten_and_the_newest_gaps_stay_open() {
-        for batch in [1, 7, 5_000] {
-            // Numbered by hand, and then drawn, with gaps of 1 to 5.
-            let drawn = (0..5_000_u64).map(|it| (1 << 32) + it * 4 + it % 3);
-            let ids = Vec::from_iter([100, 101, 103].into_iter().chain(drawn).map(SegmentId));
-            let retired = ids.chunks(batch).fold(RetiredIds::default(), RetiredIds::with);
-            assert_eq!(retired.0.len(), limits::RETIRED_RANGES_MAX);
-            assert!(ids.iter().all(|id| retired.contains(*id)));
-            let unused = ids.iter().rev().take(100).map(|id| id.0 + 1).chain([99, 104, 1 << 31]);
-            assert!(!unused.map(SegmentId).any(|id| retired.contains(id)), "{batch}");
-        }
-    }
-}

@@ -7,7 +7,6 @@ use super::fixture::{collection_spec, sealed};
 use super::level_9::of;
 use crate::build::{channel, text};
 use crate::parse::{Defaults, Words};
-use state::catalog::publish::Publication;
 use state::catalog::{
     CatalogChange, Database, GrowingSpec, IndexState, Opaque, SegmentKey, SegmentLevel, SegmentSpec,
 };
@@ -120,16 +119,7 @@ pub(crate) fn command(
 /// `ItemLoads n1 e2 ITEM LOAD; ...`
 fn of_worker(kind: &str, words: &mut Words<'_>) -> Option<QueryCommand> {
     Some(match kind {
-        "Publish" => QueryCommand::Publish(Box::new(Publication {
-            channel: channel(words.next()),
-            claim: words.claim(),
-            sequence: words.number(""),
-            position: Opaque(words.next().into()),
-            put: each(words, |words| segment(words.next())),
-            grow: Vec::new(),
-            remove: Vec::new(),
-            metadata: Vec::new(),
-        })),
+        "Publish" => QueryCommand::Publish(Box::new(super::retired::publication(words))),
         "AllocateIds" => QueryCommand::AllocateIds { count: small(words) },
         "Restart" => QueryCommand::Restart { node: words.node(), within_ms: words.number("") },
         "ItemLoads" => QueryCommand::ItemLoads {
@@ -333,7 +323,7 @@ fn segments(words: &mut Words<'_>) -> CatalogChange {
     CatalogChange::Segments { collection, put, grow, remove }
 }
 
-fn segment(word: &str) -> SegmentSpec {
+pub(super) fn segment(word: &str) -> SegmentSpec {
     let parts: Vec<&str> = word.split(':').collect();
     let mut spec = sealed(parts[0].parse().unwrap(), parts[1]);
     spec.partition = PartitionId(parts[2].parse().unwrap());

@@ -2,14 +2,17 @@
 
 use super::edits::edit;
 use super::fixture::{Cluster, collection_spec, sealed, segments_of};
+use super::parse::{each, segment};
 use super::publishing::{loaded, publish, refuses};
 use crate::build::channel;
+use crate::parse::Words;
 use crate::properties::{restore, sections};
-use state::catalog::CatalogChange;
 use state::catalog::edit::CollectionEdit;
+use state::catalog::publish::Publication;
+use state::catalog::{CatalogChange, CollectionSpec, Opaque};
 use state::command::Command;
 use state::epoch::Timestamp;
-use state::ids::CollectionId;
+use state::ids::{CollectionId, SegmentId};
 use state::serving::command::QueryCommand;
 
 /// Those that came with level 10.
@@ -71,4 +74,54 @@ fn a_dropped_channel_is_not_used_again_until_its_rows_are_deleted() {
         cluster.unchanged(confirm.clone());
         cluster.put(with("own_1"));
     }
+}
+
+/// In scripts: `a n3 e5 t9 1 p1`, then `remove 10` if it removes one, and those it puts.
+pub(super) fn publication(words: &mut Words<'_>) -> Publication {
+    let (channel, claim, sequence) = (channel(words.next()), words.claim(), words.number(""));
+    let position = Opaque(words.next().into());
+    let removes = words.peek() == Some("remove") && words.next() == "remove";
+    let remove = Vec::from_iter(removes.then(|| SegmentId(words.number(""))));
+    let put = each(words, |words| segment(words.next()));
+    Publication {
+        channel,
+        claim,
+        sequence,
+        position,
+        put,
+        grow: Vec::new(),
+        remove,
+        metadata: Vec::new(),
+    }
+}
+
+#[test]
+fn beyond_its_bound_no_id_is_forgotten_and_the_newest_gaps_stay_open() {
+    let (mut cluster, claim) = loaded();
+    cluster.accept_query(QueryCommand::Release { collection: ONE, partitions: [].into() });
+    let imported =
+        |ids: &[u64]| put(&[segments_of(1, ids.iter().map(|id| sealed(*id, "own_1")).collect())]);
+    // Numbered by hand, and then drawn, with gaps of 1 to 4.
+    let drawn = (0..600).map(|it| (1 << 32) + it * 4 + it % 3);
+    let ids = Vec::from_iter([200, 201, 203].into_iter().chain(drawn));
+    for (number, batch) in (1..).zip(ids.chunks(150)) {
+        cluster.accept_query(imported(batch));
+        cluster.accept_query(publish(claim, number.into(), number, batch));
+    }
+    ids.iter().for_each(|id| refuses(&mut cluster, imported(&[*id]), "would count twice"));
+    refuses(&mut cluster, imported(&[202]), "would count twice");
+    let unused = ids.iter().rev().take(100).map(|id| id + 1).chain([199, 204, 1 << 31]);
+    cluster.accept_query(imported(&Vec::from_iter(unused)));
+}
+
+/// Apply hashes a long record in pieces, and a snapshot hashes its whole encoding.
+#[test]
+fn a_record_of_any_length_has_the_same_hash_in_a_snapshot() {
+    let mut cluster = Cluster::new();
+    for (id, length) in (1..).zip((400..560).chain([1_023, 1_024, 1_025, 65_536])) {
+        let schema = Vec::from_iter((0..=250).cycle().take(length));
+        cluster
+            .put(CatalogChange::Collection(CollectionSpec { schema, ..collection_spec(id, &[]) }));
+    }
+    from_its_snapshot(&mut cluster);
 }
