@@ -304,9 +304,18 @@ fn etcd(group: &Group) -> Channel {
 
 /// As etcdctl prints them, which leaves out what is 0 or empty.
 fn keys(group: &Group) -> Vec<Value> {
-    let all = pb::RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() };
+    // In pages: a member whose data has outgrown its memory may end a large read.
+    let mut page = pb::RangeRequest { range_end: "\0".into(), limit: 2, ..Default::default() };
     let mut kv = KvClient::new(etcd(group)).max_decoding_message_size(usize::MAX);
-    let found = group.runtime.block_on(kv.range(all)).unwrap().into_inner().kvs;
+    let mut found = Vec::<proto::mvccpb::KeyValue>::new();
+    loop {
+        page.key = [found.last().map_or(&[][..], |it| &it.key), &[0]].concat().into();
+        let answer = group.runtime.block_on(kv.range(page.clone())).unwrap().into_inner();
+        found.extend(answer.kvs);
+        if !answer.more {
+            break;
+        }
+    }
     Vec::from_iter(found.into_iter().map(|it| {
         let mut printed = json!({
             "key": STANDARD.encode(it.key),
