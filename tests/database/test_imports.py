@@ -43,7 +43,9 @@ def file_of(spec: pb.CollectionSpec, *segments: pb.SegmentSpec) -> dict[str, obj
     return {
         "collection_id": spec.collection_id,
         "name": spec.name,
-        "partitions": [{"partition_id": it.partition_id, "name": it.name} for it in spec.partitions],
+        "partitions": [
+            {"partition_id": it.partition_id, "name": it.name} for it in spec.partitions
+        ],
         "channels": [*spec.channels],
         "segments": [{field: getattr(it, field) for field in fields} for it in segments],
     }

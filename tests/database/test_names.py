@@ -15,7 +15,7 @@ from quorate.v1 import collection_pb2 as pb
 from cluster import Cluster
 from harness.waiting import until
 from vectordb.processes import MEMBERS
-from words import Words, add_node, add_tenant, found
+from words import Words, add_node, add_tenant, found, refused
 
 Change = Callable[[quorate.Operator], Awaitable[None]]
 

@@ -12,7 +12,7 @@ use crate::operator::show_receipt;
 pub(crate) enum Garbage {
     /// List the segments whose files may be deleted, and the parts of channels that may be.
     List,
-    /// Confirm that the rows of dropped channels are deleted, so that their names can be used again.
+    /// Confirm that the rows of dropped channels are deleted, which frees their names.
     Confirm {
         /// Names of the channels.
         #[arg(required = true)]

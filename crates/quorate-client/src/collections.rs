@@ -1,5 +1,5 @@
 //! Calls of CollectionService: the catalogue, loads, where collections are served.
-//! Attempts and retries are in call.rs, puts in served.rs, the watch of shard leaders in leaders.rs.
+//! Retries are in call.rs, puts in served.rs, and the watch of shard leaders in leaders.rs.
 //! Called by the command line, the tests, query nodes and proxies.
 
 use crate::call::{reads, writes};

@@ -27,7 +27,9 @@ class Catalog:
 
     async def put(self, changes: Sequence[pb.CatalogChange]) -> int:
         """Returns the revision from which on the catalogue has them."""
-        answer = await self._client.call(pb.PutCatalogRequest(changes=changes), pb.PutCatalogResponse)
+        answer = await self._client.call(
+            pb.PutCatalogRequest(changes=changes), pb.PutCatalogResponse
+        )
         return answer.receipt.revision
 
     async def unserved(self, collection_ids: list[int], revision: int) -> str:

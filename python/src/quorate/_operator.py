@@ -140,7 +140,9 @@ class Operator:
             changes.append(pb.CatalogChange(metadata=change))
         await self.put_catalog(changes, wait=wait)
 
-    async def put_catalog(self, changes: Sequence[pb.CatalogChange], *, wait: float = 600.0) -> None:
+    async def put_catalog(
+        self, changes: Sequence[pb.CatalogChange], *, wait: float = 600.0
+    ) -> None:
         """Makes all of these changes or none, and waits until no search can miss them.
 
         After a timeout they are stored, and the call can be repeated.

@@ -78,7 +78,7 @@ impl Routers {
         true
     }
 
-    /// Ends when it is time to answer a router that knows this revision: at once if it has no lease.
+    /// Ends when it is time to answer a router that knows this revision; at once without a lease.
     pub async fn hold_back(&self, id: u64, revision: Revision) {
         let is_leased = |it: &Router| it.lease_before(Revision(u64::MAX)) > Instant::now();
         if self.all.lock().get(&id).is_some_and(is_leased) {

@@ -26,6 +26,12 @@ errors! {
          `min_revision` of a read. It is behind the leader.",
         "Try again, or ask another member.";
 
+    "ROUTERS_BEHIND" Unavailable:
+        "A change of a name, or a drop, is stored, but a router has not \
+         [confirmed it](catalogue.md#when-searches-see-a-change) and may still search by the old \
+         name. The message names the router.",
+        "Repeat the call with the same request id. The router's lease ends within 5 s.";
+
     "STOPPING" Unavailable:
         "The member is shutting down.",
         "Ask another member.";
