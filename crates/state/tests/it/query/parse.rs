@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::fixture::{collection_spec, sealed};
 use super::level_9::of;
-use crate::build::{channel, text};
+use crate::build::text;
 use crate::parse::{Defaults, Words};
 use state::catalog::{
     CatalogChange, Database, GrowingSpec, IndexState, Opaque, SegmentKey, SegmentLevel, SegmentSpec,
