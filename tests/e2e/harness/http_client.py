@@ -9,9 +9,7 @@ from urllib.parse import urlsplit
 from harness.checks import Failed
 
 
-def get(
-    url: str, timeout: float = 10, context: SSLContext | None = None, source: str = ""
-) -> str:
+def get(url: str, timeout: float = 10, context: SSLContext | None = None, source: str = "") -> str:
     """The page, which must be answered with success. `source` is the address that asks."""
     scheme, address, path, query, _ = urlsplit(url)
     own = (source, 0) if source else None
