@@ -19,6 +19,7 @@ concurrency:
 
 env:
   MICROMAMBA: 2.9.0-0
+  PYTHON: 3.15.1
 
 jobs:
   gate:
@@ -27,7 +28,7 @@ jobs:
     timeout-minutes: 120
     # The tests unpack Debian's packages, and create network and mount namespaces.
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5.0.0
@@ -35,11 +36,13 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5.0.0
         with:
-          node-version: 20.20.2
+          node-version: 26.15.1
       - uses: mamba-org/setup-micromamba@v2.0.5
         with:
           micromamba-version: ${{ env.MICROMAMBA }}
-      - run: apt-get update && apt-get install --yes python3-venv iproute2
+      - run: micromamba create --yes --prefix /opt/python --channel conda-forge "python=$PYTHON"
+      - run: echo /opt/python/bin >> "$GITHUB_PATH"
+      - run: apt-get update && apt-get install --yes iproute2
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: bash .ci/run
 
@@ -68,7 +71,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 180
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5.0.0
@@ -77,7 +80,8 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2.0.5
         with:
           micromamba-version: ${{ env.MICROMAMBA }}
-      - run: apt-get update && apt-get install --yes python3-venv
+      - run: micromamba create --yes --prefix /opt/python --channel conda-forge "python=$PYTHON"
+      - run: echo /opt/python/bin >> "$GITHUB_PATH"
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: cargo xtask dist ${{ matrix.dist }}
       - run: target/dist/handout/quorate dev --drill all

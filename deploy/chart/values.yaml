@@ -8,10 +8,11 @@ imagePullSecrets: []
 members: 3
 
 # The jobs that restart pods in turn, change the members, and make certificates and tokens. Their
-# roles name only this release's objects. Without them, that work is yours: docs/kubernetes.md.
+# roles name only this release's objects. Without them, that work is yours:
+# docs/kubernetes-without-helm.md.
 automation:
   enabled: true
-  # Default: `image`.
+  # It must be of this chart's release. Default: `image`.
   image: ""
   # How long a job waits for any one step, such as the start of a pod.
   patience: 4m
@@ -63,12 +64,12 @@ login:
   # Unused with TLS.
   adminSecret: ""
 
-# Whether `helm install` bootstraps the group. Turn it off to restore.
+# Form an empty group if this release has never had one, no pod has data, and there is no backup.
 bootstrap: true
-# Only for the one upgrade that adds this chart to an installed parent.
+# Also if it has had one. Set it for one upgrade, to begin anew after the loss of all volumes.
 bootstrapOnUpgrade: false
 
-# A member that has lost its volume rejoins without a command: docs/rejoin.md.
+# A member that has lost its volume rejoins without a command: docs/members.md.
 autoRejoin: true
 
 # Revoke the leases of a dead Milvus process at once: docs/milvus-dead-nodes.md. The members must
@@ -103,7 +104,9 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 
-# Its token is never mounted. Only the jobs of `automation` call Kubernetes, with their own accounts.
+# The members mount no token of it. The jobs of `automation` have accounts of their own, but one that
+# restores or recovers from a bucket without continuousBackup.secret runs under this one, to get its
+# cloud role. The account then may delete the members' claims, so share it with no other workload.
 serviceAccount:
   create: false
   # Default: NAME if it is created, otherwise that of the namespace.
@@ -144,12 +147,18 @@ networkPolicy:
   # More rules, as a NetworkPolicy has them.
   extraIngress: []
 
-# About a second behind the group: docs/continuous-backup.md.
+# About a second behind the group: docs/backup.md.
 continuousBackup:
-  # Such as s3://BUCKET/PREFIX?endpoint=http://minio:9000. The bucket must exist. Empty: off.
+  # Such as s3://BUCKET/PREFIX?endpoint=http://minio:9000. The bucket must exist. Or a directory on
+  # a share in extraVolumeMounts. Empty: off.
   to: ""
-  # Holds AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Default: NAME-bucket.
+  # Holds AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Default: NAME-bucket, if that exists.
   secret: ""
+
+# Milvus' bucket and minio.rootPath, such as s3://milvus-bucket/file?endpoint=http://minio:9000, so
+# that the guards see its files: docs/milvus-verify.md. Its keys are in continuousBackup.secret.
+# Or its directory, on a share in extraVolumeMounts.
+milvusStorage: ""
 
 # Snapshot files on a claim.
 backup:
@@ -170,7 +179,7 @@ restore:
   # False: only show the plan. The code that it prints carries out that plan, once.
   confirmed: false
 
-# After the loss of the quorum. Read docs/kubernetes.md first.
+# After the loss of the quorum, and only under Helm itself. Read docs/kubernetes.md first.
 recover:
   # The member to recover from, at most `members`. While this is set, all members are stopped.
   survivor: 0

@@ -21,7 +21,9 @@ services:
     # The page, which shows keys and values: http://localhost:7422/ui/
     ports: ["127.0.0.1:7422:7422"]
     # The continuous backup goes to /backups. For a bucket instead, set these in the file .env.
-    environment: [QUORATE_BACKUP__TO, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY]
+    # QUORATE_MILVUS__STORAGE lets the guards see Milvus' files: docs/milvus-verify.md.
+    environment:
+      [QUORATE_BACKUP__TO, QUORATE_MILVUS__STORAGE, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY]
     volumes:
       - ${DOCKER_VOLUME_DIRECTORY:-.}/volumes/etcd:/etcd
       # Outside `volumes`, and best on another disk.

@@ -29,7 +29,7 @@ spec:
   # By default the second pod waits until the first is ready, which it never is alone.
   podManagementPolicy: Parallel
   # A rolling update would delete a pod even while another is down, and the disruption budget does
-  # not apply to it. docs/kubernetes.md has the steps.
+  # not apply to it. docs/kubernetes-without-helm.md has the steps.
   updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: quorate}
@@ -56,10 +56,10 @@ spec:
           args:
             - serve
             - --data-dir=/var/lib/quorate/data
-            - --client-listen=0.0.0.0:7420
-            - --peer-listen=0.0.0.0:7421
-            - --http-listen=0.0.0.0:7422
-            - --etcd-listen=0.0.0.0:2379
+            - --client-listen=[::]:7420
+            - --peer-listen=[::]:7421
+            - --http-listen=[::]:7422
+            - --etcd-listen=[::]:2379
             - --advertise-client=$(HOST):7420
             - --advertise-peer=$(HOST):7421
             - --advertise-etcd=$(HOST):2379
@@ -75,13 +75,17 @@ spec:
             - name: NAMESPACE
               valueFrom:
                 fieldRef: {fieldPath: metadata.namespace}
+            - name: DOMAIN
+              value: quorate.$(NAMESPACE).svc
             - name: HOST
-              value: quorate-$(QUORATE_MEMBER).quorate.$(NAMESPACE).svc
+              value: quorate-$(QUORATE_MEMBER).$(DOMAIN)
             # A member that has lost its volume rejoins without a command.
             - {name: QUORATE_AUTO_REJOIN, value: "true"}
             # For `kubectl exec`: whoever may do that can read the key anyway. The first address
             # needs no name server, and the second serves if the certificate lacks `localhost`.
-            - {name: QUORATE_COORDINATORS, value: "localhost:7420,$(HOST):7420"}
+            # The others answer for the group while this member is empty.
+            - name: QUORATE_COORDINATORS
+              value: localhost:7420,$(HOST):7420,quorate-1.$(DOMAIN):7420,quorate-2.$(DOMAIN):7420,quorate-3.$(DOMAIN):7420
             - {name: QUORATE_CA_FILE, value: /tls/ca.pem}
             - {name: QUORATE_CERT_FILE, value: /tls/member.pem}
             - {name: QUORATE_KEY_FILE, value: /tls/member.key}

@@ -1,5 +1,5 @@
 # Makes the stopped member SURVIVOR a group of one, after the quorum is lost for good. As it stands,
-# it only shows what may be lost. docs/kubernetes.md has the steps.
+# it only shows what may be lost. docs/kubernetes-without-helm.md has the steps.
 apiVersion: batch/v1
 kind: Job
 metadata:

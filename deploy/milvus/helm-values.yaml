@@ -12,7 +12,7 @@ externalEtcd:
 
 # Before 2.6.6, Milvus can go down when a member's node loses power, unless its pods give up on a
 # dead connection sooner. Uncomment this only once the kubelets allow tcp_retries2, or they refuse
-# Milvus' pods: docs/kubernetes.md#a-node-loses-power.
+# Milvus' pods: docs/kubernetes-milvus.md.
 # securityContext:
 #   sysctls:
 #     - {name: net.ipv4.tcp_retries2, value: "5"}

@@ -17,7 +17,7 @@ spec:
 
   components:
     # Before 2.6.6, Milvus can go down when a member's node loses power, unless its pods give up on
-    # a dead connection sooner: docs/kubernetes.md#a-node-loses-power. In cluster mode, give this to
+    # a dead connection sooner: docs/kubernetes-milvus.md. In cluster mode, give this to
     # every component. Leave it out if the namespace forbids privileged containers.
     standalone:
       initContainers:

@@ -36,7 +36,7 @@ groups:
       - alert: QuorateMilvusUnhealthy
         expr: >-
           max by (job, reason) (quorate_health_findings{
-          reason=~"milvus_(connection|process|role|session|only|channel|broadcast|checkpoint|recovering).*"}) > 0
+          reason=~"milvus_(connection|process|role|session|only|channel|broadcast|checkpoint|recovering|start).*"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -28,11 +28,13 @@ class DataNode:
         self.seq, self.stopping, self.goodbye = 0, False, False
         self.assignments, self.old_claims = Assignments(), []
         self.cluster_id, self.generation = "", 0  # only this group and its successors take it
+        self.process, self.sessions = secrets.token_hex(16), 0
         self.begin_anew()
 
     def begin_anew(self):
         """A new session: another incarnation, and nothing runs."""
-        self.incarnation = secrets.token_hex(16)
+        self.sessions += 1
+        self.incarnation = f"{self.process}#{self.sessions}"
         self.node: tuple[int, ...] = ()  # id and epoch, once it is registered
         self.fence_at, self.leader_term = 0.0, 0
         self.assignments.clear()
@@ -121,7 +123,7 @@ class DataNode:
         try:
             # A coordinator that hangs takes the connection, and the first write waits for it.
             await asyncio.wait_for(writing, ANSWER_WITHIN)
-        except asyncio.TimeoutError:
+        except TimeoutError:
             raise ConnectionError("no answer") from None
 
     async def report(self, call):

@@ -19,7 +19,8 @@ def install(folder: Path, requirements: Path, *flags: str) -> Path:
     sources = [requirements, HERE / "requirements.txt"]
     for pattern in ("proto/quorate/v1/*", "python/*.py", "python/*.toml", "python/src/*/*.p*"):
         sources += sorted(it for it in ROOT.glob(pattern) if "_pb2" not in it.name)
-    wanted = hashlib.sha256(b"".join(bytes(it) + it.read_bytes() for it in sources)).hexdigest()
+    digest = hashlib.sha256(b"".join(bytes(it) + it.read_bytes() for it in sources)).hexdigest()
+    wanted = f"{sys.version} {digest}"
     folder.mkdir(parents=True, exist_ok=True)
     with (folder / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -27,6 +28,9 @@ def install(folder: Path, requirements: Path, *flags: str) -> Path:
         probe = [str(python), "-c", "import quorate"]
         if not is_current or subprocess.run(probe, capture_output=True).returncode:
             print(f"installing Python packages into {folder}", file=sys.stderr)
+            # `venv` keeps the links to another Python, and its `--clear` would take the lock too.
+            for link in folder.glob("bin/python*"):
+                link.unlink()
             subprocess.run([sys.executable, "-m", "venv", folder], check=True, stdout=sys.stderr)
             pip = [str(python), "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
             for what in (["-r", str(requirements)], [*flags, str(ROOT / "python")]):
@@ -49,8 +53,8 @@ def find_program() -> str:
 
 
 def main() -> None:
-    if sys.hexversion < 0x030B0000:
-        sys.exit("error: the example needs Python 3.11 or later")
+    if sys.hexversion < 0x030F0000:
+        sys.exit("error: the example needs Python 3.15 or later")
     arguments = sys.argv[1:]
     try:
         python = install(TARGET / "vectordb", HERE / "requirements.txt")

@@ -5,6 +5,7 @@ from urllib.request import urlopen
 
 import yaml
 
+from addresses import in_url
 from cluster import Tree
 from harness.paths import ROOT
 from harness.speed import IS_JUDGED
@@ -39,7 +40,7 @@ class Client:
         pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "writer"}, "spec": spec}
         release.run("kubectl create -f -", json.dumps(pod))
         release.run("kubectl wait --for=condition=Ready --timeout=2m pod/writer")
-        self.release, self.address = release, release.get("pod/writer")["status"]["podIP"]
+        self.release, self.address = release, in_url(release.get("pod/writer")["status"]["podIP"])
         self.until_more_than(0)
 
     def report(self) -> Tree:

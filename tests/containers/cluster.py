@@ -11,14 +11,14 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
+from addresses import Addresses, in_url
 from harness.checks import Failed
 from harness.processes import Processes
 from harness.waiting import wait_for
-from nodes import BRIDGE, GATEWAY, Node
+from nodes import BRIDGE, Node
 from programs import ENVIRONMENT, run
 
 Tree = dict[str, Any]
-SERVICES, API_SERVICE = "198.19.0.0/16", "198.19.0.1"
 # Records last 30 s, as in most clusters.
 COREFILE = """
 . {{
@@ -32,8 +32,10 @@ COREFILE = """
 
 
 class Cluster:
-    def __init__(self, stack: ExitStack, folder: Path, images: list[Path]) -> None:
-        self.stack, self.folder, self.images = stack, folder, images
+    def __init__(
+        self, stack: ExitStack, folder: Path, images: list[Path], addresses: Addresses
+    ) -> None:
+        self.stack, self.folder, self.images, self.addresses = stack, folder, images, addresses
         self.nodes = dict[str, Node]()
         self.processes = stack.enter_context(Processes(folder / "logs"))
         self.access = self.kubeconfig(folder / "kubeconfig", "default")
@@ -54,7 +56,11 @@ class Cluster:
 
     def connect(self) -> None:
         steps = [f"link add {BRIDGE} up address 02:00:00:00:00:01 type bridge"]
-        steps += [f"address add {it} dev {BRIDGE}" for it in (f"{GATEWAY}/24", API_SERVICE)]
+        own = self.addresses
+        for address in (f"{own.gateway}/{own.length}", own.api_service):
+            steps.append(f"address add {address} dev {BRIDGE} {own.flags}")
+        if ":" in own.gateway:
+            Path("/proc/sys/net/ipv6/conf/all/forwarding").write_text("1")
         run("ip", "-batch", "-", given="\n".join(steps))
         settings = Path("/proc/sys/net/ipv4")
         (settings / "ip_forward").write_text("1")
@@ -66,15 +72,20 @@ class Cluster:
         ca, own = self.folder / "ca", self.folder / "admin"
         new = ["openssl", "req", "-x509", "-nodes", "-days", "2"]
         new += ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
-        run(*new, "-subj", "/CN=cluster", "-keyout", f"{ca}.key", "-out", f"{ca}.pem")
+        signs = ["-addext", "keyUsage=keyCertSign"]  # or Python's `ssl` refuses the authority
+        run(*new, *signs, "-subj", "/CN=cluster", "-keyout", f"{ca}.key", "-out", f"{ca}.pem")
         new += ["-subj", "/O=system:masters/CN=admin", "-CA", f"{ca}.pem", "-CAkey", f"{ca}.key"]
         new += ["-addext", "basicConstraints=CA:FALSE"]
-        new += ["-addext", f"subjectAltName=IP:{GATEWAY},IP:{API_SERVICE}"]
+        new += [
+            "-addext",
+            f"subjectAltName=IP:{self.addresses.gateway},IP:{self.addresses.api_service}",
+        ]
         run(*new, "-keyout", f"{own}.key", "-out", f"{own}.pem")
         run("openssl", "genrsa", "-out", self.folder / "accounts.key", "2048")
 
     def kubeconfig(self, file: Path, namespace: str) -> Path:
-        server = {"server": f"https://{GATEWAY}", "certificate-authority": f"{self.folder}/ca.pem"}
+        server = {"server": f"https://{in_url(self.addresses.gateway)}"}
+        server["certificate-authority"] = f"{self.folder}/ca.pem"
         user = {"client-certificate": f"{self.folder}/admin.pem"}
         user["client-key"] = f"{self.folder}/admin.key"
         context = {"cluster": "tests", "user": "tests", "namespace": namespace}
@@ -92,9 +103,9 @@ class Cluster:
         self.start(
             "kube-apiserver",
             "--etcd-servers=http://127.0.0.1:2379",
-            f"--advertise-address={GATEWAY}",
+            f"--advertise-address={self.addresses.gateway}",
             "--secure-port=443",
-            f"--service-cluster-ip-range={SERVICES}",
+            f"--service-cluster-ip-range={self.addresses.services}",
             "--authorization-mode=RBAC",
             "--allow-privileged",
             "--client-ca-file=ca.pem",
@@ -127,7 +138,14 @@ class Cluster:
     def add_node(self, *images: Path, unsafe_sysctls: Sequence[str] = ()) -> Node:
         """It has these images besides those of every node."""
         number = len(self.nodes) + 1
-        node = Node(self.processes, self.folder, number, [*self.images, *images], unsafe_sysctls)
+        node = Node(
+            self.processes,
+            self.folder,
+            number,
+            self.addresses,
+            [*self.images, *images],
+            unsafe_sysctls,
+        )
         self.nodes[node.name] = node
         self.stack.callback(node.power_off)
         node.power_on()
@@ -136,7 +154,7 @@ class Cluster:
     def until_ready(self, node: Node) -> None:
         self.until(node.name, "wait", "--for=condition=Ready", f"node/{node.name}")
 
-    def add_volumes(self, count: int) -> None:
+    def add_volumes(self, count: int, mode: str = "ReadWriteOnce") -> None:
         """Any node can mount them, so they follow a pod. None is used twice."""
         anywhere = {"matchExpressions": [{"key": "kubernetes.io/os", "operator": "Exists"}]}
         volumes = []
@@ -147,7 +165,7 @@ class Cluster:
             spec = {
                 "storageClassName": "folders",
                 "capacity": {"storage": "25Gi"},
-                "accessModes": ["ReadWriteOnce"],
+                "accessModes": [mode],
                 "local": {"path": str(folder)},
                 "nodeAffinity": {"required": {"nodeSelectorTerms": [anywhere]}},
             }

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 import images
+from addresses import IPV4, IPV6
 from cluster import Cluster, Tree
 from harness.omission import LeftOut
 from harness.paths import ROOT
@@ -20,6 +21,7 @@ NUMBERS = itertools.count(1)
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--old", type=ROOT.joinpath, help="the program of release 0.3.0")
+    parser.addoption("--ipv6", action="store_true", help="give the cluster only IPv6 addresses")
     parser.addoption("--cuts", type=int, default=1, help="how often a node loses power")
 
 
@@ -56,12 +58,15 @@ def cluster(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[Cluster]:
     require_rights()
+    addresses = IPV6 if request.config.getoption("ipv6") else IPV4
+    if addresses is IPV6 and not Path("/proc/net/if_inet6").exists():
+        raise LeftOut("this system has no IPv6")
     # The tests call pods, and a proxy of the machine cannot be reached from their network.
     os.environ["no_proxy"] = "*"
     folder = tmp_path_factory.mktemp("cluster")
     with ExitStack() as stack:
         archives = images.write_all(folder, binary, request.config.getoption("old"))
-        cluster = Cluster(stack, folder, archives)
+        cluster = Cluster(stack, folder, archives, addresses)
         cluster.create(
             foreign_kind("PodMonitor", "monitoring.coreos.com"),
             foreign_kind("PrometheusRule", "monitoring.coreos.com"),

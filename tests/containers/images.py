@@ -10,11 +10,21 @@ from pathlib import Path
 from dockerfile_parse import DockerfileParser
 
 from harness.paths import ROOT, TOOLS
-from programs import SYSTEM, run
+from harness.programs import libraries
+from programs import SYSTEM
 
 REGISTRY = "registry.test"
 PAUSE, WRITER = f"{REGISTRY}/pause:1", f"{REGISTRY}/writer:1"
 NEW, OLD = f"{REGISTRY}/quorate:new", f"{REGISTRY}/quorate:old"
+# The same program under another name, and one whose jobs call Kubernetes through gate.py.
+NEXT, GATED = f"{REGISTRY}/quorate:next", f"{REGISTRY}/quorate:gated"
+GATE_PORT = 8443
+RUN_AGAIN = f"""
+[ "$1" = kubernetes ] || exec quorate "$@"
+export KUBERNETES_SERVICE_PORT={GATE_PORT}
+while quorate "$@"; code=$?; [ $code = 137 ]; do :; done
+exit $code
+"""
 MILVUS, ETCD = f"{REGISTRY}/milvus:2.3.5", f"{REGISTRY}/etcd:1"
 BUSYBOX = SYSTEM / "bin/busybox"
 
@@ -40,7 +50,7 @@ def write(
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{digest}"]},
     }
     manifest = [{"Config": "config.json", "RepoTags": [name], "Layers": ["layer.tar"]}]
-    file = folder / f"{digest}.tar"
+    file = folder / (re.sub(r"\W", "-", name) + ".tar")
     with tarfile.open(file, "w") as archive:
         add(archive, "layer.tar", layer.getvalue())
         add(archive, "config.json", json.dumps(config).encode())
@@ -48,18 +58,13 @@ def write(
     return file
 
 
-def libraries(program: Path, *env: str) -> dict[str, Path]:
-    found = re.findall(r"/\S+", run("env", "-i", *env, "/usr/bin/ldd", program))
-    return {path: Path(path) for path in found}
-
-
-def quorate(folder: Path, name: str, binary: Path) -> Path:
+def quorate(folder: Path, name: str, binary: Path, *wrapper: str) -> Path:
     """With the user and the entry point of the container file, but only a shell for its Debian."""
     with (ROOT / "deploy/Containerfile").open("rb") as file:
         last = {it["instruction"]: it["value"] for it in DockerfileParser(fileobj=file).structure}
     entry = json.loads(last["ENTRYPOINT"])
     files = libraries(binary) | {entry[0]: binary, "/bin/sh": BUSYBOX}
-    return write(folder, name, files, last["USER"], entry)
+    return write(folder, name, files, last["USER"], list(wrapper) or entry)
 
 
 def milvus(folder: Path) -> Path:
@@ -102,5 +107,7 @@ def write_all(folder: Path, new: Path, old: Path | None) -> list[Path]:
         ),
         write(folder, WRITER, {"/writer": writer}, "65535", ["/writer"]),
         quorate(folder, NEW, new),
+        quorate(folder, NEXT, new),
+        quorate(folder, GATED, new, "/bin/sh", "-c", RUN_AGAIN, "sh"),
         *([quorate(folder, OLD, old)] if old else []),
     ]

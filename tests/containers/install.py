@@ -10,6 +10,7 @@ from harness.paths import ROOT
 from harness.programs import etcd, kubernetes, minio
 
 WRITER = Path(__file__).absolute().parent / "writer/main.go"
+ARGO = Path(__file__).absolute().parent / "argo"
 WRITER_MODULE = ROOT / "tests/etcd/versions/3.5.36"
 
 
@@ -63,6 +64,10 @@ def milvus(folder: Path) -> None:
         packed.unlink()
 
 
+def argo(folder: Path) -> None:
+    go_build(folder, ARGO, "argo-sync", ".")
+
+
 def writer(folder: Path) -> None:
     go_build(folder, WRITER_MODULE, "writer", str(WRITER))
 
@@ -72,3 +77,4 @@ if __name__ == "__main__":
     install(Path(__file__), *cluster, docker, compose, iptables, minio, milvus)
     made_from = sources(WRITER_MODULE) + WRITER.read_text()
     make_alone(Path(sys.argv[1]).absolute() / "writer", writer, made_from)
+    make_alone(Path(sys.argv[1]).absolute() / "argo", argo, sources(ARGO))

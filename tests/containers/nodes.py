@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
+from addresses import Addresses
 from harness.network import Namespace
 from harness.paths import TOOLS
 from harness.processes import Command, Processes
@@ -13,7 +14,7 @@ from images import PAUSE
 from machines import HERE, machine
 from programs import ENVIRONMENT, run
 
-BRIDGE, GATEWAY = "nodes", "192.0.2.1"
+BRIDGE = "nodes"
 CONTAINERD = """
 version = 2
 disabled_plugins = ["io.containerd.internal.v1.opt"]
@@ -26,7 +27,7 @@ cni = {{bin_dir = "{plugins}", conf_dir = "{folder}/cni"}}
 """
 
 
-def configure(folder: Path, pods: str, ca: Path, unsafe_sysctls: Sequence[str]) -> None:
+def configure(folder: Path, pods: str, dns: str, unsafe_sysctls: Sequence[str]) -> None:
     (folder / "cni").mkdir(parents=True)
     plugins = TOOLS / "containerd/usr/lib/cni"
     text = CONTAINERD.format(pause=PAUSE, plugins=plugins, folder=folder)
@@ -38,11 +39,14 @@ def configure(folder: Path, pods: str, ca: Path, unsafe_sysctls: Sequence[str]) 
     kubelet = {
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
-        "authentication": {"x509": {"clientCAFile": str(ca)}, "webhook": {"enabled": False}},
+        "authentication": {
+            "x509": {"clientCAFile": str(folder.parent / "ca.pem")},
+            "webhook": {"enabled": False},
+        },
         "authorization": {"mode": "AlwaysAllow"},
         "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",
         "cgroupDriver": "cgroupfs",
-        "clusterDNS": [GATEWAY],
+        "clusterDNS": [dns],
         "clusterDomain": "cluster.local",
         "resolvConf": "",
         "makeIPTablesUtilChains": False,
@@ -69,19 +73,21 @@ class Node:
         processes: Processes,
         folder: Path,
         number: int,
+        addresses: Addresses,
         images: list[Path],
         unsafe_sysctls: Sequence[str],
     ) -> None:
-        self.name, self.address = f"node{number}", f"192.0.2.{10 + number}"
+        self.name, self.address = f"node{number}", addresses.node.format(10 + number)
         self.processes, self.folder, self.images = processes, folder / self.name, images
         self.network, self.power = Namespace(processes), ExitStack()
-        pods = f"198.18.{number}.0/24"
-        configure(self.folder, pods, folder / "ca.pem", unsafe_sysctls)
+        pods = addresses.pods.format(number)
+        configure(self.folder, pods, addresses.gateway, unsafe_sysctls)
         cable = f"link add {self.name} master {BRIDGE} type veth peer name eth0"
         outside = [f"{cable} netns {self.network.pid}", f"route add {pods} via {self.address}"]
         run("ip", "-batch", "-", given="\n".join(outside))
-        inside = ["link set lo up", "link set eth0 up", f"address add {self.address}/24 dev eth0"]
-        inside.append(f"route add default via {GATEWAY}")
+        inside = ["link set lo up", "link set eth0 up"]
+        inside.append(f"address add {self.address}/{addresses.length} dev eth0 {addresses.flags}")
+        inside.append(f"route add default via {addresses.gateway}")
         run(*self.network.enter, "ip", "-batch", "-", given="\n".join(inside))
 
     def power_on(self) -> None:

@@ -5,7 +5,7 @@ from pathlib import Path
 from harness.paths import TOOLS
 from harness.processes import tool
 
-PARTS = ("etcd", "kubernetes", "kubectl", "helm", "dns", "containerd", "system", "minio")
+PARTS = ("etcd", "kubernetes", "kubectl", "helm", "dns", "containerd", "system", "minio", "argo")
 SYSTEM = TOOLS / "system"
 FOLDERS = [TOOLS / part / folder for part in PARTS for folder in ("usr/bin", "usr/sbin")]
 # Nothing else of the machine's: a proxy or a kubeconfig would lead out of the tests' network.

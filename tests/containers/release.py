@@ -41,6 +41,25 @@ class Release(Shell):
         self.run(f"{install} {flags}")
         self.run(consent)
 
+    def printed(self, text: str) -> list[str]:
+        """The commands in a message."""
+        return [it.replace("CHART", "deploy/chart") for it in re.findall(r"`(.*?)`", text)]
+
+    def claims(self) -> set[str]:
+        return {it["metadata"]["uid"] for it in self.named("pvc").values()}
+
+    def images(self) -> set[str]:
+        return {pod["spec"]["containers"][0]["image"] for pod in self.pods().values()}
+
+    def arguments(self) -> set[str]:
+        """The last one of each member."""
+        return {pod["spec"]["containers"][0]["args"][-1] for pod in self.pods().values()}
+
+    def newest_log(self, job: str) -> str:
+        jobs = [it["metadata"] for name, it in self.named("jobs").items() if f"-{job}-" in name]
+        newest = max(jobs, key=lambda it: str(it["creationTimestamp"]))
+        return self.run(f"kubectl logs job/{newest['name']}")
+
     def uninstall(self) -> None:
         self.run("helm uninstall quorate")
         wait_for("the members to end", 120, lambda: not self.pods(), every=1)

@@ -1,6 +1,7 @@
 """The members' certificate: renewed by the chart, or taken from cert-manager."""
 
 import base64
+import re
 import ssl
 import time
 
@@ -8,6 +9,8 @@ from client import Client
 from harness.waiting import wait_for
 from manual import commands
 from release import Release
+
+KEYS = "kubectl exec quorate-1 -- quorate keys list writer/ --limit 1000"
 
 
 def served(release: Release) -> set[str]:
@@ -45,8 +48,21 @@ def test_a_secret_of_cert_manager_serves_members_and_jobs(release: Release) -> N
     sources = " ".join(f"--from-file {key}=certs/{file}" for key, file in files.items())
     release.run(f"kubectl create secret generic {wanted['secretName']} {sources}")
     secret = release.get("secret/quorate-tls")
-    release.run("kubectl wait --for=condition=complete --timeout=4m job/quorate-bootstrap")
+    release.run("kubectl wait --for=condition=complete --timeout=4m job/quorate-bootstrap-1")
     release.run("helm upgrade quorate deploy/chart --reuse-values")
     assert "saved /backups/" in release.run_now("quorate-backup")
     assert release.get("secret/quorate-tls") == secret
     assert not release.get("secret/quorate-ca") and not release.get("cronjob/quorate-renew")
+
+
+def test_after_a_new_ca_milvus_gets_a_certificate_that_works(release: Release) -> None:
+    release.install()
+    client = Client(release)
+    client.stop()
+    written = client.report()["acknowledged"]
+    release.run("kubectl delete pod writer --grace-period=1")
+    release.uninstall()
+    release.run("kubectl delete secret quorate-ca quorate-tls")
+    assert "restart the pods that use it" in release.run(commands("Install")[0])
+    assert len(re.findall(r"\d{8}", release.run(KEYS))) >= written
+    Client(release).assert_undisturbed()

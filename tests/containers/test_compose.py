@@ -75,13 +75,16 @@ def write_file(host: Shell, etcd: Tree) -> None:
     (host.folder / "compose.yaml").write_text(yaml.safe_dump({"services": services}))
 
 
-def serves_and_fills(milvus: Milvus, collection: str) -> None:
-    """Milvus can replay rows from its own queue, but only the metadata has a new collection."""
+def serves_and_fills(milvus: Milvus, collection: str) -> float:
+    """Milvus can replay rows from its own queue, but only the metadata has a new collection.
+    Returns the seconds that its start has taken."""
     began = time.monotonic()
     milvus.until_healthy()
-    print(f"MILVUS is healthy after {time.monotonic() - began:.0f} s")
+    seconds = time.monotonic() - began
+    print(f"MILVUS is healthy after {seconds:.0f} s")
     milvus.assert_whole()
     milvus.fill(collection)
+    return seconds
 
 
 def send_backups_to_a_bucket(host: Shell) -> None:
@@ -147,10 +150,7 @@ def test_a_new_milvus_outlasts_a_restart_of_the_engine(host: Shell, engine: Engi
 
     stop, start = commands("Restart Docker or the machine", "compose")
     host.run(stop)
-    # They would last 20 s or more by themselves.
-    status = "docker compose exec etcd quorate etcd status"
-    wait_for("revoked leases", 15, lambda: re.search(r"leases +0\b", host.run(status)), every=1)
     engine.stop()
     engine.start()
     host.run(start)
-    serves_and_fills(milvus, "stopped_first")
+    assert serves_and_fills(milvus, "stopped_first") < 30, "it has waited for the old leases"

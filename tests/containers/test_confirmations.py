@@ -30,10 +30,6 @@ def group(release: Release) -> str:
     return str(json.loads(done.stdout or "{}").get("cluster_id") or "")
 
 
-def claims(release: Release) -> set[str]:
-    return {it["metadata"]["uid"] for it in release.named("pvc").values()}
-
-
 def test_a_recovery_is_not_repeated(release: Release) -> None:
     release.install()
     preview, confirm, start = commands("Recover from a lost quorum")
@@ -42,7 +38,7 @@ def test_a_recovery_is_not_repeated(release: Release) -> None:
     release.run(confirm)
     release.refused(start + INTERRUPTED)
     release.run(f"kubectl wait --for=condition=complete --timeout=4m {ROLLOUT}")
-    client, before = Client(release), (group(release), claims(release))
+    client, before = Client(release), (group(release), release.claims())
     assert before[0]
 
     # Member 1 falls behind, and then the others are down too. All volumes are sound.
@@ -52,7 +48,7 @@ def test_a_recovery_is_not_repeated(release: Release) -> None:
         client.stop()
         release.evict(2, 3)
         release.run(f"{UPGRADE} {fitting}")
-    assert (claims(release), group(release)) == before[::-1]
+    assert (release.claims(), group(release)) == before[::-1]
     assert client.report()["lost"] == []
 
     # Stopped members are what a confirmed recovery expects to find.
@@ -61,7 +57,7 @@ def test_a_recovery_is_not_repeated(release: Release) -> None:
     assert "is not the plan" in release.refused(confirm)
     assert "has the code" in release.refused(f"{UPGRADE} --set recover.confirmed=true")
     release.run(start)
-    assert (claims(release), group(release)) == before[::-1]
+    assert (release.claims(), group(release)) == before[::-1]
     assert client.report()["lost"] == []
 
 

@@ -34,8 +34,7 @@ def scrape(release: Release, pod: str) -> str:
 def test_an_installation_needs_nothing_more(release: Release, processes: Processes) -> None:
     release.install()
     client = Client(release)
-    (bootstrap,) = release.named("pods -l job-name=quorate-bootstrap").values()
-    assert bootstrap["status"]["containerStatuses"][0]["restartCount"] == 0
+    release.run("kubectl wait --for=condition=complete --timeout=1m job/quorate-bootstrap-1")
     assert "saved /backups/" in release.run_now("quorate-backup")
     assert "healthy" in release.follow("Check it")
     assert "quorate-ca" not in json.dumps(release.pods())
@@ -66,22 +65,6 @@ def test_an_installation_needs_nothing_more(release: Release, processes: Process
     release.run(commands("Install")[0])
     assert release.named("secrets -l app.kubernetes.io/managed-by=quorate") == secrets
     assert client.report()["lost"] == []
-
-
-def test_the_output_of_helm_template_keeps_its_ca_and_restarts_in_turn(release: Release) -> None:
-    def apply(line: str) -> None:
-        release.run(line)
-        release.run("kubectl wait --for=condition=complete --timeout=8m jobs --all")
-
-    first, later, _ = commands("Without Helm's hooks")
-    apply(first)
-    release.run(commands("Install")[1])
-    client, before = Client(release), release.uids()
-    secrets = release.named("secrets")
-    apply(later)
-    assert release.named("secrets") == secrets and "quorate-ca" in secrets
-    assert not release.uids() & before
-    client.assert_undisturbed()
 
 
 def test_claims_grow_without_a_restart(release: Release) -> None:

@@ -12,7 +12,7 @@ from release import Release, confirmed
 def test_the_manifests_are_applied_restarted_in_turn_and_restored(release: Release) -> None:
     for file in (ROOT / "deploy/kubernetes").iterdir():
         (release.folder / file.name).write_text(file.read_text().replace("quorate:local", NEW))
-    for heading in ("Certificates of your own", "Without Helm", "Users of your own"):
+    for heading in ("Certificates of your own", "Apply the manifests", "Users of your own"):
         release.follow(heading)
     release.run(commands("Install")[1])
     client, before = Client(release), release.uids()

@@ -6,13 +6,9 @@ from client import Client
 from harness.paths import ROOT, TOOLS
 from images import NEW, OLD
 from manual import commands
-from release import Release
+from release import UPGRADE, Release
 
 COMMIT = "c12dfc2f"
-
-
-def images(release: Release) -> set[str]:
-    return {pod["spec"]["containers"][0]["image"] for pod in release.pods().values()}
 
 
 def test_a_release_of_the_former_chart_upgrades(release: Release, old: Path) -> None:
@@ -24,11 +20,24 @@ def test_a_release_of_the_former_chart_upgrades(release: Release, old: Path) -> 
     secrets = [release.get(f"secret/{it}") for it in ("quorate-tls", "quorate-backup-token")]
 
     release.follow("Upgrade to a new release")
-    assert images(release) == {NEW}
+    assert release.images() == {NEW}
     assert "saved /backups/" in release.run_now("quorate-backup")
 
     release.follow("Go back")
-    assert images(release) == {OLD}
+    assert release.images() == {OLD}
     for secret in secrets:
         assert secret["data"] == release.get(f"secret/{secret['metadata']['name']}")["data"]
+    client.assert_undisturbed()
+
+
+def test_an_image_that_does_not_fit_changes_nothing(release: Release, old: Path) -> None:
+    release.install()
+    client, before = Client(release), release.uids()
+    said = release.refused(f"{UPGRADE} --set image={OLD},automation.image={NEW}")
+    assert "the group is at level 10, which Quorate 0.3.0" in said
+    assert "--chart" in release.refused(f"{UPGRADE} --set image={OLD}")
+    release.run(f"mkdir old; git -C {ROOT} archive {COMMIT} deploy/chart | tar -x -C old")
+    said = release.refused(f"helm upgrade quorate old/deploy/chart --set image={NEW}")
+    assert "take the chart of" in said
+    assert release.uids() == before and release.images() == {NEW}
     client.assert_undisturbed()

@@ -1,6 +1,5 @@
 """The commands that `health` prints in a pod, run as they are printed."""
 
-import re
 from pathlib import Path
 from signal import SIGCONT, SIGSTOP
 
@@ -19,7 +18,7 @@ def remedy(release: Release, reason: str, having: str = "") -> list[str]:
 
     text = wait_for(f"{reason} with `{having}`", 90, printed, every=1)
     print(f"REMEDY of {reason}: {text}")
-    return [it.replace("CHART", "deploy/chart") for it in re.findall(r"`(.*?)`", text)]
+    return release.printed(text)
 
 
 def until_gone(release: Release, *reasons: str) -> None:
@@ -49,8 +48,7 @@ def test_a_lost_quorum_is_recovered(release: Release) -> None:
     client = Client(release)
     release.lose_volumes(2, 3)
     client.stop()
-    look, preview = remedy(release, "no_quorum")
-    assert "quorate-3" in release.run(look)
+    (preview,) = remedy(release, "no_quorum", "one of those volumes")
     plan = release.run(preview)
     assert "may be missing" in plan
     for command in commands("Recover from a lost quorum")[1:]:
@@ -72,10 +70,10 @@ def test_members_that_are_full_get_more_memory(release: Release) -> None:
     refused = next(key for key in range(256) if not takes(key))
     (upgrade,) = remedy(release, "quota_full", "helm upgrade")
     release.run(upgrade)
-    # The chart derives the quota only at the installation.
-    (raise_quota,) = remedy(release, "quota_full", "etcd_quota_bytes")
+    # The chart derives the quota only at the installation. It counts less than the memory does.
+    (raise_quota,) = remedy(release, "quota_low", "etcd_quota_bytes")
     release.run(raise_quota)
-    until_gone(release, "quota_full")
+    until_gone(release, "quota_full", "quota_low")
     assert takes(refused)
 
 

@@ -1,16 +1,29 @@
 """A restore after the loss of all volumes, and a recovery after that of the quorum."""
 
+import json
 import re
 from datetime import datetime
 
+import pod_identity
+from addresses import IPV4
 from client import Client
 from harness.http_client import probe
 from harness.processes import Processes
 from harness.waiting import wait_for
 from manual import commands
-from nodes import GATEWAY
 from programs import ENVIRONMENT
 from release import UPGRADE, Release, confirmed
+
+KEYS = {"MINIO_ROOT_USER": "quorate", "MINIO_ROOT_PASSWORD": "only-for-tests"}
+
+
+def start_minio(release: Release, processes: Processes) -> None:
+    (release.folder / "store/backups").mkdir(parents=True)
+    env = ENVIRONMENT | KEYS | {"MINIO_UPDATE": "off", "HOME": str(release.folder)}
+    processes.start("minio", ["minio", "server", "store"], env, release.folder)
+    host = f"{IPV4.gateway}:9000"
+    wait_for("MinIO", 60, lambda: probe(f"http://{host}/minio/health/cluster") is not None)
+    release.words |= {"BUCKET": "backups", "HOST:9000": host}
 
 
 def last_write(release: Release, preview: str) -> float:
@@ -47,15 +60,10 @@ def test_the_newest_file_is_restored_once_for_each_confirmation(release: Release
 
 
 def test_the_continuous_backup_is_restored(release: Release, processes: Processes) -> None:
-    keys = {"MINIO_ROOT_USER": "quorate", "MINIO_ROOT_PASSWORD": "only-for-tests"}
-    (release.folder / "store/backups").mkdir(parents=True)
-    env = ENVIRONMENT | keys | {"MINIO_UPDATE": "off", "HOME": str(release.folder)}
-    processes.start("minio", ["minio", "server", "store"], env, release.folder)
-    wait_for("MinIO", 60, lambda: probe(f"http://{GATEWAY}:9000/minio/health/cluster") is not None)
+    start_minio(release, processes)
     names = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
-    lines = (f"{name}={key}\n" for name, key in zip(names, keys.values(), strict=True))
+    lines = (f"{name}={key}\n" for name, key in zip(names, KEYS.values(), strict=True))
     (release.folder / "bucket.env").write_text("".join(lines))
-    release.words |= {"BUCKET": "backups", "HOST:9000": f"{GATEWAY}:9000"}
 
     release.install()
     client = Client(release)
@@ -65,15 +73,53 @@ def test_the_continuous_backup_is_restored(release: Release, processes: Processe
     client.stop()
     release.uninstall()
     bucket = release.written(commands("Continuous backup")[1]).partition("--set")[2]
-    assert "the bucket has a backup" in release.refused(f"{commands('Install')[0]} --set {bucket}")
+    assert "no empty group was formed" in release.refused(
+        f"{commands('Install')[0]} --set {bucket}"
+    )
+    restore_continuous(release, client)
 
+
+def restore_continuous(release: Release, client: Client) -> None:
     preview, confirm = (it.replace("newest", "continuous") for it in commands("Restore"))
     plan = release.run(preview)
     release.run(confirmed(confirm, plan))
     assert len(assert_kept_until(client, last_write(release, plan))) < 50
 
 
-def test_a_lost_quorum_is_recovered_in_three_commands(release: Release) -> None:
+def lose_and_restore(release: Release, client: Client) -> None:
+    client.assert_undisturbed()
+    assert not [it for it in release.findings(1) if it.startswith("backup")]
+    release.lose_volumes(1, 2, 3)
+    client.stop()
+    restore_continuous(release, client)
+
+
+def test_a_share_holds_the_continuous_backup(release: Release) -> None:
+    release.cluster.add_volumes(1, "ReadWriteMany")
+    spec = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
+    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "nfs"}}
+    release.run("kubectl create -f -", json.dumps(claim | {"spec": spec}))
+    release.words["CLAIM"] = "nfs"
+    release.install()
+    client = Client(release)
+    assert "no continuous backup" not in release.follow("On a share")
+    lose_and_restore(release, client)
+
+
+def test_a_cloud_role_needs_no_secret(release: Release, processes: Processes) -> None:
+    """The values add to the pods what EKS adds for Pod Identity."""
+    start_minio(release, processes)
+    release.words["ROLE"] = "arn:aws:iam::123456789012:role/quorate"
+    trusted = f"system:serviceaccount:{release.namespace}:quorate"
+    with pod_identity.agent(trusted, *KEYS.values()) as values:
+        (release.folder / "eks.json").write_text(json.dumps(values))
+        release.install("--values eks.json")
+        client = Client(release)
+        release.follow("With a cloud role")
+        lose_and_restore(release, client)
+
+
+def test_a_recovery_a_refused_rollback_and_then_a_restore(release: Release) -> None:
     release.install()
     client, before = Client(release), release.uids()
     preview, confirm, start = commands("Recover from a lost quorum")
@@ -87,7 +133,20 @@ def test_a_lost_quorum_is_recovered_in_three_commands(release: Release) -> None:
     plan = release.run(preview)
     assert "may be missing" in plan and "would delete the claim data-quorate-2" in plan
     assert release.get("pvc/data-quorate-2")
+    moment = last_write(release, plan)
     release.run(confirmed(confirm, plan))
     release.run(start)
     assert release.voters() == [1, 2, 3]
-    assert_kept_until(client, last_write(release, plan))
+    assert_kept_until(client, moment)
+
+    # The revision before has the values of the recovery, which would stop every member.
+    before = release.uids()
+    assert "the group has a quorum" in release.refused(commands("Go back")[0])
+    assert release.uids() == before
+    release.run_now("quorate-backup")
+    lost = client.report()["lost"]
+    # No finished pod of the recovery holds the survivor's claim.
+    release.lose_volumes(1, 2, 3)
+    preview, confirm = commands("Restore")
+    release.run(confirmed(confirm, release.run(preview)))
+    assert client.report()["lost"] == lost

@@ -4,7 +4,7 @@ import re
 
 from client import Client
 from manual import commands
-from release import Release, confirmed
+from release import UPGRADE, Release, confirmed
 
 
 def lose_all(release: Release) -> Client:
@@ -18,8 +18,7 @@ def lose_all(release: Release) -> Client:
 
 
 def restore_as_printed(release: Release, advice: str, client: Client) -> None:
-    printed = [it.replace("CHART", "deploy/chart") for it in re.findall(r"`(.*?)`", advice)]
-    preview, confirm = printed[:2]
+    preview, confirm = release.printed(advice)[:2]
     assert "restore.from" in preview, "the first command must not lead away from the backup"
     release.run(confirmed(confirm, release.run(preview)))
     assert client.report()["lost"] == []
@@ -53,3 +52,13 @@ def test_the_backup_of_an_empty_group_hides_no_other(release: Release) -> None:
     release.lose_volumes(1, 2, 3)
     release.run(confirmed(confirm, plan))
     assert client.report()["lost"] == []
+
+
+def test_without_any_backup_only_a_value_begins_anew(release: Release) -> None:
+    assert "so is everything" in release.run(f"{commands('Install')[0]} --set backup.enabled=false")
+    release.lose_volumes(1, 2, 3)
+    assert "there is no group" in release.run(UPGRADE)
+    assert "no_group" in release.findings(1)
+    release.run(f"{UPGRADE} --set bootstrapOnUpgrade=true")
+    release.run(commands("Install")[1])
+    Client(release).assert_undisturbed()

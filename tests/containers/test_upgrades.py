@@ -14,20 +14,15 @@ def restarted(log: str) -> list[str]:
     return re.findall(r"restarting pod (quorate-\d)", log)
 
 
-def arguments(release: Release) -> set[str]:
-    """The last one of each member."""
-    return {pod["spec"]["containers"][0]["args"][-1] for pod in release.pods().values()}
-
-
 def test_a_setting_is_changed_and_rolled_back(release: Release) -> None:
     release.install()
-    client, before = Client(release), arguments(release)
+    client, before = Client(release), release.arguments()
     (leader,) = (it["member"] for it in release.members() if it["state"] == "leader")
     order = restarted(release.follow("Change a setting"))
     assert len(set(order)) == len(order) == 3 and order[-1] == f"quorate-{leader}"
-    assert arguments(release) == {"--limits-connections=2000"}
+    assert release.arguments() == {"--limits-connections=2000"}
     assert len(restarted(release.follow("Go back"))) == 3
-    assert arguments(release) == before
+    assert release.arguments() == before
     client.assert_undisturbed()
 
 
@@ -61,9 +56,8 @@ def test_a_template_that_does_not_start_costs_one_pod_at_most(release: Release) 
     release.refused(f"{missing} --timeout 20s")
     assert release.uids() == before, "the first job has the same image"
 
-    log = release.refused(f"{missing},automation.image={NEW} {BRIEFLY}")
-    assert re.search(r"gave up .* does not run: (ErrImagePull|ImagePullBackOff)", log)
-    assert len(release.uids() & before) == 2
+    release.refused(f"{missing},automation.image={NEW} --timeout 20s")
+    assert release.uids() == before, "the first job asks that image for its level"
 
     log = release.refused(f"{UPGRADE} --set 'extraArgs={{--misspelt}}'")
     assert re.search(r"does not run: .*--misspelt.*No further pod", log)

@@ -17,6 +17,7 @@ import quorate
 from quorate.v1 import collection_pb2 as pb
 
 from harness.checks import Failed
+from harness.http_client import metric
 from harness.paths import ROOT, quorate_binary
 from harness.relay import Relay
 from harness.waiting import until
@@ -56,7 +57,7 @@ class Cluster(Processes):
         self.rig()
 
     @contextlib.asynccontextmanager
-    async def group(self, **settings: str | float) -> AsyncIterator["Cluster"]:
+    async def group(self, **settings: str | float) -> AsyncIterator[Cluster]:
         """A wrong answer in the background ends the block at once."""
         async with contextlib.AsyncExitStack() as stack:
             enter = stack.enter_async_context
@@ -148,6 +149,10 @@ class Cluster(Processes):
     async def leader(self) -> str:
         answer = await self.client.call(pb.ListCollectionsRequest(), pb.ListCollectionsResponse)
         return f"member-{answer.header.leader}"
+
+    async def spare_bytes(self) -> float:
+        url = f"http://{self.addresses[await self.leader()]['http']}"
+        return await asyncio.to_thread(metric, url, "quorate_query_memory_spare_bytes")
 
     async def is_whole(self) -> bool:
         replicas = (await self.operator.describe(COLLECTION)).replicas

@@ -7,7 +7,7 @@ from harness.plugin import deselect
 from vectordb.processes import forget_other_groups
 
 pytest.register_assert_rewrite(
-    "cluster", "demand", "faults", "judge", "tenant_faults", "tenant_seeds"
+    "cluster", "crowd", "demand", "faults", "judge", "tenant_faults", "tenant_seeds"
 )
 forget_other_groups()
 
@@ -15,7 +15,13 @@ forget_other_groups()
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--seeds", default="1-20", help="of the seeded tests, such as 7 or 1-20")
     parser.addoption("--tenants", type=int, default=60, help="collections in a seeded service")
+    parser.addoption("--crowd", type=int, default=2000, help="tenants on demand; at least 200")
     parser.addoption("--old", default="", help="the last release's program, as COMMIT/quorate")
+
+
+@pytest.fixture
+def crowd_size(pytestconfig: pytest.Config) -> int:
+    return int(pytestconfig.getoption("crowd"))
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:

@@ -11,11 +11,9 @@ from typing import Any
 
 import quorate
 from google.protobuf.message import Message
-from quorate._transport import M
 from quorate.v1 import collection_pb2 as pb
 
 from cluster import Cluster
-from harness.http_client import metric
 from harness.waiting import until
 from words import SEGMENT_BYTES, Words, add_node, found
 
@@ -96,7 +94,9 @@ class Counting(quorate.Client):
         self.calls, self.running, self.most = (Counter[type[Message]]() for _ in range(3))
         self.reports: list[pb.ReportUseRequest] = []
 
-    async def call(self, request: Message, response: type[M], timeout: float | None = None) -> M:
+    async def call[M: Message](
+        self, request: Message, response: type[M], timeout: float | None = None
+    ) -> M:
         if (kind := type(request)) is pb.RenewRouterLeaseRequest:  # one a second, whatever happens
             return await super().call(request, response, timeout)
         self.calls[kind] += 1
@@ -173,10 +173,6 @@ class Demand:
         await until("the router forgets", lambda: set(directory._entries) <= set(chosen))
         indexed = {it for alike in directory._by_id.values() for it in alike}
         assert {*indexed, *directory._watched, *directory._due} <= {*directory._entries.values()}
-
-    async def spare_bytes(self) -> float:
-        url = f"http://{self.cluster.addresses[await self.cluster.leader()]['http']}"
-        return await asyncio.to_thread(metric, url, "quorate_query_memory_spare_bytes")
 
     async def revision(self) -> int:
         asked = pb.ListCollectionsRequest(page_size=1)

@@ -16,10 +16,8 @@ UNEXPLAINED_SECONDS = 15.0
 SEAL_SECONDS = 10.0
 # These concern everybody. The other causes count only for a collection that they name.
 OF_ALL = {"worker_silent", "no_quorum", "commit_stalled"}
-OF_SEARCHES = {"collection_unreadable", "item_quarantined", "load_failing"}
+OF_SEARCHES = {"collection_unreadable", "item_quarantined", "load_failing", "on_demand_refused"}
 OF_HAND_OFFS = OF_SEARCHES | {"hand_off_stalled", "hand_off_slow", "hand_over_stalled"}
-# A load on demand that cannot fit is refused at once. Nothing waits, so only the error can say it.
-REFUSALS = ("MEMORY_NOT_ENOUGH", "SEGMENT_TOO_LARGE")
 
 
 class Unexplained(AssertionError):
@@ -50,8 +48,7 @@ class Health:
         for tenant in list(self.tenants.served):
             failed = tenant.failing
             lasted = failed[-1].began - failed[0].began if failed else 0
-            is_failing = lasted >= UNEXPLAINED_SECONDS and asked - failed[-1].ended < 1
-            if is_failing and not failed[-1].error.startswith(REFUSALS):
+            if lasted >= UNEXPLAINED_SECONDS and asked - failed[-1].ended < 1:
                 self.explain(tenant, OF_SEARCHES, f"searches fail: {failed[-1].error}")
             if tenant in self.waiting or before - tenant.written_at < SEAL_SECONDS:
                 await self.look_at_hand_offs(tenant, asked)

@@ -4,11 +4,9 @@ import runpy
 import sys
 from pathlib import Path
 
-from harness.omission import announce
+import harness  # noqa: F401  (it refuses a Python that is too old)
 
 if __name__ == "__main__":
-    if sys.hexversion < 0x030B0000:
-        sys.exit(announce("the Python package needs Python 3.11 or later", sys.stderr))
     here = Path(__file__).resolve().parent
     install = runpy.run_path(str(here.parents[1] / "examples/vectordb/run.py"))["install"]
     # Editable, which puts the generated modules where the type checker looks for them.

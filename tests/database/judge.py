@@ -44,13 +44,13 @@ class Judge:
         chosen = self.random.integers(len(self.data), size=count)
         for row, row_id in zip(chosen, self.database.insert(self.data[chosen]), strict=True):
             assert row_id not in self.rows
-            self.rows[row_id] = [row, self.advance(row_id), NEVER]
+            self.rows[row_id] = [int(row), self.advance(row_id), NEVER]
 
     def delete(self, count: int) -> None:
         live = [row_id for row_id, (_, _, deleted) in self.rows.items() if deleted == NEVER]
         ids = self.random.choice(live, count, replace=False)
         self.database.delete(ids)
-        for row_id in ids:
+        for row_id in map(int, ids):
             self.rows[row_id][2] = self.advance(row_id)
 
     def advance(self, row_id: int) -> int:
@@ -70,7 +70,7 @@ class Judge:
 
     def query(self) -> Array:
         """The vector of a row, deleted or not, so that this row matters."""
-        return np.asarray(self.data[self.rows[self.random.choice(list(self.rows))][0]])
+        return np.asarray(self.data[self.rows[int(self.random.choice(list(self.rows)))][0]])
 
     async def search(self, accept_stale: bool = False) -> Search:
         query = self.query()

@@ -17,7 +17,6 @@ from unittest.mock import patch
 import quorate
 from google.protobuf.message import Message
 from quorate._searches import Searches
-from quorate._transport import M
 from quorate.v1 import collection_pb2 as pb
 
 from vectordb import worker
@@ -173,7 +172,9 @@ class RiggedConsumer(Consumer):
 
 
 class RiggedClient(quorate.Client):
-    async def call(self, request: Message, response: type[M], timeout: float | None = None) -> M:
+    async def call[M: Message](
+        self, request: Message, response: type[M], timeout: float | None = None
+    ) -> M:
         if isinstance(request, pb.PublishSegmentsRequest) and request.grow and rig().get("suspend"):
             return await asyncio.shield(self.publish_late(request, response))
         answer = await super().call(request, response, timeout)
@@ -186,7 +187,9 @@ class RiggedClient(quorate.Client):
             answer.missing = 0
         return answer
 
-    async def publish_late(self, request: pb.PublishSegmentsRequest, response: type[M]) -> M:
+    async def publish_late[M: Message](
+        self, request: pb.PublishSegmentsRequest, response: type[M]
+    ) -> M:
         """Suspends after the last look at the clock, so that only the group can refuse it."""
         if rig().get("suspend"):  # else it was, for another channel
             note("suspended", request.channel)

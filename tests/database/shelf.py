@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import grpc
 import quorate
@@ -19,7 +19,6 @@ from rigged import RiggedEngine
 from vectordb.engine import Leader, Loaded
 from vectordb.store import Store
 
-T = TypeVar("T")
 # A replica, and the name of a channel or the id of a segment.
 Key = tuple[int, str | int]
 SERVICE = "quorate.python.v1.SearchService"
@@ -175,7 +174,9 @@ class Shelf:
         except grpc.aio.AioRpcError as error:
             raise from_wire(address, error) from None
 
-    async def search(self, replica_id: int, ids: list[int], work: Callable[[list[Loaded]], T]) -> T:
+    async def search[T](
+        self, replica_id: int, ids: list[int], work: Callable[[list[Loaded]], T]
+    ) -> T:
         if not self.may_serve():
             raise quorate.Unavailable("it has lost the group", "SESSION_LAPSED")
         if lacking := [it for it in ids if (replica_id, it) not in self.segments]:
@@ -189,7 +190,7 @@ class Shelf:
         except (RuntimeError, OSError) as error:
             raise quorate.QuorateError(f"a search raised {error!r}", "SEARCH_FAILED") from None
 
-    def in_thread(self, work: Callable[[], T]) -> asyncio.Future[T]:
+    def in_thread[T](self, work: Callable[[], T]) -> asyncio.Future[T]:
         return asyncio.get_running_loop().run_in_executor(self.threads, work)
 
 
@@ -203,11 +204,11 @@ def searching(shard: Shard) -> Iterator[None]:
         ended.set_result(None)
 
 
-def handler(
+def handler[T](
     parse: Callable[[bytes], T], search: Callable[[T, float], Awaitable[SearchResponse]]
-) -> "grpc.RpcMethodHandler[Any, SearchResponse]":
+) -> grpc.RpcMethodHandler[Any, SearchResponse]:
     async def handle(
-        asked: T, context: "grpc.aio.ServicerContext[T, SearchResponse]"
+        asked: T, context: grpc.aio.ServicerContext[T, SearchResponse]
     ) -> SearchResponse:
         try:
             return await search(asked, context.time_remaining() or 60)

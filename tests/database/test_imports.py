@@ -10,7 +10,6 @@ import pytest
 import quorate
 from google.protobuf.message import Message
 from quorate import _directory
-from quorate._transport import M
 from quorate.v1 import collection_pb2 as pb
 
 from cluster import Cluster
@@ -23,7 +22,9 @@ from words import Words, add_node, add_tenant, found, refused, segment
 class SlowViews(quorate.Client):
     """Of a node that hears late of each new target."""
 
-    async def call(self, request: Message, response: type[M], timeout: float | None = None) -> M:
+    async def call[M: Message](
+        self, request: Message, response: type[M], timeout: float | None = None
+    ) -> M:
         answer = await super().call(request, response, timeout)
         if isinstance(request, pb.GetShardViewRequest):
             await asyncio.sleep(0.2)

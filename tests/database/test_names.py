@@ -9,7 +9,7 @@ import quorate
 from google.protobuf.message import Message
 from quorate import _directory
 from quorate._search_pb2 import SearchShardRequest
-from quorate._transport import Connections, M
+from quorate._transport import Connections
 from quorate.v1 import collection_pb2 as pb
 
 from cluster import Cluster
@@ -46,7 +46,9 @@ class Muffled(quorate.Client):
     hold: asyncio.Event | None = None
     is_holding = False
 
-    async def call(self, request: Message, response: type[M], timeout: float | None = None) -> M:
+    async def call[M: Message](
+        self, request: Message, response: type[M], timeout: float | None = None
+    ) -> M:
         if not isinstance(request, pb.GetShardLeadersRequest):
             return await super().call(request, response, timeout)
         if self.is_cut_off:
@@ -179,7 +181,7 @@ async def test_an_answer_of_the_group_that_a_change_has_overtaken(
 async def test_a_search_that_is_retried_mixes_no_collections(
     work: Path, same_id: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def call(
+    async def call[M: Message](
         self: Connections, address: str, request: Message, response: type[M], timeout: float
     ) -> M:
         channel = request.channel if isinstance(request, SearchShardRequest) else None

@@ -71,7 +71,7 @@ async def test_waking_a_tenant_does_not_make_it_hot(work: Path) -> None:
         it.cluster.beside(keep_waking())
         await it.heat("t2")
         # Only what is hot counts against the spare memory.
-        assert (ROOM - 1) * SEGMENT_BYTES < await it.spare_bytes() < ROOM * SEGMENT_BYTES
+        assert (ROOM - 1) * SEGMENT_BYTES < await it.cluster.spare_bytes() < ROOM * SEGMENT_BYTES
 
 
 @pytest.mark.gate
@@ -213,14 +213,14 @@ async def test_more_hot_tenants_than_room(work: Path) -> None:
         *hot, late = names(1, ROOM + 1)
         searching = [it.keep_hot(name) for name in hot]
         await it.heat(*hot)
-        assert 0 < await it.spare_bytes() < SEGMENT_BYTES
+        assert 0 < await it.cluster.spare_bytes() < SEGMENT_BYTES
         with pytest.raises(quorate.Unavailable) as refusal:
             await found(it.router, late, timeout=3)
         assert refusal.value.reason == "NO_ROOM"
         waiting = it.begin(late)
         await until("health says so", lambda: it.cluster.health_says("on_demand_waiting"))
         assert not it.engine.releases and not waiting.done()
-        assert -SEGMENT_BYTES < await it.spare_bytes() < 0
+        assert -SEGMENT_BYTES < await it.cluster.spare_bytes() < 0
 
         searching[0].cancel()
         assert await waiting == [late]

@@ -50,6 +50,19 @@ async def test_stale_reads_end(work: Path, seconds: int) -> None:
         assert (await cluster.judge.search(accept_stale=True)).error
 
 
+async def test_a_writer_that_lived_through_an_outage_is_not_replaced(work: Path) -> None:
+    async with Cluster(work).group(**SHORT_SESSIONS) as cluster:
+        await cluster.serve(1)
+        cluster.kill(*MEMBERS[:2])
+        await asyncio.sleep(6)
+        await asyncio.gather(*map(cluster.restart, MEMBERS[:2]))
+        log = work / "w1.log"
+        await until("a new session", lambda: log.read_text().count("is registered") > 1)
+        told = (await cluster.cli("events", "--notable")).stdout
+        assert "had no quorum" in told and "w1 registered again" in told, told
+        assert "replaced" not in told and "gave up" not in told, told
+
+
 async def test_a_new_session_gets_its_segments_back(work: Path) -> None:
     async with Cluster(work).group() as cluster:
         await cluster.serve(1)

@@ -41,6 +41,14 @@ def test_a_wheel_runs_the_examples_outside_the_checkout(binary: Path, work: Path
     print(said.splitlines()[-1])
 
 
+@pytest.mark.gate
+def test_on_windows_the_import_says_that_it_is_not_supported() -> None:
+    windows = "import platform, time; platform.system = lambda: 'Windows'; del time.CLOCK_MONOTONIC"
+    command = [sys.executable, "-c", f"{windows}; import quorate"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    assert "ImportError: the package quorate does not support Windows" in done.stderr
+
+
 async def test_the_demo_outlives_kills_and_cleans_up(binary: Path, work: Path) -> None:
     script, out = ROOT / "examples/vectordb/run.py", work / "out"
     command = [sys.executable, str(script), "--quorate", str(binary), "--index=HNSW32"]

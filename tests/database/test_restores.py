@@ -91,6 +91,9 @@ class Story:
             Supervisor(cluster).check_events()
 
     async def resume_writing(self) -> None:
+        """And deleting, for which a restored group needs consent."""
+        await self.cluster.follow_advice("garbage_held", "settings set")
+        assert not await self.cluster.health_says("garbage_held")
         for name in WRITERS:
             await self.cluster.restart(name)
 

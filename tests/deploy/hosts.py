@@ -2,7 +2,6 @@
 only the program, its libraries, the names of the others and what is mounted."""
 
 import itertools
-import re
 import shlex
 import ssl
 import subprocess
@@ -12,6 +11,7 @@ from pathlib import Path
 from harness.http_client import probe
 from harness.network import Namespace
 from harness.processes import Process, Processes
+from harness.programs import libraries
 from programs import run
 
 PROGRAM = "/usr/local/bin/quorate"
@@ -38,8 +38,7 @@ class Site:
         self.names, self.certs = folder / "names", folder / "certs"
         self.names.touch()
         self.binary = binary
-        libraries = re.findall(r"/\S+", run("/usr/bin/env", "-i", "ldd", self.binary))
-        self.files = {path: Path(path) for path in [*libraries, "/proc"]}
+        self.files = libraries(self.binary) | {"/proc": Path("/proc")}
         self.files |= {PROGRAM: self.binary, "/etc/hosts": self.names}
         self.files["/etc/nsswitch.conf"] = self.file("nsswitch.conf", "hosts: files\n")
         run(self.binary, "cert", "init", "--dir", self.certs)
@@ -57,7 +56,7 @@ class Site:
         (self.folder / name / "lost+found").mkdir(parents=True, exist_ok=True)
         return self.folder / name
 
-    def publish(self, hosts: Mapping[str, "Host"]) -> None:
+    def publish(self, hosts: Mapping[str, Host]) -> None:
         """From now on these names resolve, and no others."""
         text = "".join(f"{host.address} {name}\n" for name, host in hosts.items())
         # The file is mounted and cannot be swapped; cut short, a reader might find it empty.

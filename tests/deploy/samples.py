@@ -43,7 +43,8 @@ def unit(name: str) -> dict[str, str]:
 
 def documented(begin: str) -> list[str]:
     """The words that follow, in the one command of the pages on deployment that begins so."""
-    pages = (ROOT / f"docs/{name}.md" for name in ("compose", "kubernetes", "systemd"))
+    names = ("compose", "kubernetes", "kubernetes-without-helm", "systemd")
+    pages = (ROOT / f"docs/{name}.md" for name in names)
     lines = "".join(page.read_text() for page in pages).replace("\\\n", "").splitlines()
     (line,) = (line for line in map(str.lstrip, lines) if line.startswith(f"$ {begin} "))
     return shlex.split(line.removeprefix(f"$ {begin} "))

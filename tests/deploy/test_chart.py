@@ -2,6 +2,7 @@
 
 import json
 import re
+from pathlib import Path
 from signal import SIGTERM
 
 import pytest
@@ -13,6 +14,8 @@ from chart import (
     HELM,
     NEEDS_HELM,
     PLAIN,
+    automated,
+    in_cluster,
     installed,
     milvus_settings,
     rendered,
@@ -27,6 +30,7 @@ from hosts import Site
 from programs import run
 from samples import SAMPLES, Tree, documented, resources
 
+KEYS = [{"secretRef": {"name": "quorate-bucket", "optional": True}}]
 BUCKET = "s3://backups/quorate?endpoint=http://127.0.0.1:9000&region=here"
 CONTINUOUS = f"--set=continuousBackup.to={BUCKET}"
 LOGIN = "--set=login.adminSecret=quorate-admin,login.backupSecret=quorate-backup"
@@ -82,19 +86,66 @@ def test_members_and_restore_get_the_bucket_and_its_secret() -> None:
     for resource, words in ((members, {f"--backup-to={BUCKET}"}), (job, {BUCKET, "--at=1h"})):
         (container,) = resource["spec"]["template"]["spec"]["containers"]
         assert words <= set(container["args"])
-        assert container["envFrom"] == [{"secretRef": {"name": "quorate-bucket"}}]
+        assert container["envFrom"] == KEYS
     assert "quorate-bucket" in json.dumps(repair(CONTINUOUS, "--set=repair.survivor=2"))
     assert "persistentVolumeClaim" not in json.dumps(job), "that claim may be lost too"
     assert rendered("--set=continuousBackup=null") == rendered()
     with pytest.raises(Failed, match="set continuousBackup.to"):
         repair(restore)
-    with pytest.raises(Failed, match="does not match pattern"):
-        rendered("--set=continuousBackup.to=/var/lib/quorate/backups")
+    named = rendered(CONTINUOUS, "--set=continuousBackup.secret=keys")["StatefulSet"]
+    assert '{"secretRef": {"name": "keys"}}' in json.dumps(named), "one that is named must exist"
 
 
-def test_only_an_installation_bootstraps() -> None:
-    assert "Job" not in rendered("--is-upgrade") | rendered("--set=bootstrap=false")
-    assert "Job" in rendered("--is-upgrade", "--set=bootstrapOnUpgrade=true")
+@pytest.mark.parametrize("value", ["continuousBackup.to", "milvusStorage"])
+def test_a_directory_must_be_on_a_share(value: str) -> None:
+    share = "--set=extraVolumeMounts[0].name=share,extraVolumeMounts[0].mountPath=/share/"
+    for place in ("/share", "/share/quorate"):
+        members = json.dumps(rendered(share, f"--set={value}={place}")["StatefulSet"])
+        assert f'{place}"' in members and "envFrom" not in members
+    for place in ("/var/lib/quorate/backups", "/shared", "/share/../tmp", "gs://bucket"):
+        with pytest.raises(Failed, match="neither a bucket nor on a mounted share"):
+            rendered(share, f"--set={value}={place}")
+
+
+@pytest.mark.parametrize(
+    ("given", "cause"),
+    [
+        ("continuousBackup.to=s3://KEY:se/cret@bucket/quorate", "has keys in it"),
+        ("continuousBackup.to=s3://", "neither a bucket nor"),
+        ("extraVolumes[0].name=backups", "the chart uses itself"),
+        ("extraVolumeMounts[0].name=share,extraVolumeMounts[0].mountPath=/backups/", "uses itself"),
+        ("serviceAccount.annotations.role=some", "needs serviceAccount.create=true"),
+    ],
+)
+def test_values_that_cannot_work_are_refused(given: str, cause: str) -> None:
+    with pytest.raises(Failed, match=cause):
+        rendered(f"--set={given}")
+
+
+def test_the_account_of_the_members_gets_rights_only_where_a_job_needs_its_cloud_role() -> None:
+    def is_bound(*values: str) -> bool:
+        chart = automated("--set=serviceAccount.name=shared,restore.from=newest", *values)
+        return any(it.get("subjects", [{}])[0].get("name") == "shared" for it in chart)
+
+    assert is_bound(CONTINUOUS)
+    assert not is_bound() and not is_bound(CONTINUOUS, "--set=continuousBackup.secret=keys")
+
+
+def test_members_and_repairs_get_the_storage_of_milvus_and_its_secret() -> None:
+    given = f"--set=milvusStorage={BUCKET}"
+    members, job = rendered(given)["StatefulSet"], repair(given, "--set=repair.restore=newest")
+    for resource in (members, job):
+        (container,) = resource["spec"]["template"]["spec"]["containers"]
+        assert {"name": "QUORATE_MILVUS__STORAGE", "value": BUCKET} in container["env"]
+        assert container["envFrom"] == KEYS
+    assert "QUORATE_MILVUS__STORAGE" in json.dumps(repair(given, "--set=repair.survivor=2"))
+    assert rendered("--set=milvusStorage=null") == rendered()
+
+
+def test_only_new_members_are_bootstrapped(tmp_path: Path) -> None:
+    running = in_cluster(tmp_path, StatefulSet={"spec": {"replicas": 3}})
+    assert "Job" not in rendered(chart=running) | rendered("--set=bootstrap=false")
+    assert "Job" in rendered("--set=bootstrapOnUpgrade=true", chart=running)
 
 
 def test_no_name_is_shared_by_two_releases() -> None:

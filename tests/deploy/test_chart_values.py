@@ -2,13 +2,12 @@
 
 import json
 import re
-import shutil
 from pathlib import Path
 
 import pytest
 import yaml
 
-from chart import CHART, HELM, LIVE, NEEDS_HELM, automated, rendered
+from chart import CHART, HELM, KINDS, NEEDS_HELM, automated, in_cluster, rendered
 from harness.checks import Failed
 from programs import run
 from samples import Tree
@@ -100,43 +99,49 @@ def test_every_quantity_gives_its_bytes_to_the_quota(limit: str | float) -> None
     assert request == (limit if BYTES[limit] < 7 * 2**30 else "7Gi")
 
 
-def test_only_an_installation_fits_the_quota_to_the_memory() -> None:
+def test_only_a_bootstrap_fits_the_quota_to_the_memory(tmp_path: Path) -> None:
     limit = "--set=resources.limits.memory=1Gi"
     assert json.dumps(automated(limit)).count(QUOTA) == 1
-    for value in ("bootstrapOnUpgrade=false", "bootstrapOnUpgrade=true", "restore.from=newest"):
-        assert QUOTA not in json.dumps(automated(limit, "--is-upgrade", f"--set={value}"))
+    assert QUOTA not in json.dumps(automated(limit, "--set=restore.from=newest"))
+    running = in_cluster(tmp_path, StatefulSet={"status": {"readyReplicas": 3}})
+    assert QUOTA not in json.dumps(automated(limit, chart=running))
 
 
 @pytest.mark.parametrize("survivor", [4, 5])
-def test_the_survivor_must_be_a_member_that_is_started_afterwards(survivor: int) -> None:
-    value = f"--set=recover.survivor={survivor}"
-    for flags in ([], ["--is-upgrade"], ["--is-upgrade", "--set=recover.confirmed=g1-0a"]):
+def test_the_survivor_must_be_a_member_that_is_started_afterwards(
+    survivor: int, tmp_path: Path
+) -> None:
+    value, chart = f"--set=recover.survivor={survivor}", in_cluster(tmp_path)
+    for flags in ([], ["--set=recover.confirmed=g1-0a"]):
         with pytest.raises(Failed, match=f"survivor is {survivor}, but members is 3.*members=5"):
-            automated(value, *flags)
-    assert f"data-quorate-{survivor}" in json.dumps(
-        automated(value, "--is-upgrade", "--set=members=5")
-    )
-    assert automated("--is-upgrade", "--set=recover.survivor=3")
+            automated(value, *flags, chart=chart)
+    of_five = automated(value, "--set=members=5", chart=chart)
+    assert f'"claimName": "data-quorate-{survivor}"' in json.dumps(of_five)
+    assert automated("--set=recover.survivor=3", chart=chart)
     assert automated(f"--set=repair.survivor={survivor}"), "for a group that was scaled by hand"
 
 
 @pytest.mark.parametrize(
     "value", ["tls.secret", "login.adminSecret", "login.backupSecret", "continuousBackup.secret"]
 )
-def test_no_value_gives_a_pod_the_key_of_the_ca(value: str) -> None:
+def test_no_value_gives_a_pod_the_key_of_the_ca(value: str, tmp_path: Path) -> None:
     for flags in (f"{value}=quorate-ca", f"{value}=meta-ca,fullnameOverride=meta"):
         with pytest.raises(Failed, match=f"{value} must not be .*-ca.*the CA's key"):
             automated(f"--set={flags}")
     assert automated(f"--set={value}=quorate-ca,fullnameOverride=meta")
-    assert automated(f"--set={value}=quorate-ca", "--is-upgrade"), "installed values go on working"
+    running = in_cluster(tmp_path, StatefulSet={"spec": {"replicas": 3}})
+    assert automated(f"--set={value}=quorate-ca", chart=running), "installed values go on working"
 
 
 @pytest.mark.parametrize("length", [45, 46, 47, 50, 52])
-def test_a_long_release_changes_only_the_names_that_would_not_fit(length: int) -> None:
-    repairs = "--set=recover.survivor=1,restore.from=newest,repair.restore=file"
-    for flags in ([], [LIVE, "--is-upgrade", repairs]):
+def test_a_long_release_changes_only_the_names_that_would_not_fit(
+    length: int, tmp_path: Path
+) -> None:
+    repairs, live = "--set=recover.survivor=1,repair.restore=file", in_cluster(tmp_path)
+    (live / "templates/notes.yaml").unlink()
+    for flag, chart in ((KINDS, CHART), (KINDS, live), (repairs, live)):
         one, other = ("x" * (length - 1) + end for end in "ab")
-        charts = [of_release(it, *flags) for it in ("short", one, other)]
+        charts = [of_release(it, flag, chart=chart) for it in ("short", one, other)]
         for usual, ours, theirs in zip(*charts, strict=True):
             name, limit = ours["metadata"]["name"], LONGEST.get(ours["kind"], 253)
             assert len(name) <= limit and name != theirs["metadata"]["name"]
@@ -146,29 +151,26 @@ def test_a_long_release_changes_only_the_names_that_would_not_fit(length: int) -
 
 
 def test_the_notes_name_the_job_of_a_long_release(tmp_path: Path) -> None:
-    """`helm template` prints no notes, so a copy of the chart has them in a resource."""
-    chart = Path(shutil.copytree(CHART, tmp_path / "chart"))
-    notes = (chart / "templates/NOTES.txt").read_text()
-    (chart / "templates/notes.yaml").write_text(
-        '{{ define "notes" }}' + notes + '{{ end }}notes: {{ include "notes" . | toJson }}'
-    )
+    formed = {"metadata": {"annotations": {"quorate/group": "formed"}}}
+    chart = in_cluster(tmp_path, Service=formed)
     for value in ("members=3", "recover.survivor=1", "restore.from=newest"):
-        found = of_release("x" * 53, LIVE, "--is-upgrade", f"--set={value}", chart=chart)
-        (text,) = (it["notes"] for it in found if "notes" in it)
+        found = of_release("x" * 52, f"--set={value}", chart=chart)
+        (text,) = (it["text"] for it in found if it["kind"] == "Notes")
         (job,) = re.findall(r"job[ /](x\S+)", text)
         assert job in [it["metadata"]["name"] for it in found if it.get("kind") == "Job"]
 
 
 def test_a_release_whose_pods_could_not_be_labelled_is_not_installed() -> None:
     with pytest.raises(Failed, match="at most 52 characters.*scopedNames=true"):
-        of_release("x" * 53, LIVE)
-    assert of_release("x" * 53, LIVE, "--set=scopedNames=true")
+        of_release("x" * 53)
+    assert of_release("x" * 53, "--set=scopedNames=true")
 
 
-def test_a_dependency_does_not_offer_helms_commands_as_remedies(tmp_path: Path) -> None:
-    shutil.copytree(CHART, tmp_path / "charts/quorate")
+def test_only_a_release_of_its_own_offers_helms_commands_as_remedies(tmp_path: Path) -> None:
+    live = in_cluster(tmp_path / "charts")
     parent = {"apiVersion": "v2", "name": "parent", "version": "1.0.0"}
     (tmp_path / "Chart.yaml").write_text(json.dumps(parent))
-    assert "QUORATE_HELM_RELEASE" in json.dumps(automated())
-    text = json.dumps(automated(chart=tmp_path))
-    assert "QUORATE_MEMBER" in text and "QUORATE_HELM_RELEASE" not in text
+    assert "QUORATE_HELM_RELEASE" in json.dumps(automated(chart=live))
+    for chart in (tmp_path, CHART):
+        text = json.dumps(automated(chart=chart))
+        assert "QUORATE_MEMBER" in text and "QUORATE_HELM_RELEASE" not in text

@@ -184,5 +184,6 @@ def test_a_bucket_is_set_only_by_the_env_file(site: Site) -> None:
     assert set(Service(site).spec["environment"].values()) == {None}
     given = {"AWS_ACCESS_KEY_ID": "name", "AWS_SECRET_ACCESS_KEY": "secret"}
     given["QUORATE_BACKUP__TO"] = "s3://backups/quorate?endpoint=http://127.0.0.1:9000&region=here"
+    given["QUORATE_MILVUS__STORAGE"] = "s3://a-bucket/files?endpoint=http://127.0.0.1:9000"
     site.file(".env", "".join(f"{name}={value}\n" for name, value in given.items()))
     assert Service(site).spec["environment"] == given

@@ -40,7 +40,7 @@ def test_service_budget_and_policy_fit_the_pods() -> None:
     assert 0 < budget["maxUnavailable"] < members["replicas"] / 2
     (container,) = members["template"]["spec"]["containers"]
     for port in service["ports"]:
-        assert f"--{port['name']}-listen=0.0.0.0:{port['port']}" in container["args"]
+        assert f"--{port['name']}-listen=[::]:{port['port']}" in container["args"]
 
 
 def test_no_update_takes_a_pod_while_another_is_down() -> None:

@@ -22,7 +22,7 @@ TENANT_MODULE = MODULE.with_name("3.5.36")
 GO_PACKAGES = {"etcd": "server", "etcdctl": "etcdctl", "etcdutl": "etcdutl"}
 POSTGRESQL = "postgresql==18.6"
 PATRONI = [
-    "patroni==4.1.5",
+    "patroni==4.1.6",
     "PyYAML==6.0.5",
     "click==8.5.1",
     "dnspython==2.9.2",
@@ -33,8 +33,8 @@ PATRONI = [
     "python-etcd==0.4.5",
     "tzdata==2026.6",
     "urllib3==2.8.1",
-    "wcwidth==0.9.6",
-    "ydiff==1.4.2",
+    "wcwidth==0.9.7",
+    "ydiff==1.4.2",  # the last that Patroni allows
 ]
 
 

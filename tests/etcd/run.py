@@ -20,6 +20,7 @@ MOVING |= {"move-tenants": "moving.tenants"}
 MOVING |= {"damage": "damage"}
 MODULES = MOVING | {"outages": "outages.table"}
 MODULES |= ACCESS
+OF_BOTH = ("compare", "streams", "replay", "bench", "figures", "robustness")
 # Answers do not depend on the disk, and `outages` and `robustness` decide how long a sync takes.
 IN_MEMORY = ("auth", "damage", "tenants", "compare", "outages", "robustness")
 
@@ -32,7 +33,7 @@ def arguments() -> argparse.Namespace:
     def test(name: str, text: str) -> argparse.ArgumentParser:
         made = tests.add_parser(name, help=text, description=text)
         made.add_argument("--keep", type=Path, metavar="FOLDER", help="keep the logs there")
-        if name not in ("compare", "streams", "replay", "bench", "robustness", *ACCESS, *MOVING):
+        if name not in (*OF_BOTH, *ACCESS, *MOVING):
             made.add_argument("--only", choices=["quorate", "etcd"], help="leave the other out")
         return made
 
@@ -57,6 +58,9 @@ def arguments() -> argparse.Namespace:
     flag("--seconds", type=positive, default=600)
     flag = test("bench", "`quorate bench --against-etcd` measures both stores").add_argument
     flag("--all", action="store_true", help="every row instead of three")
+    flag = test("figures", "what `cargo xtask figures` measures and publishes").add_argument
+    flag("--archive", action="store_true", help="the program is that of the release archive")
+    flag("--trial", action="store_true", help="measure for moments only, and change no file")
     test("streams", "renewals, periodic progress and a stalled read")
     test("patroni", "Patroni and PostgreSQL go through a switchover")
     test("kubernetes", "a Kubernetes API server streams a list")

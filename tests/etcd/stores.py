@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
-from typing import TypeVar
 
 from harness.checks import Failed, require
 from harness.etcd_server import PROGRAMS
@@ -18,7 +17,6 @@ from harness.waiting import wait_for
 from reference import FOLDER, VERSION
 from wire import Connection, Message, Refused
 
-T = TypeVar("T")
 ETCD = TOOLS / FOLDER / "usr/bin/etcd"
 STORES: dict[str, type[Quorate | Etcd]] = {"quorate": Quorate, "etcd": Etcd}
 CALM_S, SLOW_SYNC_S = 7, 0.04
@@ -41,7 +39,7 @@ def note(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
 
 
-def on_each(
+def on_each[T](
     only: str | None, processes: Processes, data: Path, test: Callable[[Group], T]
 ) -> dict[str, T]:
     """One after the other, so that neither takes processor time from the other."""

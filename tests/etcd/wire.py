@@ -32,7 +32,7 @@ class Status(NamedTuple):
     text: str
 
     @staticmethod
-    def of(error: grpc.RpcError) -> "Status":
+    def of(error: grpc.RpcError) -> Status:
         return Status(error.code().name, error.details())
 
 

@@ -1,7 +1,6 @@
 //! Measures the continuous backup of the program in `BINARY`: `backup_speed rate [LOCATION]`,
 //! `lag [LOCATION]`, `restore KEYS` or `beside KEYS OLDER_PROGRAM`. Without a location it goes to a
 //! directory on the same disk.
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a tool speaks on its terminal")]
 
 use std::fs;
 use std::path::Path;
@@ -98,7 +97,7 @@ fn lag(to: &str) {
     wait_for_the_backup(&group);
     let writer = group.runtime.spawn(async move {
         let mut ticks = tokio::time::interval(Duration::from_millis(1));
-        for number in 1.. {
+        for number in 1..=i64::MAX {
             ticks.tick().await;
             let mut kv = kv.clone();
             tokio::spawn(async move { kv.put(put(number)).await });

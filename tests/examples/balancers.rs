@@ -1,8 +1,5 @@
 //! Our own balancer beside the one known as ScoreBased, on the same 60 generated clusters:
-//! `cargo run --release -p tests --example balancers`. What it shows is told in
-//! `bench/README.md`.
-
-#![expect(clippy::print_stdout, reason = "the table is what it is for")]
+//! `cargo run --release -p tests --example balancers`.
 
 use std::collections::BTreeMap;
 use std::time::Instant;

@@ -1,8 +1,6 @@
 //! Damages the files of members that were killed or stopped, one or two of three. Each refuses with
 //! the name of the file, or the group holds all that was acknowledged.
 //! `cargo run --release -p tests --example damage -- [TRIALS] [SEED]`
-#![expect(clippy::unwrap_used, reason = "a tool that fails says where")]
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "it speaks on its terminal")]
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,7 +1,6 @@
 //! How long writes fail after the leader dies, stops or is cut off, and whether a healthy one
 //! stays: `cargo run --release -p tests --example failover -- HOW [COUNT]`. HOW is kill, stop or
 //! cut with a number of trials, or refuse with a number of seconds. The last two need root.
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a tool speaks on its terminal")]
 
 use std::time::{Duration, Instant};
 

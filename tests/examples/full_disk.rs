@@ -1,6 +1,5 @@
 //! Fills the disk of a follower or of the leader under writes, and that of a member whose log moves
 //! to the journal: `cargo run --release -p tests --example full_disk -- [TRIALS]`. Needs root.
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a tool speaks on its terminal")]
 
 use std::time::{Duration, Instant};
 

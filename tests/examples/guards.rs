@@ -1,6 +1,5 @@
 //! Low and full disks, a slow follower, and readiness under load; the first two need root:
 //! `cargo run --release -p tests --example guards -- low|full|slow|crowd [SECONDS]`.
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a tool speaks on its terminal")]
 
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
@@ -32,7 +31,7 @@ fn write_one_key(group: &mut Group, member: u8) -> JoinHandle<()> {
     let mut keys = group.keys(member);
     group.runtime.spawn(async move {
         let mut turn = interval(Duration::from_secs(1) / PUTS_A_SECOND);
-        for number in 0.. {
+        for number in 0..=u64::MAX {
             turn.tick().await;
             keys.put(put("one", number, VALUE_BYTES)).await.unwrap();
         }

@@ -2,8 +2,6 @@
 //! `cargo run --release -p tests --example query_speed -- 1000000 1000 1`
 //! (segments, nodes, collections).
 
-#![expect(clippy::print_stdout, reason = "the numbers are what it is for")]
-
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

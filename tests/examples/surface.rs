@@ -1,7 +1,6 @@
 //! Prints what programs can name in a version of the product, for the test of the surface: run by
 //! `cargo run -p tests --example surface -- BINARY DESCRIPTORS CLIENT`. The last two are that
 //! version's `crates/proto/src/gen/quorate.v1.bin` and the folder of its client's sources.
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a tool speaks on its terminal")]
 
 use std::path::Path;
 

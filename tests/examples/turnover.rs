@@ -1,6 +1,5 @@
 //! What writers notice while every member is replaced, and the group grows to five and back.
 //! `cargo run --release -p tests --example turnover`
-#![expect(clippy::print_stdout, reason = "a tool for people")]
 
 use std::time::Duration;
 

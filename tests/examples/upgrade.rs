@@ -1,7 +1,6 @@
 //! Replaces the three members of a group of the last release one by one while somebody writes, and
 //! back, with the etcd and Milvus ports open: `upgrade NEW_BINARY OLD_BINARY`. It fails when a
 //! write fails or is lost, or members differ. Run by `cargo xtask upgrade`.
-#![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a tool speaks on its terminal")]
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,5 +1,4 @@
 //! All integration tests, in one binary: one link, one list. One module a goal.
-#![expect(clippy::unwrap_used, reason = "these are tests: what is missing fails them")]
 
 mod access;
 mod api;

@@ -239,7 +239,10 @@ async fn a_load_that_nobody_can_take_tells_numbers() {
         progress.waiting_for.contains("needs 5000000 bytes").then_some(progress)
     })
     .await;
-    assert!(progress.waiting_for.contains("no node has more than 90000 free"), "{progress:?}");
+    assert!(
+        progress.waiting_for.contains("no node has more than 90000 bytes free"),
+        "{progress:?}"
+    );
     assert!(progress.unblocked_by.contains("5000000 bytes free"), "{progress:?}");
     assert!(progress.readable, "what was served is served: {progress:?}");
     let _b = QueryNode::start(&group, "b").await;

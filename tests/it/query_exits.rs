@@ -22,17 +22,15 @@ async fn a_session_ends_early_only_on_both_signs_and_never_a_writers() {
             incarnation: String::from("i1"),
             ..Default::default()
         };
-        let listener = Some(listener).filter(|_| name != "walled");
+        let listener = (name != "walled").then_some(listener);
         let node = QueryNode::register(&group, register, Behaviour::default()).await;
         wait_for("a renewal", || async { (node.reports() > 0).then_some(()) }).await;
         if let Some(listener) = listener.as_ref().filter(|_| name != "writer") {
             // The leader hangs up once it has seen the connection accepted.
             listener.accept().await.unwrap().0.readable().await.unwrap();
         }
-        running.push((
-            listener.filter(|_| name == "cut-off"),
-            Some(node).filter(|_| name == "connected"),
-        ));
+        running
+            .push((listener.filter(|_| name == "cut-off"), (name == "connected").then_some(node)));
     }
     let left = wait_for("the dead worker's session to end", || async {
         let nodes = group.operator().all_nodes(None).await.ok()?;

@@ -186,7 +186,7 @@ async fn every_stage_is_told_and_the_leader_checker_cannot_be_paused() {
         let told = placement.list_checkers(v1::ListCheckersRequest::default()).await.ok()?;
         let mut checkers = told.into_inner().checkers.into_iter();
         let balance = checkers.find(|checker| checker.name == "balance")?;
-        balance.waiting.iter().any(|line| line.starts_with("groups: ")).then_some(())
+        balance.waiting.iter().any(|line| line.starts_with("groups: group rg1 ")).then_some(())
     })
     .await;
     end(group).await;

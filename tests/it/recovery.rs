@@ -67,6 +67,64 @@ fn a_member_on_an_old_volume_does_not_count_as_a_survivor() {
     assert_eq!(recovered["members_lost"], json!([2, 3]));
 }
 
+/// The remedy of the first finding that has these words, once `health` has one.
+fn remedy_for(group: &Group, words: &str) -> String {
+    let mut remedy = None;
+    wait_for(words, || {
+        let told = serde_json::from_slice(&group.run("health").stdout).unwrap_or(json!({}));
+        let mut findings = told["findings"].as_array().into_iter().flatten();
+        let found = findings.find(|it| it["text"].as_str().unwrap().contains(words));
+        remedy = found.map(|it| it["remedy"].as_str().unwrap().to_owned());
+        remedy.is_some()
+    });
+    remedy.unwrap()
+}
+
+#[test]
+fn an_old_volume_is_called_that_without_a_quorum_and_without_any_other_member() {
+    let mut group = Group::found(None, |_| {});
+    let (data, old, new) = (group.member(3).data.clone(), group.file("old"), group.file("new"));
+    group.member(3).kill();
+    fs::rename(&data, &old).unwrap();
+    group.start(&[3]);
+    group.must("member replace 3");
+    group.must("channel add --collection 1 a");
+    group.agreed();
+    group.member(3).kill();
+    fs::rename(&data, &new).unwrap();
+    fs::rename(old, &data).unwrap();
+    group.start(&[3]);
+    wait_for("it to learn", || group.member(3).log().contains("runs on an old volume"));
+
+    group.member(2).kill();
+    remedy_for(&group, "there is no leader");
+    assert_eq!(remedy_for(&group, "old volume"), "start it on its newest volume");
+
+    group.member(1).kill();
+    group.member(3).kill();
+    group.says("member recover --data-dir 3", 4, "this is an old volume");
+    group.start(&[3]);
+    group.says("health --timeout 3s", 5, "start it on its newest volume");
+
+    group.member(3).wipe();
+    fs::rename(new, data).unwrap();
+    group.start(&[1, 3]);
+    group.must("channel add --collection 1 b");
+    assert_eq!(group.must("channel list")[0]["name"], "a");
+}
+
+#[test]
+fn if_only_an_empty_member_answers_the_others_are_to_be_started() {
+    let mut group = Group::found(None, |_| {});
+    group.member(3).wipe();
+    group.start(&[3]);
+    wait_for("it to learn", || group.member(3).log().contains("has lost its data"));
+    group.member(1).kill();
+    group.member(2).kill();
+    let remedy = remedy_for(&group, "");
+    assert!(remedy.starts_with("start what does not answer at "), "{remedy}");
+}
+
 #[test]
 fn of_two_survivors_only_the_newer_is_recovered_and_the_other_is_passed_over() {
     let mut group = Group::default();

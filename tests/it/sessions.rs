@@ -17,6 +17,7 @@ use tonic::{Code, Status};
 use crate::api::{Raw, ack, connect, reason, registration};
 use crate::cluster::{Running, all_watched, owners, quick_sessions, two_workers, worker};
 use crate::history::page;
+use crate::verdicts::ask;
 
 async fn set(group: &Group, values: &[(&str, &str)]) {
     let values = values.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
@@ -390,5 +391,33 @@ async fn slow_disks_take_no_session() {
     assert_eq!(nodes.len(), 1, "one session only: {nodes:?}");
     worker.die();
     group.check().await;
+    group.end().await;
+}
+
+/// Hanging members hold such registrations in their sockets, and read them in any order.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn registrations_of_one_process_contest_nothing_in_whatever_order_they_come() {
+    let group = Group::start(1).await;
+    let (wire, mut streams) = (connect(&group).await, Vec::new());
+    let mut register = async |incarnation: String| {
+        let mut raw = Raw::open(&wire).await;
+        let answer = raw.register_as(v1::Register { incarnation, ..registration("w") }).await;
+        streams.push(raw);
+        answer.map(|it| it.node_id).map_err(|status| reason(&status))
+    };
+    let [one, other] = ["a", "b"].map(|digit| digit.repeat(32));
+    let mut newest = 0;
+    for number in [2, 1, 2, 1, 3, 2, 10, 9, 11, 1, 12] {
+        let expected = if number < newest { Some("STALE_NODE") } else { None };
+        assert_eq!(register(format!("{one}#{number}")).await.err().as_deref(), expected);
+        newest = newest.max(number);
+    }
+    assert!(ask(&group, "health").status.success());
+    register(format!("{other}#1")).await.unwrap();
+    register(String::from("of-0.3.0")).await.unwrap();
+    let marks = group.operator().get_timeline(Default::default()).await.unwrap().marks;
+    let count = |text: &str| marks.iter().filter(|it| it.text.contains(text)).count();
+    let texts = ["registered again", "replaced by another", "restarted, or gave up"];
+    assert_eq!(texts.map(count), [4, 1, 1], "{marks:#?}");
     group.end().await;
 }

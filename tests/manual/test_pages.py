@@ -14,7 +14,7 @@ from shell import follow
 from transcript import steps
 
 PAGES = ["start", "members", "repair", "fence", "migrate", "upgrade", "loading", "moving"]
-PAGES += ["restore", "undo", "garbage", "rejoin"]
+PAGES += ["restore", "undo", "garbage"]
 PRACTICE = "$ source docs/sample/practice.sh"
 
 

@@ -24,6 +24,7 @@ TESTED = [
     ("no_group", MEMBERS, "test_no_group_is_founded"),
     ("no_group", MEMBERS, "test_no_group_joins_one"),
     ("no_quorum", ADVICE, "lost_quorum"),
+    ("no_quorum", "manual/test_verdicts.py", "test_one_verdict_and_its_remedy"),
     ("quota_full", KEYS, "test_the_quota_is_raised"),
     ("alarm_raised", KEYS, "test_alarm_raised_by_a_freeze"),
     ("alarm_raised", KEYS, "test_alarm_raised_by_a_client"),
@@ -46,12 +47,21 @@ TESTED = [
     ("milvus_segments_lost", "milvus/lab/backup/woodpecker.py", "restore_as_printed"),
     ("milvus_segments_lost", KEYS, "test_milvus_segments_lost_on_purpose"),
     ("milvus_keys_outdated", "milvus/lab/moving/guards.py", "old_beside_a_silent_backup"),
+    ("milvus_keys_outdated", "milvus/lab/files/guarded.py", "old_volumes"),
+    (
+        "milvus_storage_unseen",
+        "it/etcd_keys/guards/files.rs",
+        "a_storage_that_is_not_seen_holds_no_start",
+    ),
+    ("milvus_reserve_unchecked", "milvus/lab/backup/woodpecker.py", "far_behind"),
+    ("milvus_start_interrupted", "milvus/lab/backup/woodpecker.py", "interrupted"),
     ("milvus_cleanup_off", KEYS, "test_milvus_cleanup_off"),
     ("learner", MEMBERS, "test_learner"),
     ("two_voters", MEMBERS, "test_two_voters"),
     ("item_quarantined", "database/test_quarantine.py", "test_a_segment_that_kills_every_loader"),
     ("hand_off_stalled", COLLECTIONS, "test_hand_off_stalled_by_a_paused_checker"),
     ("hand_off_stalled", COLLECTIONS, "test_hand_off_stalled_in_a_full_group"),
+    ("garbage_held", "database/test_restores.py", "test_restores_within_the_retention"),
     ("garbage_full", "database/test_garbage.py", "test_a_collector_that_never_confirms"),
     (
         "backup_outlasts_files",
@@ -85,7 +95,7 @@ WITHOUT_COMMAND = """
     milvus_session_unheard milvus_only_standby milvus_role_missing milvus_channel_orphaned
     milvus_channel_stuck milvus_broadcast_stuck milvus_checkpoint_held milvus_checkpoint_stalled
     milvus_recovering hand_off_slow disk_was_stalled caller_turned_away milvus_absent
-    milvus_unencrypted on_demand_waiting leases_low sessions_refused memory_full
+    milvus_unencrypted on_demand_waiting on_demand_refused leases_low sessions_refused memory_full
 """
 
 # These change nothing.

@@ -116,6 +116,26 @@ test("a wrong token is refused, and a right one shows what its role may see", as
   assert.equal(await page.getByText("query-1").count(), 0);
 });
 
+test("a role that is too low is refused, and not shown as an outage", async (context) => {
+  const group = new Group();
+  context.after(group.stop);
+  const admin = join(group.folder, "admin");
+  await group.start(1, "--auth-require-login");
+  await group.run("user add anna --role administer --token-out", admin);
+  group.env.QUORATE_TOKEN_FILE = admin;
+  const page = await open(browser, group.url());
+  for (const role of ["keys", "metrics", "route"]) {
+    await page
+      .getByLabel("Token")
+      .fill((await group.json(`user add ${role} --role ${role}`)).token);
+    await page.keyboard.press("Enter");
+    await shows(page.locator("main"), "Not allowed", "needs the role read");
+    assert.doesNotMatch(await page.locator("body").innerText(), /Out of reach|keeps trying/);
+    await Promise.all([page.waitForRequest(/GetStatus/), page.getByText("Try again").click()]);
+    await page.getByText("Log in with another token").click();
+  }
+});
+
 /** Returns the token of its administrator. @type {(group: Group, ...flags: string[]) => Promise<string>} */
 const startWithLogin = async (group, ...flags) => {
   await group.start(1, "--auth-require-login", ...flags);

@@ -90,3 +90,45 @@ test("a coordinator's failover is one red incident, and one span from the discon
   await shows(page.locator("main"), "Milvus had an outage", "coordinators 1 disconnected");
   assert.deepEqual(await flaws(page), []);
 });
+
+test("a collection beyond the first page is found, and opened by its address", async () => {
+  for (let id = 1; id <= 101; id += 1)
+    await milvus.put(
+      `root-coord/collection/${id}`,
+      message({ 2: message({ 1: `c${1000 + id}` }) }),
+    );
+  await milvus.put("root-coord/database/db-info/7", message({ 2: "shop" }));
+  await milvus.put(
+    "root-coord/database/collection-info/7/500",
+    message({ 2: message({ 1: "orders" }) }),
+  );
+  for (const view of ["milvus", "map"]) {
+    const page = await open(browser, `${group.url()}#/${view}?collection=500`);
+    await shows(card(page, "Details").locator("h2"), "orders");
+    for (const [text = "", found = ""] of [
+      ["orders", "orders"],
+      ["default/orders", "No collection has exactly"],
+      ["shop/orders", "orders"],
+      ["101", "c1101"],
+    ]) {
+      await page.getByLabel("Find a collection").fill(text);
+      await page.keyboard.press("Enter");
+      await shows(card(page, "Collections"), found, "All collections");
+    }
+  }
+});
+
+test("an incident lasts until the channels of the lost node have a living owner", async () => {
+  await milvus.start(6, "datanode");
+  milvus.kill(4);
+  const page = await open(browser, `${group.url()}#/milvus`);
+  await shows(page.locator(".incident"), "datanode 4");
+  await group.etcd("lease/revoke", { ID: "4" });
+  await shows(page.locator(".incident.error"), "Milvus has yet to open 1 channel");
+  await assert.rejects(group.run("health --milvus"), { stdout: /yet to open 1 channel/ });
+  await go(page, "timeline");
+  const loss = page.locator(".event:has(.dot.error)", { hasText: "datanode 4" });
+  await shows(loss, "ongoing");
+  await milvus.put(`channelwatch/6/${CHANNEL}`, message({ 3: 3 }));
+  await shows(loss, "over after");
+});

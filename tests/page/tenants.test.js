@@ -84,12 +84,14 @@ test("collections are paged, looked up and shown with their mark", async () => {
     await page.getByLabel("Find a collection").fill(text);
     await page.keyboard.press("Enter");
     await ready(page);
+    assert.equal(await page.locator("input:focus").count(), 1);
   };
   await shows(list, "20,000", "t1 not loaded 1 ", "t2 not loaded on demand 2 ");
   await follow(list, "Next page");
   await shows(rows.first(), "t101");
+  assert.ok(Number((await rows.first().boundingBox())?.y) > 0, "the new page begins out of sight");
 
-  for (const text of ["shop/orders", ` ${TENANTS} `]) {
+  for (const text of ["orders", "shop/orders", ` ${TENANTS} `]) {
     await find(text);
     await shows(rows, "orders in shop not loaded on demand 20000");
     assert.equal(await rows.count(), 1);
@@ -107,4 +109,9 @@ test("collections are paged, looked up and shown with their mark", async () => {
   await find("shop/orders");
   await page.setViewportSize(PHONE);
   assert.deepEqual(await flaws(page), []);
+});
+
+test("a node's panel names collections that are not listed", async () => {
+  const page = await open(browser, `${group.url()}#/map?node=1`);
+  await shows(card(page, "Details").locator(".held"), "t19000");
 });

@@ -229,7 +229,7 @@ test("an address takes an age or a time, and refuses what is no moment", async (
   const page = await visit("keys");
   for (const moment of ["0s", new Date().toJSON().replace("Z", "+00:00")]) {
     await page.evaluate((at) => location.assign(`#/keys?key=app/time&at=${at}`), moment);
-    await page.waitForURL(/at=\d+$/);
+    await page.waitForURL(/at=\d+&t=\d+$/);
     await shows(page.locator("main"), "You are looking at the past", "before");
     await group.put("app/time", "after");
     assert.equal(await page.locator("pre").first().innerText(), "before");
@@ -276,6 +276,21 @@ test("a range delete is on the time line, but not as an operator's", async () =>
   await shows(card(page, "Events"), "2 keys were deleted");
   await go(page, "timeline?kind=operator");
   assert.doesNotMatch(await card(page, "Events").innerText(), /were deleted/);
+});
+
+test("a deleted key is found by its name, also beside longer ones", async () => {
+  for (const key of ["gone/a", "gone/ab", "gone/c"]) await group.put(key, `was ${key}`);
+  const page = await visit("keys");
+  for (const key of ["gone/a", "gone/c"]) {
+    await group.kv("deleterange", { key: btoa(key) });
+    await page.getByLabel("Prefix").fill(key);
+    await page.keyboard.press("Enter");
+    const line = card(page, "Keys").locator(".note", { hasText: `${key} was deleted` });
+    await line.waitFor();
+    assert.equal(await page.locator("input:focus").count(), 1);
+    await follow(line, key);
+    await shows(card(page, "Details"), "deleted", `was ${key}`);
+  }
 });
 
 /** Each node, worded like its tile. @type {(flags: string) => Promise<string[]>} */

@@ -60,6 +60,7 @@ pub fn config(member: u64, dir: &Path) -> Config {
         backup: server::config::Layers::default().backup().expect("the defaults"),
         port_file: None,
         milvus: MilvusConfig {
+            storage: None,
             require_consent: false,
             revoke_dead_nodes: false,
             revoke_dead_processes: false,

@@ -22,7 +22,9 @@ pub fn quorate() -> &'static Path {
             return named.into();
         }
         let test = std::env::current_exe().expect("a test has a path");
-        let profile = test.parent().and_then(Path::parent).expect("target/PROFILE/deps");
+        // Cargo locks the folder of the profile, whatever it lays out below.
+        let is_profile = |folder: &&Path| folder.join(".cargo-lock").exists();
+        let profile = test.ancestors().find(is_profile).expect("a test is below target/PROFILE");
         let binary = profile.join("quorate");
         let workspace = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
         let built = binary.metadata().and_then(|file| file.modified()).ok();

@@ -75,7 +75,11 @@ class Advised(Three):
         """Waits until that member has the finding, with these words in its text."""
 
         def look() -> str | None:
-            found = (it for it in self.findings(at) or [] if it["reason"] == reason)
+            findings = self.findings(at) or []
+            # During an election, the quorum is the only remedy.
+            if reason != "no_quorum" and any(it["reason"] == "no_quorum" for it in findings):
+                return None
+            found = (it for it in findings if it["reason"] == reason)
             return next((it["remedy"] for it in found if says in it["text"]), None)
 
         try:

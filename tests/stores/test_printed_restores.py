@@ -120,6 +120,26 @@ def test_a_trial_does_not_displace_an_idle_group(
     assert read(real.endpoints, "whose") == "real"
 
 
+def test_the_own_file_comes_before_a_stranger_in_the_same_place(
+    processes: Processes, work: Path
+) -> None:
+    shared = str(work / "shared")
+    ours, other = One(processes, work / "ours"), One(processes, work / "other")
+    for group, to in ((ours, "off"), (other, shared)):
+        group.arguments += ["--backup-to", to]
+        group.start()
+        ctl(group.endpoints, "put", "whose", group.data.name)
+        if group is ours:
+            group.order("backup", "save", "--dir", str(group.backups))
+        else:
+            backed_up(group)
+        group.wipe()
+    ours.arguments = [*ours.arguments[:-1], shared]
+    Shell(processes, {}).run(restores(refusal(ours))[0])
+    ours.start()
+    assert read(ours.endpoints, "whose") == "ours"
+
+
 def test_an_old_volume_that_is_started_later_does_not_make_its_successor_a_copy(
     processes: Processes, work: Path
 ) -> None:

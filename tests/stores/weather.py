@@ -61,7 +61,7 @@ class Weather:
     is_frozen: bool
 
     @staticmethod
-    def draw(seed: int, only: list[str] | None, value_bytes: int | None) -> "Weather":
+    def draw(seed: int, only: list[str] | None, value_bytes: int | None) -> Weather:
         """Six seeds in a row have each limit on a group and on a standalone."""
         draw, is_group = random.Random(seed), seed % 2 == 0
         drawn = [it for it in (*OF_ETCD, *OUR_OWN) if draw.random() < 0.6]

@@ -1,6 +1,5 @@
 //! The tests that judge how much a group gets done by the wall clock. They need an idle machine and
 //! an optimised build, so `cargo test` leaves them to `cargo xtask ci full group/timed`.
-#![expect(clippy::unwrap_used, reason = "these are tests: what is missing fails them")]
 
 mod bench;
 mod drills;

@@ -14,6 +14,7 @@ mod deploy;
 mod dist;
 mod documented;
 mod etcd;
+mod figures;
 mod full;
 mod fuzz;
 mod glibc;
@@ -86,6 +87,12 @@ enum Command {
         /// Build twice, the second time optimised with a profile of the first
         #[arg(long)]
         pgo: bool,
+    },
+    /// Measures the published figures beside etcd, and writes the tables of both READMEs
+    Figures {
+        /// Measure the binary of `cargo xtask dist` instead of a release build
+        #[arg(long)]
+        archive: bool,
     },
     /// Writes docs/settings.md from the table of settings
     SettingsPage {
@@ -226,6 +233,7 @@ fn run(command: &Command) -> anyhow::Result<()> {
         Command::Codegen { check: false } => codegen::write(&workspace),
         Command::Codegen { check: true } => codegen::check(&workspace),
         Command::Dist { pgo } => dist::run(&workspace, *pgo),
+        Command::Figures { archive } => figures::run(&workspace, *archive),
         Command::SettingsPage { check: false } => settings_page::write(&workspace),
         Command::SettingsPage { check: true } => settings_page::check(&workspace),
         Command::PythonEnv => python::print(&workspace),

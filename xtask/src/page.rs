@@ -44,7 +44,7 @@ pub(crate) fn pictures(workspace: &Workspace) -> anyhow::Result<()> {
 
 fn install_packages(workspace: &Workspace) -> anyhow::Result<()> {
     if !is_installed(workspace, "npm") {
-        return left_out("install Node.js 20 or later, with npm");
+        return left_out("install Node.js 26 or later, with npm");
     }
     run(&mut npm(workspace, "ci --prefer-offline --no-audit --no-fund"))
 }

@@ -57,6 +57,12 @@ impl Workspace {
         Ok(self.build.folder(self).join("quorate"))
     }
 
+    /// The program as `cargo install` builds it.
+    pub(crate) fn release_program(&self) -> anyhow::Result<PathBuf> {
+        run(self.cargo().args(["build", "--locked", "--release", "--package", "quorate"]))?;
+        Ok(self.target.join("release/quorate"))
+    }
+
     /// Another command of xtask. Not through cargo, which would wait for any build.
     pub(crate) fn xtask(&self, arguments: &[&str]) -> Command {
         let mut xtask = self.command(self.target.join("debug/xtask"));

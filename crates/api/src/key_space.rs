@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use coordinator::access::accounts;
 use milvus_guard::advice::root_flag;
-use milvus_guard::missed;
+use milvus_guard::{fit_reserve, missed, reserve};
 use prost::Message;
 use proto::v1;
 use proto::v1::import_keys_request::Step as Given;
@@ -15,11 +15,12 @@ use state::State;
 use state::access::UserRole;
 use state::auth::{Accounts, ROOT};
 use state::command::Command;
-use state::keys::command::{KeysCommand, Operation, Part, Put, Transaction};
+use state::keys::command::{KeyRange, KeysCommand, Operation, Part, Put, Transaction};
 use state::keys::import::{Copied, ImportCommand, Phase, Step};
 use state::keys::milvus::consent::is_under;
 use state::keys::milvus::is_cleanup_switch;
 use state::keys::milvus::loss::root_of;
+use state::keys::milvus::woodpecker::unchecked_key;
 use state::keys::record::{KeyRevision, LeaseId};
 use state::keys::{Alarm, AlarmKind, Fingerprint, Keys};
 use state::weight::Share;
@@ -105,10 +106,12 @@ impl KeySpaceService for KeySpace {
         let described = described.await.map_err(|_| status::stopping())?;
         let is_query_coordinator = self.is_query_coordinator();
         let serves_etcd = self.0.core.doors.iter().any(|door| door.serves_keys());
+        let storage = self.0.core.doors.iter().find_map(|door| door.milvus_storage());
         Ok(Response::new(v1::DescribeKeySpaceResponse {
             header,
             is_query_coordinator,
             serves_etcd,
+            milvus_storage: storage.unwrap_or_default(),
             ..described
         }))
     }
@@ -186,9 +189,13 @@ impl KeySpaceService for KeySpace {
             (state.keys(), |root: &[u8]| [root, b"/"].concat().starts_with(&prefix));
         let missed = Vec::from_iter(missed::all(&state).filter(|it| is_meant(it.root)));
         let lost = keys.lost(&prefix).filter_map(|(key, _)| root_of(key));
-        only_one(keys, lost.chain(missed.iter().map(|it| it.root)).collect())?;
+        let unchecked = reserve::unchecked(keys);
+        let unchecked =
+            Vec::from_iter(unchecked.filter(|it| it.1.map_or(prefix.is_empty(), is_meant)));
+        let held = missed.iter().map(|it| it.root).chain(unchecked.iter().filter_map(|it| it.1));
+        only_one(keys, lost.chain(held).collect())?;
         let accept = KeysCommand::AcceptLoss { prefix: prefix.as_ref().into() };
-        if missed.is_empty() {
+        if missed.is_empty() && unchecked.is_empty() {
             return self.write(write, accept).await;
         }
         if keys.lost(&prefix).next().is_some() {
@@ -201,8 +208,21 @@ impl KeySpaceService for KeySpace {
             let (key, value) = (it.key.clone(), Some(missed::ACCEPTED.into()));
             Operation::Put(Put { key, value, ..Put::default() })
         });
+        let unmark =
+            |it: &(&[u8], _)| Operation::Delete { keys: KeyRange::one(&unchecked_key(it.0)) };
+        let success = success.chain(unchecked.iter().map(unmark));
         let parts = vec![Part { success: success.collect(), ..Part::default() }];
         self.write(write, KeysCommand::Transact(Transaction { parts })).await
+    }
+
+    async fn reserve_segments(
+        &self,
+        request: Request<v1::ReserveSegmentsRequest>,
+    ) -> Result<Response<v1::ReserveSegmentsResponse>, Status> {
+        let v1::ReserveSegmentsRequest { root, logs } = request.into_inner();
+        let state = self.0.reads.view(None).await?.state;
+        let root = writer(state.keys(), &root)?;
+        fit_reserve(&self.0.core, state, root, logs.into()).await.map(Response::new)
     }
 
     async fn allow_cleanup(&self, request: Request<v1::AllowCleanupRequest>) -> Changed {
@@ -224,6 +244,26 @@ impl KeySpaceService for KeySpace {
         let named = paused.iter().find(|it| *it.key == *key);
         self.write(write, KeysCommand::Transact(named.map_or(nothing, |it| it.resumption()))).await
     }
+}
+
+/// The meta root under this path, of which Woodpecker's logs are meant; none: all logs.
+fn writer(keys: &Keys, path: &str) -> Result<Option<Vec<u8>>, Status> {
+    let path = path.trim_end_matches('/');
+    let is_named = |root: &&[u8]| path.is_empty() || is_under(root, path.as_bytes());
+    let roots = Vec::from_iter(keys.milvus_roots().filter(is_named).take(NAMED_MAX));
+    let why = match roots[..] {
+        _ if keys.woodpecker_folders().next().is_none() => {
+            "this group has no keys of Woodpecker".into()
+        }
+        [] if path.is_empty() && reserve::is_alone(keys) => return Ok(None),
+        [root] => return Ok(Some(root.into())),
+        [] => String::from("no Milvus has keys there: see `quorate etcd status`"),
+        _ => {
+            let flags = Vec::from_iter(roots.iter().map(|root| root_flag(keys, root)));
+            format!("this group has several Milvus: name one, with {}", flags.join(" or "))
+        }
+    };
+    Err(Status::invalid_argument(why))
 }
 
 /// A consent is for one Milvus.

@@ -149,7 +149,8 @@ impl MilvusService for Inspector {
             let (state, all) = (&view.state, find(&view, view.state.now(), &asked.root)?);
             let totals = all.iter().map(|milvus| census.count(milvus).totals()).collect();
             let (collections, next_page_token) = page.fill(&all, |milvus, after| {
-                let (counted, mut rows) = (census.count(milvus), milvus.collections());
+                let (counted, mut rows) =
+                    (census.count(milvus), milvus.collections(&asked.collection));
                 for (_, row) in rows.iter_mut().filter(|it| *it.0 > *after).take(page.rows) {
                     row.contents = Some(counted.contents(row.collection_id));
                 }

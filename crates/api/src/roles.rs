@@ -11,7 +11,7 @@ const TABLE: Table = &[
         (OPERATE, "TransferLeader TakeSnapshot SaveSnapshot"),
         (ADMINISTER, "Bootstrap SetSettings RaiseLevel"),
     ]),
-    ("quorate.v1.BrowseService", &[(READ, "ListKeys DescribeKey GetRates ListNodeItems")]),
+    ("quorate.v1.BrowseService", &[(READ, "ListKeys DescribeKey ScanKeys GetRates ListNodeItems")]),
     ("quorate.v1.ChannelService", &[
         (READ, "ListChannels DescribeChannel FindOwner ExplainChannel CheckOwner ListCleaners"),
         (WORKER, "CommitMeta DropChannel RegisterCleaner WatchCleanups CompleteCleanup"),
@@ -35,6 +35,7 @@ const TABLE: Table = &[
     ("quorate.v1.KeySpaceService", &[
         (READ, "DescribeKeySpace"),
         (ADMINISTER, "ImportKeys FreezeKeys AllowNewMilvus AllowCleanup Undo StageUndo AcceptLoss
+            ReserveSegments
             CheckEtcdAccounts OpenWithAccounts"),
     ]),
     ("quorate.v1.MaintenanceService", &[

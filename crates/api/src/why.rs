@@ -125,6 +125,14 @@ impl Asked<'_> {
         };
         let because = self.because(&explained).await;
         let mut answer = of_item(explained, because);
+        if wire.replica_id == 0 {
+            let others = self.state.staying_replicas(collection).filter(|it| it.replica != replica);
+            answer.lines.extend(others.map(|it| {
+                let copy = ItemKey { replica: it.replica, item };
+                let place = self.state.item(copy).map(|it| it.place.to_string());
+                format!("its copy {copy} is {}", place.as_deref().unwrap_or("served nowhere"))
+            }));
+        }
         if let load @ 1.. = self.state.item_load(key) {
             answer.lines.push(format!("its reported load is {load}"));
         }
@@ -273,7 +281,7 @@ impl Asked<'_> {
             summary: format!("{} ({id}) is in {group}; {usable}", node.registration.name),
             waits: waits.to_owned(),
             unblocked_by: unblocked_by.to_owned(),
-            lines: [format!("its items take {held} bytes, {beside} are used beside them")]
+            lines: [format!("its items take {held} bytes, {beside} bytes are used beside them")]
                 .into_iter()
                 .chain(reports(state, id))
                 .chain(self.door_lines(|_, on| on == id))

@@ -4,6 +4,7 @@
 
 mod catalog;
 mod error;
+pub mod files;
 #[doc(hidden)]
 pub mod fuzz;
 mod location;

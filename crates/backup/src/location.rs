@@ -9,9 +9,12 @@ use url::Url;
 use crate::timeline::FOLDER;
 
 const FORM: &str = "a directory, or s3://BUCKET/PREFIX with optional ?endpoint=http://HOST:PORT, \
-    &region=NAME, &addressing=virtual and &credentials=instance; \
-    keys belong in AWS_ACCESS_KEY_ID and \
-    AWS_SECRET_ACCESS_KEY";
+    &region=NAME, &addressing=virtual and, on AWS, &credentials=instance; \
+    keys belong in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+const GOOGLE: &str = "s3://BUCKET/PREFIX?endpoint=https://storage.googleapis.com for Google Cloud \
+    Storage, with an HMAC key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+const AZURE: &str = "a directory or an s3:// address: Azure Blob Storage has no S3 API, so mount \
+    a share, such as one of Azure Files, and give its directory";
 
 /// Never holds a secret, so it can be logged.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,7 +30,7 @@ pub struct BucketAddress {
     pub(crate) prefix: object_store::path::Path,
     pub(crate) endpoint: Option<String>,
     pub(crate) region: Option<String>,
-    /// Whether the metadata service of a cloud machine may be asked for credentials.
+    /// Whether the metadata service of an AWS machine may be asked for credentials.
     pub(crate) asks_instance: bool,
     /// None: in the path, unless the store asks for the host name.
     pub(crate) addressing: Option<Addressing>,
@@ -58,6 +61,17 @@ impl Location {
             || text.trim_start().get(..3).is_some_and(|it| it.eq_ignore_ascii_case("s3:"))
     }
 
+    /// For a command that is printed, and run from another directory.
+    #[must_use]
+    pub fn absolute(&self) -> Self {
+        match self {
+            Self::Directory(dir) => {
+                Self::Directory(std::path::absolute(dir).unwrap_or_else(|_| dir.clone()))
+            }
+            Self::Bucket(_) => self.clone(),
+        }
+    }
+
     /// The directory, if it has a continuous backup; its inner folder stands for it.
     #[must_use]
     pub fn find(path: &Path) -> Option<Self> {
@@ -75,7 +89,19 @@ impl FromStr for Location {
         if !Self::is_url(text) && !text.is_empty() {
             return input::directory(text).map(Self::Directory);
         }
-        BucketAddress::parse(text.trim()).map(|it| Self::Bucket(Box::new(it))).ok_or(FORM)
+        let address = BucketAddress::parse(text.trim()).ok_or_else(|| form_for(text.trim()))?;
+        Ok(Self::Bucket(Box::new(address)))
+    }
+}
+
+/// The way that works for the store which this address is meant for.
+fn form_for(text: &str) -> &'static str {
+    let Ok(url) = Url::parse(text) else { return FORM };
+    match (url.scheme(), url.host_str().unwrap_or_default()) {
+        ("gs" | "gcs", _) | ("https", "storage.googleapis.com") => GOOGLE,
+        ("az" | "azure" | "azblob" | "abfs" | "abfss" | "wasb" | "wasbs", _) => AZURE,
+        ("https", host) if host.ends_with(".core.windows.net") => AZURE,
+        _ => FORM,
     }
 }
 
@@ -141,7 +167,7 @@ mod tests {
             "",
             "s3:/data",
             "s3://",
-            "gs://data",
+            "ftp://data",
             "s3://minio:9000/data",
             "s3://id:key@data",
             "s3://data?secret=key",
@@ -151,5 +177,7 @@ mod tests {
         ] {
             assert_eq!(wrong.parse::<Location>(), Err(FORM), "{wrong}");
         }
+        assert_eq!("gs://data".parse::<Location>(), Err(GOOGLE));
+        assert_eq!("az://data".parse::<Location>(), Err(AZURE));
     }
 }

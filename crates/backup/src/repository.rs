@@ -32,12 +32,12 @@ const EARLIER_MISSING_TEXT: &str = "Quorate found none of the backups that it ha
 pub const GENERATION_NOTE: &str = "quorate-generation";
 
 /// What a page of a listing or a batch of deletions counts as.
-const BATCH_BYTES: u64 = 4 << 20;
+pub(crate) const BATCH_BYTES: u64 = 4 << 20;
 const DELETES_AT_ONCE: usize = 1_000;
 const READS_AT_ONCE: usize = 4;
 const NOTE_BYTES_MAX: u64 = 1 << 20;
 /// S3 sends empty pages while it skips deleted versions.
-const EMPTY_PAGES_MAX: u32 = 10_000;
+pub(crate) const EMPTY_PAGES_MAX: u32 = 10_000;
 /// Less is handled in less time than it takes to wake another thread.
 const IN_PLACE_BYTES: u64 = 32 << 10;
 /// A request of at most so many bytes is sent once more if it has no answer after so long.

@@ -7,15 +7,13 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::ffi::c_long;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use libmimalloc_sys::{mi_collect, mi_malloc, mi_option_set, mi_option_t, mi_realloc, mi_zalloc};
 use memory::heap::{self, Allocator, Scope, When};
 use mimalloc::MiMalloc;
+use mimalloc::sys::{mi_collect, mi_option_purge_delay, mi_option_set};
 
 #[global_allocator]
 static ALLOCATOR: Tight = Tight;
 
-/// The bindings have no name for it.
-const PURGE_DELAY: mi_option_t = 15;
 /// A busy member soon needs again what it has freed, and each purge splits huge pages.
 const PURGE_DELAY_MS: c_long = 30_000;
 /// The kernel counts freed memory against the limit until it is purged.
@@ -26,14 +24,8 @@ const DISCARDED_FROM_BYTES: usize = 12 << 10;
 /// The size of a page while large blocks go back to the system as they are freed, or else 0.
 static DISCARDED_PAGE_BYTES: AtomicUsize = AtomicUsize::new(0);
 
-/// The crate's own wrapper names an alignment in every call. For that mimalloc takes a slow path
-/// and the next size of block: 64 bytes for a key of 48.
+/// mimalloc, with large blocks given back sooner where memory is scarce.
 struct Tight;
-
-/// Whether every block has this alignment anyway.
-const fn is_natural(layout: Layout) -> bool {
-    layout.align() <= size_of::<usize>()
-}
 
 /// sled makes forty histograms of this shape and never touches them. Among mimalloc's huge pages
 /// they would become 21 MB of resident memory, so they come from the C library.
@@ -79,21 +71,19 @@ unsafe fn discard(block: *mut u8, size: usize) {
     }
 }
 
-// SAFETY: mimalloc aligns all blocks to a word, and frees or resizes any block that it has made.
-// The layout alone says whose a block is. Inlined, these would add megabytes to the program.
+// SAFETY: the layout alone says whose a block is, so each allocator gets back only its own.
+// Inlined, these would add megabytes to the program.
 unsafe impl GlobalAlloc for Tight {
     #[inline(never)]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         unsafe {
             if is_apart(layout.size(), layout.align()) {
                 System.alloc(layout)
-            } else if is_natural(layout) {
-                let block = mi_malloc(layout.size()).cast();
+            } else {
+                let block = MiMalloc.alloc(layout);
                 #[cfg(target_arch = "x86_64")]
                 prefetch_next(block, layout.size());
                 block
-            } else {
-                MiMalloc.alloc(layout)
             }
         }
     }
@@ -103,8 +93,6 @@ unsafe impl GlobalAlloc for Tight {
         unsafe {
             if is_apart(layout.size(), layout.align()) {
                 System.alloc_zeroed(layout)
-            } else if is_natural(layout) {
-                mi_zalloc(layout.size()).cast()
             } else {
                 MiMalloc.alloc_zeroed(layout)
             }
@@ -135,8 +123,6 @@ unsafe impl GlobalAlloc for Tight {
                     self.dealloc(block, layout);
                 }
                 moved
-            } else if is_natural(layout) {
-                mi_realloc(block.cast(), size).cast()
             } else {
                 MiMalloc.realloc(block, layout, size)
             }
@@ -156,7 +142,7 @@ pub(crate) fn hand_over() {
                 let delay =
                     if when == When::Later { PURGE_DELAY_MS } else { SCARCE_PURGE_DELAY_MS };
                 // SAFETY: the option is one word, and either value is right for whoever reads it.
-                unsafe { mi_option_set(PURGE_DELAY, delay) };
+                unsafe { mi_option_set(mi_option_purge_delay, delay) };
             }
         },
     });
@@ -173,7 +159,7 @@ mod tests {
             // SAFETY: each block is freed once, with the layout that it has by then.
             unsafe {
                 for block in Vec::from_iter((0..5_000).map(|_| Tight.alloc(layout))) {
-                    let usable = libmimalloc_sys::mi_usable_size(block.cast());
+                    let usable = mimalloc::sys::mi_usable_size(block.cast());
                     assert!(block.addr().is_multiple_of(align) && (usable == size || align > 8));
                     let grown = Tight.realloc(block, layout, size * 3);
                     assert!(grown.addr().is_multiple_of(align));
@@ -192,8 +178,7 @@ mod tests {
             words.shrink_to_fit();
             assert!(words.iter().copied().eq(0..length));
             // SAFETY: it takes any address.
-            let is_mimalloc =
-                unsafe { libmimalloc_sys::mi_is_in_heap_region(words.as_ptr().cast()) };
+            let is_mimalloc = unsafe { mimalloc::sys::mi_any_heap_contains(words.as_ptr().cast()) };
             assert_eq!(is_mimalloc, length != 65_536);
         }
     }
@@ -206,11 +191,5 @@ mod tests {
             blocks.retain(|(number, _)| number % 2 == 0);
             assert!(blocks.iter().all(|(_, block)| *block == vec![7; size]), "{size}");
         }
-    }
-
-    #[test]
-    fn the_number_names_the_option_that_is_a_second_by_default() {
-        // SAFETY: nothing sets it in a test.
-        assert_eq!(unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) }, 1_000);
     }
 }

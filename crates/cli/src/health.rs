@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use client::Operator;
-use client::proto::{self, ListFindingsRequest};
+use client::{Operator, proto};
 use console::{Code, Failure, Global, Output, connect, render};
 use serde::Serialize;
 
-use crate::milvus;
+use crate::{milvus, spokesman};
 
 /// The reason for a member that does not answer.
 pub(crate) const MEMBER_AWAY: &str = "member_away";
@@ -101,11 +100,11 @@ pub(crate) async fn run(
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
-    let operator = connect(global)?;
     if arguments.ready {
-        return show_readiness(&operator, global, output).await;
+        return show_readiness(&connect(global)?, global, output).await;
     }
-    let mut verdict = Verdict::ask(&operator, global).await?.with(&arguments.strictness);
+    let (operator, verdict) = Verdict::ask(global).await?;
+    let mut verdict = verdict.with(&arguments.strictness);
     let mut blind_spots = BTreeSet::new();
     if arguments.milvus && verdict.verdict >= Grade::Warning {
         let described = milvus::describe(&operator, global).await?;
@@ -181,26 +180,16 @@ impl Finding {
 }
 
 impl Verdict {
-    pub(crate) async fn ask(operator: &Operator, global: &Global) -> Result<Self, Failure> {
-        match operator.list_findings(ListFindingsRequest { read: global.read() }).await {
-            Ok(answer) => {
-                let link = |proto::MemberLink { from, to, round_trip_us }| Link {
-                    from,
-                    to,
-                    round_trip_us,
-                };
-                let findings = answer.findings.into_iter().map(Finding::from).collect();
-                let mut causes = Vec::from_iter(answer.causes.into_iter().map(Finding::from));
-                causes.sort_by_key(|finding| finding.severity);
-                Ok(Self {
-                    causes,
-                    links: answer.links.into_iter().map(link).collect(),
-                    backup: answer.backup.map(Into::into),
-                    ..Self::of(findings)
-                })
-            }
-            Err(error) => Err(error.into()),
-        }
+    /// With a client that asks the member who gave it first.
+    pub(crate) async fn ask(global: &Global) -> Result<(Operator, Self), Failure> {
+        let (operator, answer) = spokesman::ask(global).await?;
+        let link = |proto::MemberLink { from, to, round_trip_us }| Link { from, to, round_trip_us };
+        let findings = answer.findings.into_iter().map(Finding::from).collect();
+        let mut causes = Vec::from_iter(answer.causes.into_iter().map(Finding::from));
+        causes.sort_by_key(|finding| finding.severity);
+        let links = answer.links.into_iter().map(link).collect();
+        let backup = answer.backup.map(Into::into);
+        Ok((operator, Self { causes, links, backup, ..Self::of(findings) }))
     }
 
     /// Adds what the command has found by itself.

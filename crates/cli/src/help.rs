@@ -48,6 +48,8 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("Count the keys, and see how far an import is", "etcd status"),
     ("See which processes run, and why others ended", "milvus processes --ended"),
     ("See who owns the channels of a collection", "milvus channels --collection books"),
+    ("Check that all files of all rows are there", "milvus verify /var/lib/milvus/data"),
+    ("Reserve the segments that Woodpecker has", "milvus reserve /var/lib/milvus/data"),
     ("Find out what fills the store", "milvus space"),
     ("Check the group; each finding comes with its remedy", "health"),
     ("Also fail if Milvus has trouble", "health --milvus"),

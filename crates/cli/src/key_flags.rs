@@ -79,6 +79,9 @@ pub(crate) struct KeyFlags {
     /// Revoke the leases of any dead Milvus process at once.
     #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     milvus_revoke_dead_processes: Option<String>,
+    /// Where Milvus has its files: a directory, or s3://BUCKET/ROOTPATH?endpoint=URL.
+    #[arg(long, value_name = "STORAGE")]
+    milvus_storage: Option<String>,
     /// Keep a continuous backup in this directory, or in s3://BUCKET/PREFIX?endpoint=URL; or off.
     #[arg(long, value_name = "LOCATION")]
     backup_to: Option<String>,
@@ -228,6 +231,7 @@ impl KeyFlags {
             ("milvus.require_consent", &self.milvus_require_consent),
             ("milvus.revoke_dead_nodes", &self.milvus_revoke_dead_nodes),
             ("milvus.revoke_dead_processes", &self.milvus_revoke_dead_processes),
+            ("milvus.storage", &self.milvus_storage),
             ("backup.to", &self.backup_to),
             ("backup.interval_ms", &self.backup_interval_ms),
             ("backup.keep_hours", &self.backup_keep_hours),

@@ -49,6 +49,7 @@ mod serve;
 mod settings;
 mod shape;
 mod snapshot;
+mod spokesman;
 mod standalone;
 mod status;
 mod timeline;

@@ -2,7 +2,7 @@
 
 pub(crate) mod awaited;
 mod change;
-mod found;
+pub(crate) mod found;
 mod may_stop;
 pub(crate) mod recover;
 mod unfence;

@@ -3,7 +3,10 @@
 
 mod consents;
 mod json;
+mod reserve;
 mod text;
+mod verdict;
+mod verify;
 
 use clap::{Args, Subcommand};
 use client::{Error, Operator, proto};
@@ -11,6 +14,7 @@ use console::{Consistency, Failure, Global, Output, connect};
 use serde_json::Value;
 
 pub(crate) use self::json::overview;
+pub(crate) use self::verify::{STORAGE_VARIABLE, location};
 
 const PAGE_ROWS: u32 = 10_000;
 
@@ -46,6 +50,17 @@ pub(crate) enum Milvus {
         #[command(flatten)]
         of: Root,
     },
+    /// Compare Milvus' files with its keys: are all rows there? It only lists and reads.
+    ///
+    /// The keys are those of the group, of a --backup, or of the etcd at --from. Exits with 0 if
+    /// they are sound, 7 if files are missing, 4 if the keys are older than the files, 3 for a
+    /// wrong storage, and 5 if they could not be checked.
+    Verify(Box<verify::Verify>),
+    /// After a restore, reserve exactly the segments that Woodpecker has files of.
+    ///
+    /// This ends the hold for an old backup, and the crashes after an interrupted start. It changes
+    /// only keys, and can be repeated.
+    Reserve(reserve::Reserve),
     #[command(flatten)]
     Guard(consents::Consent),
 }
@@ -82,6 +97,8 @@ pub(crate) async fn run(command: Milvus, global: &Global, output: &Output) -> Re
     let (operator, read) = (connect(global)?, global.read());
     match command {
         Milvus::Guard(command) => command.run(global, output).await,
+        Milvus::Verify(verify) => verify.run(global, output).await,
+        Milvus::Reserve(reserve) => reserve.run(global, output).await,
         Milvus::Processes { ended, of: Root { root } } => {
             let asked =
                 proto::ListMilvusProcessesRequest { read, root, ended, ..Default::default() };

@@ -7,7 +7,7 @@ pub(crate) mod undo;
 use clap::{Arg, ArgMatches, Command};
 use client::Operator;
 use client::proto::find_moment_request::By;
-use client::proto::{self, FindMomentRequest};
+use client::proto::{self, FindMomentRequest, FindMomentResponse};
 use console::{Failure, Global, Moment, Output, connect, render};
 use serde_json::{Value, json};
 
@@ -17,10 +17,10 @@ const COMMANDS: &str = "status, health, node list, node describe, channel list, 
     collection list, collection databases, collection describe, collection progress,
     collection leaders, collection segments, rg list, rg describe, replica list,
     balance status, checker list, pin list, explain channel, settings list,
-    settings get, milvus processes, milvus channels, milvus collections, milvus space, keys list,
-    keys show";
-/// Flags that wait for the present to change.
-const WAITING: [&str; 3] = ["wait", "watch", "follow"];
+    settings get, milvus processes, milvus channels, milvus collections, milvus space,
+    milvus verify, keys list, keys show";
+/// Flags that wait for the present to change, or that read from somewhere else than the group.
+const CONFLICTING: [&str; 5] = ["wait", "watch", "follow", "backup", "from"];
 
 /// Adds the flag to the commands below this one, which is called by the words in `path`.
 pub(crate) fn with_flag(command: Command, path: &str) -> Command {
@@ -35,7 +35,7 @@ pub(crate) fn with_flag(command: Command, path: &str) -> Command {
         .long("at")
         .value_name("WHEN")
         .value_parser(clap::value_parser!(Moment))
-        .conflicts_with_all(WAITING.into_iter().filter(has))
+        .conflicts_with_all(CONFLICTING.into_iter().filter(has))
         .help(
             "Show it as it was then: a revision, 10m, \"10 minutes ago\" or 2026-03-01T14:30:00Z",
         );
@@ -51,26 +51,26 @@ pub(crate) fn given(matches: &ArgMatches) -> Option<Moment> {
 
 /// Makes every later connection read that moment.
 pub(crate) async fn enter(at: Moment, global: &mut Global, output: &Output) -> Result<(), Failure> {
-    let moment = find(&connect(global)?, at).await?;
+    let found = look_up(&connect(global)?, at).await?;
+    let moment = found.moment.unwrap_or_default();
     if !output.json() {
         output.note(&format!("as of {}", words(moment)));
     }
-    global.at_revision = Some(moment.revision);
+    (global.at_revision, global.at_ms) = (Some(moment.revision), found.asked_ms);
     Ok(())
 }
 
 pub(crate) async fn find(operator: &Operator, moment: Moment) -> Result<proto::Moment, Failure> {
-    Ok(look_up(operator, moment).await?)
+    Ok(look_up(operator, moment).await?.moment.unwrap_or_default())
 }
 
-async fn look_up(operator: &Operator, moment: Moment) -> Result<proto::Moment, client::Error> {
+async fn look_up(operator: &Operator, moment: Moment) -> Result<FindMomentResponse, client::Error> {
     let by = Some(match moment {
         Moment::Revision(revision) => By::Revision(revision),
         Moment::Time(at_ms) => By::AtMs(at_ms),
         Moment::Ago(age) => By::AgoMs(u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
     });
-    let found = operator.find_moment(FindMomentRequest { by }).await?;
-    Ok(found.moment.unwrap_or_default())
+    operator.find_moment(FindMomentRequest { by }).await
 }
 
 fn words(moment: proto::Moment) -> String {

@@ -3,7 +3,7 @@
 use client::proto::{
     GetStatusRequest, GetStatusResponse, ListMembersRequest, MilvusOverview, MilvusTotals,
 };
-use console::{Consistency, Failure, Global, Output, Progress, connect, pairs, render, table};
+use console::{Consistency, Failure, Global, Output, Progress, pairs, render, table};
 use serde::Serialize;
 
 use crate::health::{MEMBER_AWAY, Strictness, Verdict};
@@ -94,21 +94,23 @@ pub(crate) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     let progress = Progress::spinner(output, "asking the group");
-    let operator = connect(global)?;
+    let (operator, verdict) = Verdict::ask(global).await?;
     // The page must come also when there is no quorum.
     let read = global.read_or(Consistency::Stale);
     let status = operator.get_status(GetStatusRequest { read }).await?;
     let is_past = global.at_revision.is_some();
-    let members = async {
-        // A member that belongs to no group yet knows of no others.
-        if is_past || status.header.as_ref().is_none_or(|header| header.cluster_id.is_empty()) {
-            return Ok((Vec::new(), false));
-        }
-        let members = operator.list_members(ListMembersRequest { read }).await?.members;
-        let witnesses = member::witnesses(&operator, 0).await?;
-        Ok((members.into_iter().map(|member| row(member, &witnesses)).collect(), witnesses.equal))
+    // A member that belongs to no group yet knows of no others.
+    let is_alone = status.header.as_ref().is_none_or(|header| header.cluster_id.is_empty());
+    let (rows, equal) = if is_past || is_alone {
+        (Vec::new(), false)
+    } else {
+        let (listed, witnesses) = tokio::join!(
+            operator.list_members(ListMembersRequest { read }),
+            member::witnesses(&operator, 0)
+        );
+        let (members, witnesses) = (listed?.members, witnesses?);
+        (members.into_iter().map(|member| row(member, &witnesses)).collect(), witnesses.equal)
     };
-    let (verdict, (rows, equal)) = tokio::try_join!(Verdict::ask(&operator, global), members)?;
     let described = milvus::describe(&operator, global).await;
     let has_milvus = described.as_ref().is_ok_and(|it| !it.clusters.is_empty());
     let totals = if has_milvus { milvus::totals(&operator, global).await } else { Ok(Vec::new()) };

@@ -34,6 +34,7 @@ struct Shown {
     version: &'static str,
     commit: Option<&'static str>,
     api: &'static str,
+    known_level: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     coordinator: Option<Remote>,
 }
@@ -57,6 +58,7 @@ pub(crate) async fn run(
         version: env!("CARGO_PKG_VERSION"),
         commit: COMMIT,
         api: "quorate.v1",
+        known_level: server::KNOWN,
         coordinator: None,
     };
     if arguments.remote {

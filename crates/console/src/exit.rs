@@ -41,6 +41,12 @@ pub enum Failure {
     Unread,
 }
 
+impl From<std::convert::Infallible> for Failure {
+    fn from(never: std::convert::Infallible) -> Self {
+        match never {}
+    }
+}
+
 impl Failure {
     pub fn new(code: Code, reason: impl Into<String>) -> Self {
         let reason = crate::render::moments(&reason.into());

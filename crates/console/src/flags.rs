@@ -39,6 +39,9 @@ pub struct Global {
     /// Set by `--at`: the revision that all reads show.
     #[arg(skip)]
     pub at_revision: Option<u64>,
+    /// Set by `--at`: the time that was named, if it was one.
+    #[arg(skip)]
+    pub at_ms: u64,
     /// Name to record in the history unless a token or certificate says who you are; default: your
     /// login. Given to `events`, it shows only what that actor did.
     #[arg(long, global = true, env = "QUORATE_ACTOR", value_name = "NAME")]

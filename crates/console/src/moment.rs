@@ -4,8 +4,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::parse::{duration, revision};
-use crate::render::MOMENTS_MS;
 use crate::time::{self, Unread};
+use input::moments::MOMENTS_MS;
 
 const ALLOWED: &str = "must be a revision, a time with its zone such as 2026-03-01T14:30:00Z, or \
                        how long ago, such as 10m or \"10 minutes ago\"";

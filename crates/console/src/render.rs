@@ -1,19 +1,8 @@
 //! Small texts that several commands show alike: times, hex, names of enum values.
 
-use std::ops::Range;
-
 use client::proto::{ChannelPhase, MemberState, NodeStatus, Role};
 use comfy_table::Table;
-use jiff::Timestamp;
-
-/// Milliseconds since 1970 as RFC 3339; empty for 0.
-pub fn time(ms: u64) -> String {
-    if ms == 0 {
-        return String::new();
-    }
-    let timestamp = i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
-    timestamp.map_or_else(|| format!("{ms} ms"), |timestamp| format!("{timestamp:.3}"))
-}
+pub use input::moments::{moments, time};
 
 /// The bits of a revision below its generation.
 pub(crate) const REVISION_COUNT_BITS: u32 = 48;
@@ -24,23 +13,6 @@ pub fn revision(revision: u64) -> String {
         0 => revision.to_string(),
         generation => format!("g{generation}.{}", revision % (1 << REVISION_COUNT_BITS)),
     }
-}
-
-/// The years 2001 to 2286; other numbers of milliseconds are durations.
-pub(crate) const MOMENTS_MS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
-
-/// A line of the history with the moments it names as times: `until 1700000000000 ms`.
-pub fn moments(line: &str) -> String {
-    let mut out = String::with_capacity(line.len());
-    for piece in line.split_inclusive(" ms") {
-        let moment = piece.strip_suffix(" ms").and_then(|piece| {
-            let before = piece.trim_end_matches(|char: char| char.is_ascii_digit());
-            let ms = piece.strip_prefix(before)?.parse().ok()?;
-            MOMENTS_MS.contains(&ms).then(|| format!("{before}{}", time(ms)))
-        });
-        out.push_str(moment.as_deref().unwrap_or(piece));
-    }
-    out
 }
 
 /// A table, and below it how many of `total` rows it leaves out.

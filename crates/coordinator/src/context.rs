@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::access::{Gate, expiry};
 use crate::clock::Clock;
+use crate::contact::Contact;
 use crate::door::Door;
 use crate::history::files::HistoryFiles;
 use crate::history::{History, records};
@@ -75,6 +76,8 @@ pub struct Core {
     pub files: Arc<HistoryFiles>,
     /// Time.
     pub clock: Arc<Clock>,
+    /// When this member was last without a leader.
+    pub contact: Arc<Contact>,
     /// Who is let in.
     pub gate: Arc<Gate>,
     /// What the planners have done here.
@@ -110,6 +113,7 @@ net::shared_by_threads!(Core {
     history,
     files,
     clock,
+    contact,
     gate,
     totals,
     call_times,
@@ -182,7 +186,10 @@ impl Core {
         } = setup;
         let clock = Arc::new(Clock::new());
         let (phases, phase) = watch::channel(Phase::Following);
+        let contact =
+            Contact::new(raft.clone(), Arc::clone(&clock), quorum_fresh, files.contact_file());
         let core = Arc::new(Self {
+            contact: Arc::new(contact),
             proposer: Proposer::start(log, Arc::clone(&clock), views.clone()),
             budget: raft.budget().clone(),
             raft,
@@ -205,30 +212,42 @@ impl Core {
             memory: Arc::default(),
             phase,
         });
-        let Self { raft, views, history, files, clock, gate, .. } = &*core;
-        raft.answer_as_member_with(leases::memory::answerer(&core));
-        raft.answer_with(forward::answerer(Arc::clone(&core)));
+        core.start_tasks(member, phases, tasks);
+        core
+    }
+
+    fn start_tasks(
+        self: &Arc<Self>,
+        member: MemberId,
+        phases: watch::Sender<Phase>,
+        tasks: &mut JoinSet<()>,
+    ) {
+        let Self { raft, views, history, files, clock, contact, gate, stop, .. } = &**self;
+        raft.answer_as_member_with(leases::memory::answerer(self));
+        raft.answer_with(forward::answerer(Arc::clone(self)));
         let parts = Parts {
             member,
             raft: raft.clone(),
-            proposer: core.proposer.clone(),
+            proposer: self.proposer.clone(),
             views: views.clone(),
             history: Arc::clone(history),
             clock: Arc::clone(clock),
-            totals: Arc::clone(&core.totals),
-            cleanups: Arc::clone(&core.cleanups),
+            contact: Arc::clone(contact),
+            totals: Arc::clone(&self.totals),
+            cleanups: Arc::clone(&self.cleanups),
         };
-        tasks.spawn(leader::follow(Arc::clone(&core), parts, phases, stop.child_token()).boxed());
+        tasks.spawn(leader::follow(Arc::clone(self), parts, phases, stop.child_token()).boxed());
         let (history, files) = (Arc::clone(history), Arc::clone(files));
         tasks.spawn(
-            records::keep(history, files, views.clone(), core.budget.clone(), stop.clone()).boxed(),
+            records::keep(history, files, views.clone(), self.budget.clone(), stop.clone()).boxed(),
         );
-        let audited = Arc::clone(&core);
+        let audited = Arc::clone(self);
         let audit = async move { audited.gate.attempts.record(&audited).await };
         tasks.spawn(stop.clone().run_until_cancelled_owned(audit).map(drop).boxed());
         let expiry = expiry::log(Arc::clone(gate));
         tasks.spawn(stop.clone().run_until_cancelled_owned(expiry).map(drop).boxed());
-        core
+        let contact = Arc::clone(contact).keep();
+        tasks.spawn(stop.clone().run_until_cancelled_owned(contact).map(drop).boxed());
     }
 
     /// The present time, never before that of this view.

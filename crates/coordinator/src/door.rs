@@ -33,6 +33,11 @@ pub trait Door: Debug + Send + Sync {
         false
     }
 
+    /// Where this member looks for the files of Milvus.
+    fn milvus_storage(&self) -> Option<String> {
+        None
+    }
+
     /// Lines for `explain`: what it knows, beside the state, of these collections on these nodes.
     fn explain(&self, _about: &dyn Fn(CollectionId, NodeId) -> bool) -> Vec<String> {
         Vec::new()

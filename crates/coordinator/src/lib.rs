@@ -5,6 +5,7 @@
 pub mod access;
 pub mod ancestry;
 pub mod clock;
+pub mod contact;
 mod context;
 pub mod door;
 pub mod forward;

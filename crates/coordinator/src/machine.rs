@@ -144,6 +144,7 @@ const fn ends_sessions(command: &Command) -> bool {
         | Command::Balance(_)
         | Command::Keys(_)
         | Command::Checked(_)
+        | Command::RecordOutage { .. }
         | Command::Access(_) => false,
     }
 }
@@ -157,7 +158,7 @@ pub(crate) fn applying_bytes(state: &State, command: &Command) -> u64 {
     }
 }
 
-fn is_transaction(command: &Command) -> bool {
+pub(crate) fn is_transaction(command: &Command) -> bool {
     matches!(command, Command::Keys(KeysCommand::Transact(_)))
         || matches!(command, Command::Checked(it) if matches!(it.command, KeysCommand::Transact(_)))
 }

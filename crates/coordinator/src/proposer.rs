@@ -16,15 +16,15 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use raft::ProposeError;
 use state::codec::BatchPart;
 use state::command::Request;
-use state::outcome::Outcome;
-use tokio::sync::{mpsc, oneshot};
+use state::outcome::{Outcome, Rejection};
+use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::time::Instant;
 
 use self::batch_delay::{Answered, BatchDelay};
 use crate::clock::Clock;
 use crate::limits;
-use crate::machine::Outcomes;
-use crate::view::{Views, WaitError};
+use crate::machine::{Outcomes, applying_bytes, is_transaction};
+use crate::view::{View, Views, WaitError};
 
 /// An entry costs the group as much as a dozen commands in it, so a small one waits for the entry
 /// before it. On slow disks and long links it follows after this time.
@@ -33,6 +33,8 @@ const FOLLOW_AFTER: Duration = Duration::from_millis(5);
 const LARGE_BYTES: usize = 64 * 1024;
 /// A submission's share of what the log stores around the commands, about.
 const FRAMING_BYTES: usize = 64;
+/// Deletes that allocate less do not wait for each other.
+const LARGE_DELETE_BYTES: u64 = 64 * 1024;
 
 /// The outcomes of a submission, and the log entry that carried it.
 #[derive(Debug)]
@@ -54,6 +56,12 @@ pub struct Placed {
 }
 
 impl Placed {
+    /// Without an entry of its own.
+    fn rejected(index: u64, requests: &[Request], rejection: Rejection) -> Self {
+        let entry = Arc::new(Outcomes(vec![Outcome::Rejected(rejection); requests.len()]));
+        Self { index, positions: 0..requests.len(), entry }
+    }
+
     /// One for each command, in order.
     #[must_use]
     pub fn outcomes(&self) -> &[Outcome] {
@@ -104,6 +112,7 @@ pub struct Proposer {
     counters: Arc<Counters>,
     views: Views,
     log: raft::ProposeHandle,
+    large_deletes: Arc<Mutex<()>>,
 }
 
 impl std::fmt::Debug for Submission {
@@ -119,7 +128,7 @@ impl Proposer {
         let (queue, waiting) = mpsc::channel(limits::SUBMISSIONS_MAX);
         let counters = Arc::new(Counters::default());
         net::host::spawn(run(waiting, log.clone(), clock, Arc::clone(&counters)));
-        Self { queue, counters, views, log }
+        Self { queue, counters, views, log, large_deletes: Arc::default() }
     }
 
     /// Counters since the start.
@@ -180,15 +189,45 @@ impl Proposer {
         // Levels only rise, so what this view admits is admitted wherever the entry lands.
         let view = self.views.now();
         if let Err(rejection) = requests.iter().try_for_each(|it| view.state.admits(&it.command)) {
-            let entry = Arc::new(Outcomes(vec![Outcome::Rejected(rejection); requests.len()]));
-            let placed = Placed { index: view.index, positions: 0..requests.len(), entry };
-            return ready(Ok(placed)).left_future();
+            return ready(Ok(Placed::rejected(view.index, requests, rejection))).left_future();
         }
-        let adds_data = requests.iter().any(|request| growth::adds_data(&request.command));
-        self.enqueue(BatchPart::new(requests), adds_data).right_future()
+        let deletes_many = |Request { command, .. }: &Request| {
+            is_transaction(command) && applying_bytes(&view.state, command) > LARGE_DELETE_BYTES
+        };
+        if requests.iter().any(deletes_many) {
+            return Box::pin(self.delete_many(requests.to_vec())).left_future().right_future();
+        }
+        self.enqueue(requests).right_future().right_future()
     }
 
-    async fn enqueue(&self, part: BatchPart, adds_data: bool) -> Result<Placed, ProposeError> {
+    /// Apply counts a deleted key as freed, but the allocator may be left with holes that serve no
+    /// other size, and a snapshot keeps the key. So the leader also goes by what members measure.
+    async fn delete_many(&self, requests: Vec<Request>) -> Result<Placed, ProposeError> {
+        // Each must see what the one before it has taken.
+        let _turn = self.large_deletes.lock().await;
+        if let Some(free) = self.log.free_for_deletes() {
+            let View { state, index, .. } = self.views.now();
+            let checked = requests.iter().try_for_each(|it| state.check_deletes(&it.command, free));
+            if let Err(rejection) = checked {
+                return Ok(Placed::rejected(index, &requests, rejection.into()));
+            }
+        }
+        self.enqueue(&requests).await
+    }
+
+    fn enqueue<'a>(
+        &'a self,
+        requests: &[Request],
+    ) -> impl Future<Output = Result<Placed, ProposeError>> + use<'a> {
+        let adds_data = requests.iter().any(|request| growth::adds_data(&request.command));
+        self.enqueue_encoded(BatchPart::new(requests), adds_data)
+    }
+
+    async fn enqueue_encoded(
+        &self,
+        part: BatchPart,
+        adds_data: bool,
+    ) -> Result<Placed, ProposeError> {
         if adds_data {
             self.log.room_for(part.bytes() + FRAMING_BYTES).await?;
         }

@@ -3,6 +3,7 @@
 
 use memory::{Budget, Fragments};
 use state::State;
+use state::keys::Repack;
 
 /// Small, because the next writes wait for it.
 const STEP_BYTES_MIN: u64 = 128 << 10;
@@ -12,8 +13,8 @@ const BYTES_PER_WRITTEN: u64 = 16;
 #[derive(Debug, Default)]
 pub(crate) struct Repacking {
     fragments: Fragments,
-    /// While it is under way: the position of the next key.
-    next: Option<usize>,
+    /// While it is under way.
+    next: Option<Repack>,
 }
 
 impl Repacking {
@@ -26,7 +27,8 @@ impl Repacking {
         }
         let bytes = u64::try_from(written_bytes).unwrap_or(0).saturating_mul(BYTES_PER_WRITTEN);
         let most = u64::try_from(budget.buffer_bytes()).unwrap_or(0);
-        self.next = state.repack_keys(self.next.unwrap_or(0), bytes.min(most).max(STEP_BYTES_MIN));
+        let from = self.next.take().unwrap_or_default();
+        self.next = state.repack_keys(from, bytes.min(most).max(STEP_BYTES_MIN));
         if self.next.is_none() {
             self.fragments.note_copy(budget, state_bytes);
         }

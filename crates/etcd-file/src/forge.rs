@@ -69,7 +69,7 @@ pub(crate) fn bolt<'a>(buckets: impl Fn() -> Vec<Bucket<'a>>) -> io::Result<Vec<
 /// Corrects the checksums of a changed [`database`].
 pub fn seal_database(bytes: &[u8]) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
-    for page in bytes.chunks_exact_mut(PAGE_BYTES).take(2) {
+    for page in bytes.as_chunks_mut::<PAGE_BYTES>().0.iter_mut().take(2) {
         let (meta, rest) = page[PAGE_HEAD..].split_at_mut(META_BYTES);
         rest[..8].copy_from_slice(&checksum(meta));
     }

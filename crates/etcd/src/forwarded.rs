@@ -168,6 +168,7 @@ impl Door for EtcdDoor {
             | Call::Attempts(_)
             | Call::Milvus(_)
             | Call::ConfigRead(_)
+            | Call::FilesCompared(_)
             | Call::Backup(_)
             | Call::Postponed(_) => {
                 return None;

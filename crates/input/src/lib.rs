@@ -4,6 +4,7 @@
 mod directory;
 mod duration;
 pub mod file;
+pub mod moments;
 
 use std::borrow::Cow;
 use std::time::Duration;

@@ -24,7 +24,9 @@ pub(crate) enum Kind {
     Pod,
     Claim,
     Secret,
+    Service,
     StatefulSet,
+    Job,
 }
 
 pub(crate) struct Api {
@@ -74,12 +76,39 @@ impl Api {
 
     /// Deletes this very object, and not a later one of the same name.
     pub(crate) async fn delete(&self, kind: Kind, object: &Value) -> Result<(), Failure> {
-        let mut options = json!({ "preconditions": { "uid": object["metadata"]["uid"] } });
-        if let Kind::StatefulSet = kind {
-            options["propagationPolicy"] = "Orphan".into();
-        }
+        let mut options = only(object);
+        options["propagationPolicy"] =
+            if let Kind::StatefulSet = kind { "Orphan" } else { "Background" }.into();
         let name = text(object, "/metadata/name");
         self.call(Method::DELETE, kind, name, Some((JSON, &options))).await.map(drop)
+    }
+
+    /// Deletes this very pod if its disruption budget allows that. A drain asks the same budget, so
+    /// the two cannot each take a member at once.
+    pub(crate) async fn evict(&self, pod: &Value) -> Result<(), Failure> {
+        let name = text(pod, "/metadata/name");
+        let eviction = json!({
+            "apiVersion": "policy/v1",
+            "kind": "Eviction",
+            "metadata": { "name": name },
+            "deleteOptions": only(pod),
+        });
+        let path = format!("{name}/eviction");
+        self.call(Method::POST, Kind::Pod, &path, Some((JSON, &eviction))).await.map(drop)
+    }
+
+    /// Sets one annotation, or removes it.
+    pub(crate) async fn annotate(
+        &self,
+        kind: Kind,
+        object: &Value,
+        name: &str,
+        value: Option<&str>,
+    ) -> Result<(), Failure> {
+        if annotation(object, name) == value {
+            return Ok(());
+        }
+        self.patch(kind, object, json!({ "metadata": { "annotations": { name: value } } })).await
     }
 
     /// Changes the given fields, unless the object has changed since it was read.
@@ -92,7 +121,7 @@ impl Api {
         fields["metadata"]["resourceVersion"] = text(object, "/metadata/resourceVersion").into();
         let (name, body) =
             (text(object, "/metadata/name"), ("application/merge-patch+json", &fields));
-        let gone = || Failure::new(Code::Conflict, format!("{name} was deleted meanwhile"));
+        let gone = || Failure::new(Code::Unavailable, format!("{name} was deleted meanwhile"));
         self.call(Method::PATCH, kind, name, Some(body)).await?.map(drop).ok_or_else(gone)
     }
 
@@ -107,7 +136,8 @@ impl Api {
         self.call(Method::PATCH, kind, &path, body).await?.map(drop).ok_or_else(gone)
     }
 
-    /// None: there is no such object.
+    /// None: there is no such object. It asks once: after `Code::Unavailable` the caller looks
+    /// again, because the reason for its call may have passed.
     async fn call(
         &self,
         method: Method,
@@ -119,7 +149,9 @@ impl Api {
             Kind::Pod => ("api/v1", "pods"),
             Kind::Claim => ("api/v1", "persistentvolumeclaims"),
             Kind::Secret => ("api/v1", "secrets"),
+            Kind::Service => ("api/v1", "services"),
             Kind::StatefulSet => ("apis/apps/v1", "statefulsets"),
+            Kind::Job => ("apis/batch/v1", "jobs"),
         };
         let url = format!("{}/{group}/namespaces/{}/{plural}/{path}", self.server, self.namespace);
         // Read for each call, because the kubelet replaces it.
@@ -134,7 +166,7 @@ impl Api {
             _ if status.is_success() => return Ok(Some(body)),
             StatusCode::NOT_FOUND => return Ok(None),
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Code::Denied,
-            StatusCode::CONFLICT | StatusCode::UNPROCESSABLE_ENTITY => Code::Conflict,
+            StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => Code::Usage,
             _ => Code::Unavailable,
         };
         let told = serde_json::from_str(&body).unwrap_or(Value::Null);
@@ -160,8 +192,20 @@ pub(crate) fn items<'a>(
     object.pointer(pointer).and_then(Value::as_array).into_iter().flatten()
 }
 
+pub(crate) fn annotation<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
+    object["metadata"]["annotations"][name].as_str()
+}
+
+pub(crate) fn is_finished(job: &Value) -> bool {
+    items(job, "/status/conditions").any(|it| it["type"] == "Complete" || it["type"] == "Failed")
+}
+
 pub(crate) fn is_deleted(object: &Value) -> bool {
     !text(object, "/metadata/deletionTimestamp").is_empty()
+}
+
+fn only(object: &Value) -> Value {
+    json!({ "preconditions": { "uid": object["metadata"]["uid"] } })
 }
 
 fn account_file(name: &str) -> Result<String, Failure> {

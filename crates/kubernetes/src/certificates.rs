@@ -9,6 +9,8 @@ use console::authority::{self, Authority, YEAR};
 use console::{Code, Failure};
 use net::tls::Identity;
 use serde_json::{Value, json};
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
 
 use crate::release::Release;
 use crate::secret::Secret;
@@ -66,9 +68,10 @@ pub async fn ensure(release: &Release<'_>, wanted: &Wanted) -> Result<(), Failur
         }
     }
     let issuer = Issuer { pem: read(&authority.ca_file())?, authority };
+    let trusted = found.as_ref().map_or(Ok(issuer.pem.clone()), |it| it.file("ca.pem"))?;
     issuer.members(release, &name, found, wanted).await?;
     for user in &wanted.clients {
-        issuer.client(release, user).await?;
+        issuer.client(release, user, &trusted).await?;
     }
     Ok(())
 }
@@ -117,9 +120,18 @@ impl Issuer {
     }
 
     /// It lasts as long as the CA, because Milvus reads its certificate only when it starts.
-    async fn client(&self, release: &Release<'_>, user: &str) -> Result<(), Failure> {
+    /// `trusted`: the CAs that the members accept.
+    async fn client(
+        &self,
+        release: &Release<'_>,
+        user: &str,
+        trusted: &str,
+    ) -> Result<(), Failure> {
         let name = client_secret(release, user);
-        if Secret::get(release, &name).await?.is_some() {
+        let found = Secret::get(release, &name).await?;
+        if let Some(secret) = &found
+            && (!is_issued(secret, user) || shares_a_ca(&secret.file("ca.pem")?, trusted))
+        {
             return Ok(());
         }
         let valid_for = time_left(&self.authority.ca_file());
@@ -127,8 +139,24 @@ impl Issuer {
         let (cert_name, key_name) = (format!("{user}.pem"), format!("{user}.key"));
         let files = [("ca.pem", &*self.pem), (&cert_name, &cert), (&key_name, &key)];
         let annotations: Value = json!({ ISSUED: checksum(&cert) });
-        Secret::create(release, &name, &files, annotations).await
+        let Some(secret) = found else {
+            return Secret::create(release, &name, &files, annotations).await;
+        };
+        secret.update(release, &files, annotations).await?;
+        release.say(&format!(
+            "the Secret {name} was of another CA, and has a new certificate: restart the pods that \
+             use it"
+        ));
+        Ok(())
     }
+}
+
+fn shares_a_ca(one: &str, other: &str) -> bool {
+    let each = |pem: &str| {
+        Vec::from_iter(CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok))
+    };
+    let others = each(other);
+    each(one).iter().any(|it| others.contains(it))
 }
 
 /// At half of its life, which leaves the other half to notice a job that fails.

@@ -12,12 +12,10 @@ mod tests;
 pub(crate) enum Step {
     Done,
     /// Every pod is current, and none has data.
-    NoGroup {
-        sees_backup: bool,
-    },
+    NoGroup,
     /// Delete the pod of a member that does the group no service now.
     Replace(u64),
-    /// Delete the pod of a member that the group can spare.
+    /// Evict the pod of a member that the group can spare.
     Restart(u64),
     Add(u64),
     Remove(u64),
@@ -28,16 +26,8 @@ pub(crate) enum Step {
 /// Towards a group of one voter for each seat, all of them sound and in current pods.
 pub(crate) fn roll_out(picture: &Picture) -> Step {
     let Picture { seats, roll, surplus } = picture;
-    if let Some(seat) = seats.iter().find(|seat| is_stale_and_down(seat, roll.as_ref().ok())) {
-        return Step::Replace(seat.member);
-    }
-    let crashes = |seat: &&Seat| {
-        seat.pod
-            .as_ref()
-            .is_some_and(|pod| pod.is_current && pod.keeps_crashing && !pod.is_terminating)
-    };
-    if let Some(reason) = seats.iter().find(crashes).and_then(absence) {
-        return Step::Fail(format!("{reason}. No further pod is restarted"));
+    if let Some(step) = revive(picture) {
+        return step;
     }
     let roll = match roll {
         Ok(roll) => roll,
@@ -65,6 +55,20 @@ pub(crate) fn roll_out(picture: &Picture) -> Step {
     }
 }
 
+/// Towards pods that all answer, as those must that are to begin a group. It stops no member that
+/// serves.
+pub(crate) fn gather(picture: &Picture) -> Step {
+    revive(picture).unwrap_or_else(|| {
+        let absent = Vec::from_iter(picture.seats.iter().filter_map(absence));
+        if absent.is_empty() { Step::Done } else { Step::Wait(absent.join("; ")) }
+    })
+}
+
+/// The same, but only until it is known whether any of them has data.
+pub(crate) fn survey(picture: &Picture) -> Step {
+    if picture.group().is_some() { Step::Done } else { gather(picture) }
+}
+
 /// Towards a group without the members whose pods are about to go. It touches no pod.
 pub(crate) fn shrink(Picture { seats, roll, surplus }: &Picture) -> Step {
     match (roll, surplus.last()) {
@@ -77,11 +81,24 @@ pub(crate) fn shrink(Picture { seats, roll, surplus }: &Picture) -> Step {
     }
 }
 
+/// What a pod that is down needs, before anything else is done.
+fn revive(Picture { seats, roll, .. }: &Picture) -> Option<Step> {
+    if let Some(seat) = seats.iter().find(|seat| is_stale_and_down(seat, roll.as_ref().ok())) {
+        return Some(Step::Replace(seat.member));
+    }
+    let crashes = |seat: &&Seat| {
+        seat.pod
+            .as_ref()
+            .is_some_and(|pod| pod.is_current && pod.keeps_crashing && !pod.is_terminating)
+    };
+    let reason = seats.iter().find(crashes).and_then(absence)?;
+    Some(Step::Fail(format!("{reason}. No further pod is restarted")))
+}
+
 fn without_quorum(seats: &[Seat], reason: &str) -> Step {
     let absent = Vec::from_iter(seats.iter().filter_map(absence));
     if absent.is_empty() && seats.iter().all(Seat::is_empty) {
-        let sees_backup = seats.iter().any(|seat| seat.data == Data::Empty { sees_backup: true });
-        return Step::NoGroup { sees_backup };
+        return Step::NoGroup;
     }
     let empty =
         seats.iter().filter(|seat| seat.is_empty() && seats.iter().any(|it| it.group().is_some()));

@@ -53,10 +53,7 @@ pub(crate) struct Pod {
 pub(crate) enum Data {
     /// It does not answer, with this error.
     Unknown(String),
-    Empty {
-        /// Whether it sees a backup, beside which it refuses to found a group.
-        sees_backup: bool,
-    },
+    Empty,
     /// The data of the group with this id.
     Of(String),
 }
@@ -82,6 +79,11 @@ impl Picture {
         let surplus = (release.members + 1..=MEMBERS_MAX).filter(is_surplus).collect();
         Ok(Self { seats, roll, surplus })
     }
+
+    /// None: no pod answers with data.
+    pub(crate) fn group(&self) -> Option<&str> {
+        self.seats.iter().find_map(Seat::group)
+    }
 }
 
 impl Seat {
@@ -89,8 +91,12 @@ impl Seat {
         if let Data::Of(group) = &self.data { Some(group) } else { None }
     }
 
+    pub(crate) fn is_current(&self) -> bool {
+        self.pod.as_ref().is_some_and(|pod| pod.is_current)
+    }
+
     pub(crate) const fn is_empty(&self) -> bool {
-        matches!(self.data, Data::Empty { .. })
+        matches!(self.data, Data::Empty)
     }
 }
 
@@ -160,10 +166,7 @@ async fn seat(
 
 async fn data(member: &Operator) -> Data {
     match member.identify().await {
-        Ok(told) if told.cluster_id.is_empty() => {
-            let found = member.find_backups().await;
-            Data::Empty { sees_backup: found.is_ok_and(|it| !it.backups.is_empty()) }
-        }
+        Ok(told) if told.cluster_id.is_empty() => Data::Empty,
         Ok(told) => Data::Of(told.cluster_id),
         Err(error) => Data::Unknown(error.to_string()),
     }

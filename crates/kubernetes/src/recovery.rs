@@ -7,7 +7,7 @@ use client::proto::{Consistency, GetStatusRequest, ReadOptions};
 use console::{Code, Failure};
 use tokio::time::Instant;
 
-use crate::api::Kind;
+use crate::api::{Kind, is_finished};
 use crate::observe::{Data, Picture, Seat};
 use crate::release::{MEMBERS_MAX, Release};
 
@@ -21,12 +21,20 @@ const NAME_WAIT: Duration = Duration::from_secs(45);
 pub async fn check(release: &Release<'_>, survivor: u64) -> Result<(), Failure> {
     let refuse =
         |why: String| Err(Failure::new(Code::Conflict, format!("{why}: no pod was stopped")));
-    if release.api.get(Kind::Claim, &release.claim(survivor)).await?.is_none() {
-        return refuse(format!("there is no claim {}", release.claim(survivor)));
+    let get =
+        async |kind, name| release.patiently(async || release.api.get(kind, name).await).await;
+    let claim = release.claim(survivor);
+    if get(Kind::Claim, &claim).await?.is_none() {
+        return refuse(format!("there is no claim {claim}"));
+    }
+    // The release was uninstalled, so there is nothing to stop or compare.
+    if get(Kind::StatefulSet, &release.name).await?.is_none() {
+        return Ok(());
     }
     let (mut wait, began) = (release.wait(), Instant::now());
     let seats = loop {
-        let Picture { seats, roll, .. } = Picture::take(release).await?;
+        let Picture { seats, roll, .. } =
+            release.patiently(async || Picture::take(release).await).await?;
         if roll.is_ok() {
             return refuse("the group has a quorum, and needs no recovery".to_owned());
         }
@@ -68,11 +76,21 @@ pub async fn check(release: &Release<'_>, survivor: u64) -> Result<(), Failure> 
 /// # Errors
 /// When its pod stays.
 pub async fn until_stopped(release: &Release<'_>, survivor: u64) -> Result<(), Failure> {
-    let (pod, mut wait) = (release.pod(survivor), release.wait());
-    while release.api.get(Kind::Pod, &pod).await?.is_some() {
-        wait.because(&format!("pod {pod} has not stopped")).await?;
+    let pod = release.pod(survivor);
+    release.until_gone(Kind::Pod, &pod, &format!("pod {pod} has not stopped")).await
+}
+
+/// Deletes the finished job of a recovery. Kubernetes keeps a claim while any pod names it, so the
+/// survivor could not be given a new volume.
+///
+/// # Errors
+/// When Kubernetes refuses.
+pub async fn clear(release: &Release<'_>, job: &str) -> Result<(), Failure> {
+    let found = release.api.get(Kind::Job, job).await?;
+    match found.filter(is_finished) {
+        Some(job) => release.api.delete(Kind::Job, &job).await,
+        None => Ok(()),
     }
-    Ok(())
 }
 
 /// Deletes the other members' claims, on which they could form the old group again. Unless

@@ -7,7 +7,7 @@ use client::proto::MemberAddress;
 use console::{Code, Failure, Global, Output, connect_to};
 use tokio::time::{Instant, sleep};
 
-use crate::api::{Api, Kind};
+use crate::api::{Api, Kind, is_deleted};
 
 /// The chart's roles and certificates name this many pods.
 pub const MEMBERS_MAX: u64 = 5;
@@ -61,6 +61,35 @@ impl<'a> Release<'a> {
         MemberAddress { member, peer_address, client_address }
     }
 
+    /// Repeats `step` from its beginning while Kubernetes or the group is busy or out of reach.
+    ///
+    /// # Errors
+    /// Any other that it has, or that one once the patience is over.
+    pub async fn patiently<T>(
+        &self,
+        step: impl AsyncFn() -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let mut wait = self.wait();
+        loop {
+            match step().await {
+                Err(Failure::Because(Code::Unavailable, reason)) => wait.because(&reason).await?,
+                done => return done,
+            }
+        }
+    }
+
+    /// Waits until there is no such object.
+    pub(crate) async fn until_gone(
+        &self,
+        kind: Kind,
+        name: &str,
+        why: &str,
+    ) -> Result<(), Failure> {
+        let stays = || Failure::new(Code::Unavailable, why);
+        self.patiently(async || self.api.get(kind, name).await?.map_or(Ok(()), |_| Err(stays())))
+            .await
+    }
+
     /// With new connections: those of earlier calls may lead to pods that are gone.
     pub(crate) fn operator(&self) -> Result<Operator, Failure> {
         let addresses = (1..=self.members).map(|member| self.address(member).client_address);
@@ -70,14 +99,15 @@ impl<'a> Release<'a> {
     /// Kubernetes keeps the claim until its pod is gone.
     pub(crate) async fn delete_claim(&self, member: u64) -> Result<(), Failure> {
         let name = self.claim(member);
-        if let Some(claim) = self.api.get(Kind::Claim, &name).await? {
+        if let Some(claim) = self.api.get(Kind::Claim, &name).await?.filter(|it| !is_deleted(it)) {
             self.api.delete(Kind::Claim, &claim).await?;
             self.say(&format!("deleted the claim {name}"));
         }
         Ok(())
     }
 
-    pub(crate) fn say(&self, what: &str) {
+    /// Writes a line into the job's log.
+    pub fn say(&self, what: &str) {
         self.output.note(what);
     }
 

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use console::Failure;
 use serde_json::{Map, Value, json};
 
-use crate::api::{Kind, text};
+use crate::api::{Kind, annotation, text};
 use crate::release::Release;
 
 /// The text of each file, by its name.
@@ -54,7 +54,7 @@ impl Secret {
     }
 
     pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
-        self.0["metadata"]["annotations"][name].as_str()
+        annotation(&self.0, name)
     }
 }
 

@@ -4,7 +4,7 @@
 use client::Operator;
 use client::proto::put_user_request::Credential;
 use client::proto::{ListUsersRequest, PutUserRequest, User, UserRole};
-use console::Failure;
+use console::{Code, Failure};
 use serde_json::json;
 
 use crate::certificates::{client_secret, is_issued};
@@ -72,7 +72,13 @@ async fn put(
         role: role.into(),
         credential: Some(credential),
     };
-    Ok(operator.put_user(request).await.map(drop)?)
+    match operator.put_user(request).await.map_err(Failure::from) {
+        // Another job has just added it, as the next look will show.
+        Err(Failure::Because(Code::Conflict, why)) if known.is_none() => {
+            Err(Failure::Because(Code::Unavailable, why))
+        }
+        done => done.map(drop),
+    }
 }
 
 /// The Secret comes first: a user whose token was lost on the way would be of no use.

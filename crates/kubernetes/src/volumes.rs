@@ -1,25 +1,39 @@
 //! Gives the members' claims another size. Kubernetes lets nobody change the claim template of a
 //! StatefulSet, so that is deleted without its pods, and Helm then creates it anew.
 
-use console::Failure;
 use console::parse::bytes;
+use console::{Code, Failure};
 use serde_json::json;
 
-use crate::api::{Kind, text};
+use crate::api::{Kind, is_deleted, text};
 use crate::release::Release;
 
 const SIZE: &str = "/spec/resources/requests/storage";
 
-/// Claims only grow: a smaller size holds for those that are made later.
+/// Claims only grow: a smaller size holds for those that are made later. `is_hook`: whoever runs
+/// this job applies the StatefulSet after it.
 ///
 /// # Errors
 /// When Kubernetes refuses, as for a storage class that cannot expand its volumes.
-pub async fn resize(release: &Release<'_>, size: &str) -> Result<(), Failure> {
+pub async fn resize(release: &Release<'_>, size: &str, is_hook: bool) -> Result<(), Failure> {
+    let name = &release.name;
+    if !release.patiently(async || enlarge(release, size, is_hook).await).await? {
+        return Ok(());
+    }
+    let why = format!("StatefulSet {name} is being replaced; its pods keep running");
+    release.until_gone(Kind::StatefulSet, name, &why).await
+}
+
+/// Returns whether the StatefulSet is on its way out.
+async fn enlarge(release: &Release<'_>, size: &str, is_hook: bool) -> Result<bool, Failure> {
     let (api, name) = (&release.api, &release.name);
-    let Some(set) = api.get(Kind::StatefulSet, name).await? else { return Ok(()) };
+    let Some(set) = api.get(Kind::StatefulSet, name).await? else { return Ok(false) };
+    if is_deleted(&set) {
+        return Ok(true);
+    }
     let former = text(&set, &format!("/spec/volumeClaimTemplates/0{SIZE}"));
     if former == size || quantity(former)? == quantity(size)? {
-        return Ok(());
+        return Ok(false);
     }
     for claim_name in (1..=release.members).map(|member| release.claim(member)) {
         let Some(claim) = api.get(Kind::Claim, &claim_name).await? else { continue };
@@ -29,13 +43,15 @@ pub async fn resize(release: &Release<'_>, size: &str) -> Result<(), Failure> {
             release.say(&format!("asked for {size} in the claim {claim_name}"));
         }
     }
-    api.delete(Kind::StatefulSet, &set).await?;
-    let mut wait = release.wait();
-    while api.get(Kind::StatefulSet, name).await?.is_some() {
-        wait.because(&format!("StatefulSet {name} is being replaced; its pods keep running"))
-            .await?;
+    if !is_hook {
+        let reason = format!(
+            "Kubernetes cannot change the size in StatefulSet {name}. Run `kubectl -n {} delete \
+             statefulset {name} --cascade=orphan`, which keeps its pods, and apply the chart again",
+            api.namespace
+        );
+        return Err(Failure::new(Code::Conflict, reason));
     }
-    Ok(())
+    api.delete(Kind::StatefulSet, &set).await.map(|()| true)
 }
 
 fn quantity(text: &str) -> Result<u64, Failure> {

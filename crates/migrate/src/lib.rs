@@ -8,6 +8,7 @@ mod copier;
 mod file;
 mod forward;
 mod import;
+mod keys;
 mod left_behind;
 mod orphans;
 mod pages;
@@ -26,6 +27,8 @@ pub mod woodpecker;
 use clap::Subcommand;
 use console::{Code, Failure, Global, Output};
 
+pub use self::keys::EtcdKeys;
+pub use self::source::SourceFlags;
 pub use self::status::Setting;
 pub use self::target::refused;
 

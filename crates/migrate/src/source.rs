@@ -42,7 +42,7 @@ const LEASES_AT_ONCE: usize = 64;
 
 /// How to reach the etcd.
 #[derive(Debug, Args)]
-pub(crate) struct SourceFlags {
+pub struct SourceFlags {
     /// Client addresses of the etcd's members, separated by commas.
     #[arg(long, value_delimiter = ',', value_parser = console::url, value_name = "HOST:PORT,...")]
     pub(crate) from: Vec<String>,

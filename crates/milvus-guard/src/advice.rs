@@ -100,7 +100,76 @@ pub(crate) fn missed(state: &State, missed: &Missed<'_>, restore: &str) -> Findi
         ),
         remedy: format!(
             "stop Milvus; {restore}. If you have gone back on purpose, or that timeline is from a \
-             copy of this group's disks, run {accept}"
+             copy of this group's disks, {}run {accept}",
+            keep_log(state, missed.root, None)
+        ),
+    }
+}
+
+/// For keys that are older than the files in `storage`. `restore`: how to restore a backup, in
+/// words that follow "stop Milvus;".
+pub(crate) fn older_than_files(
+    state: &State,
+    missed: &Missed<'_>,
+    storage: Option<String>,
+    restore: &str,
+) -> Finding {
+    let (root, flag) = (shown(missed.root), root_flag(state.keys(), missed.root));
+    let effect = match missed.is_outrun(state) {
+        true => {
+            "It has run on those keys since, so it may start, but with its garbage collection off"
+        }
+        false => "It would delete the newer files, so it cannot start",
+    };
+    let first = keep_log(state, missed.root, storage.clone());
+    let storage = storage.map_or(String::from("STORAGE"), |it| quoted(&it));
+    Finding {
+        text: format!(
+            "Milvus {root}: its keys of {} ms are older than its files, as on old disks. {effect}",
+            missed.since_ms
+        ),
+        remedy: format!(
+            "`quorate milvus verify {storage} {flag}` lists those files, and says which backup \
+             knows them. If one does, stop Milvus; {restore}. If none does, or you have gone back \
+             on purpose, {first}run `quorate milvus accept-loss {flag}`"
+        ),
+    }
+}
+
+/// What comes before a consent to old keys, over which Woodpecker would overwrite its log.
+fn keep_log(state: &State, root: &[u8], storage: Option<String>) -> String {
+    let keys = state.keys();
+    keys.woodpecker_folders().next().map_or(String::new(), |_| {
+        format!(
+            "first {}, which keeps Woodpecker's log whole; then ",
+            reserve(keys, Some(root), storage)
+        )
+    })
+}
+
+/// The command that fits Woodpecker's reserve to its files, and what to put into it.
+pub(crate) fn reserve(keys: &Keys, root: Option<&[u8]>, storage: Option<String>) -> String {
+    let flag = root.map_or(String::new(), |it| format!(" {}", root_flag(keys, it)));
+    let (storage, which) = match storage {
+        Some(storage) => (quoted(&storage), ""),
+        None => ("STORAGE".into(), " with the directory or bucket that has the folder `wp`"),
+    };
+    format!("run `quorate milvus reserve {storage}{flag}`{which}")
+}
+
+/// For logs whose reserve may be too small. `root`: of the Milvus that writes to them.
+pub(crate) fn unchecked(keys: &Keys, root: Option<&[u8]>, storage: Option<String>) -> Finding {
+    let whose = root.map_or(String::new(), |it| format!("Milvus {}: ", shown(it)));
+    let flag = root.map_or(String::new(), |it| format!(" {}", root_flag(keys, it)));
+    Finding {
+        text: format!(
+            "{whose}Woodpecker may have written more segments since the backup than the restore \
+             has reserved, and would overwrite them, so it cannot start"
+        ),
+        remedy: format!(
+            "{}; --listing takes a listing of that folder instead. Only if you can do without the \
+             messages in it, run `quorate milvus accept-loss{flag}`",
+            reserve(keys, root, storage)
         ),
     }
 }

@@ -1,5 +1,6 @@
 //! The data channels of a Milvus: who has each, whether that node lives, and how far it is stored.
 
+mod hand_overs;
 mod progress;
 
 use std::borrow::Cow;
@@ -8,8 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::v1::{MilvusChannel, MilvusChannelStep};
 use state::keys::milvus::diary::Topic;
 
+pub(crate) use self::hand_overs::HandOver;
 use self::progress::{Progress, Stuck};
-use crate::collections::Catalogue;
+use crate::collections::{Catalogue, is_meant};
 use crate::names::{CHECKPOINTS, PHYSICAL, REMOVALS, WATCHES};
 use crate::notes::{REMOVED, Step, UNREADABLE, owner, state_name};
 use crate::processes::Process;
@@ -18,7 +20,7 @@ use crate::values::{
     read, split_last,
 };
 use crate::words::{counted, shown, span};
-use crate::{Milvus, Placed};
+use crate::{Milvus, Placed, advice};
 
 /// A healthy checkpoint waits for `dataNode.segment.syncPeriod`, by default a third of this.
 pub(crate) const STALLED_AFTER_MS: u64 = 30 * 60_000;
@@ -77,11 +79,7 @@ impl Milvus<'_> {
     ) -> Vec<Placed<MilvusChannel>> {
         let roster = self.roster();
         let channels = Channels::of(self, &roster);
-        let is_wanted = |id| {
-            let row = channels.catalogue.row(id);
-            let named = collection.split_once('/').unwrap_or((&row.database, collection));
-            collection.parse() == Ok(id) || named == (&row.database, &row.name)
-        };
+        let is_wanted = |id| is_meant(&channels.catalogue.row(id), collection);
         let all = channels.by_name.iter();
         let wanted =
             all.filter(|(_, it)| collection.is_empty() || it.collection.is_some_and(is_wanted));
@@ -300,10 +298,11 @@ impl<'a> Channels<'a> {
     /// What mends one that is stuck, if its cause is known.
     pub(crate) fn remedy(&self, channel: &Channel<'_>) -> Option<String> {
         match channel.stuck? {
-            Stuck::Unopened { reserved: 1.., .. } => Some(String::from(
+            Stuck::Unopened { reserved: 1.., .. } => Some(format!(
                 "wait while that number falls, which can take minutes on a busy machine. If it \
-                 does not, read that node's log; docs/woodpecker.md explains `invalid footer \
-                 record`",
+                 stays, and Milvus logs \"invalid footer record\", stop Milvus, {}, and start \
+                 Milvus",
+                advice::reserve(self.milvus.keys, Some(self.milvus.meta_root()), None)
             )),
             Stuck::Removed { .. } => Some(format!(
                 "if collection {} was dropped after the moment that you went back to, drop it \

@@ -13,7 +13,7 @@ use crate::reasons::Reason;
 use crate::roles::{self, Roles};
 use crate::rule::{Cause, Evidence, Ruling};
 use crate::words::{counted, listed, shell_word, shown, span};
-use crate::{Milvus, names};
+use crate::{Milvus, advice, names, reserve};
 
 /// A broadcast takes a round trip to each of its channels.
 const BROADCAST_STUCK_MS: u64 = 60_000;
@@ -109,10 +109,12 @@ impl Milvus<'_> {
         checkup.overview.root.clone_from(&self.root);
         let is_running = roster.iter().any(|it| it.is_alive() && it.lease.is_some());
         let (roles, channels) = (Roles::of(self, &roster), Channels::of(self, &roster));
-        let incidents = incidents::find(&roster, &roles, self.now.0);
+        let mut incidents = incidents::find(&roster, &roles, self.now.0);
+        incidents::follow_channels(&mut incidents, &channels, &roles);
         checkup.count(&roster, &roles, &incidents);
         checkup.unregistered(&roster);
         checkup.stale_assignments(self);
+        checkup.interrupted_start(self, &roster);
         checkup.losses(&incidents, self.now.0);
         checkup.unheard(&roster);
         checkup.vacancies(&roles, self.now.0, is_running);
@@ -174,18 +176,23 @@ impl Checkup {
 
     /// Most remedies start a process, which is held, or does harm while others run unseen.
     fn put_first_things_first(&mut self, ruling: Ruling) {
-        let is_unregistered = |it: &Problem| it.reason == Reason::ProcessUnregistered;
+        let has = |reason| self.problems.iter().any(|it| it.reason == reason);
         let first = if ruling == Ruling::Hold(Cause::Loss) {
             "first bring back the deleted keys, as the finding milvus_segments_lost says"
         } else if ruling == Ruling::Hold(Cause::Outdated) {
             "first choose between these keys and the backup, as the finding milvus_keys_outdated \
              says"
-        } else if self.problems.iter().any(is_unregistered) {
+        } else if ruling == Ruling::Hold(Cause::Unchecked) {
+            "first check Woodpecker's files, as the finding milvus_reserve_unchecked says"
+        } else if has(Reason::ProcessUnregistered) {
             "first stop every process, as the finding milvus_process_unregistered says"
+        } else if has(Reason::StartInterrupted) {
+            "first mend Woodpecker's keys, as the finding milvus_start_interrupted says"
         } else {
             return;
         };
-        for problem in self.problems.iter_mut().filter(|it| !is_unregistered(it)) {
+        let causes = [Reason::ProcessUnregistered, Reason::StartInterrupted];
+        for problem in self.problems.iter_mut().filter(|it| !causes.contains(&it.reason)) {
             (problem.remedy, problem.silent_from_ms) = (first.into(), None);
         }
     }
@@ -196,6 +203,30 @@ impl Checkup {
         if !names.is_empty() {
             let text = format!("a client deleted the session keys of running processes: {names}");
             self.add(PROCESS_UNREGISTERED, &text);
+        }
+    }
+
+    fn interrupted_start(&mut self, milvus: &Milvus<'_>, roster: &[Process<'_>]) {
+        let nodes = || roster.iter().filter(|it| it.row.role == "streamingnode");
+        let (keys, root) = (milvus.keys, milvus.meta_root());
+        if nodes().any(Process::is_alive) {
+            return;
+        }
+        let (left, reserved_at, closed_at) = reserve::progress(keys, root);
+        let has_started =
+            keys.get(&milvus.key(names::SESSION_ID)).is_some_and(|it| it.modified > reserved_at)
+                && nodes().any(|it| it.row.started_at_ms >= milvus.written_by_ms(reserved_at));
+        if left > 0 && (closed_at > reserved_at || has_started) {
+            let text = format!(
+                "its start ended before Woodpecker had closed {} that a restore reserved. On a \
+                 local disk it can now crash at every start, with \"invalid footer record\"",
+                counted(left, "segment")
+            );
+            let remedy = format!(
+                "stop Milvus, {}, and start Milvus",
+                advice::reserve(keys, Some(root), None)
+            );
+            self.add((Reason::StartInterrupted, &remedy), &text);
         }
     }
 

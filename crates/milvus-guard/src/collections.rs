@@ -12,9 +12,6 @@ use crate::values::{
 use crate::words::shown;
 use crate::{Milvus, Placed, names};
 
-pub(crate) const IN_DATABASE: &str = "root-coord/database/collection-info/";
-/// From before Milvus had databases.
-pub(crate) const WITHOUT_DATABASE: &str = "root-coord/collection/";
 const DEFAULT_DATABASE: i64 = 1;
 const DROPPING: u64 = 2;
 const DROPPED: u64 = 3;
@@ -28,16 +25,22 @@ pub(crate) struct Catalogue<'a> {
 }
 
 impl Milvus<'_> {
-    /// Without those that are dropped completely.
+    /// Without those dropped completely. `wanted`: NAME, DATABASE/NAME or an id; empty: any.
     #[must_use]
-    pub fn collections(&self) -> Vec<Placed<MilvusCollection>> {
+    pub fn collections(&self, wanted: &str) -> Vec<Placed<MilvusCollection>> {
         let catalogue = Catalogue::of(self);
-        let rows = catalogue.collections.keys().map(|id| {
-            let row = catalogue.row(*id);
-            (format!("{}\t{}\t{id}", row.database, row.name), row)
-        });
-        BTreeMap::from_iter(rows).into_iter().collect()
+        let rows = catalogue.collections.keys().map(|id| catalogue.row(*id));
+        let rows = rows.filter(|row| wanted.is_empty() || is_meant(row, wanted));
+        let place =
+            |it: &MilvusCollection| format!("{}\t{}\t{}", it.database, it.name, it.collection_id);
+        BTreeMap::from_iter(rows.map(|row| (place(&row), row))).into_iter().collect()
     }
+}
+
+/// A name alone means that name in any database.
+pub(crate) fn is_meant(row: &MilvusCollection, text: &str) -> bool {
+    let named = text.split_once('/').unwrap_or((&row.database, text));
+    text.parse() == Ok(row.collection_id) || named == (&row.database, &row.name)
 }
 
 impl<'a> Catalogue<'a> {
@@ -45,7 +48,9 @@ impl<'a> Catalogue<'a> {
         let databases = milvus.under(names::DATABASES).filter_map(|(id, entry)| {
             Some((number(id)?, shown(&read::<DatabaseInfo>(&entry.value)?.name)))
         });
-        let keys = milvus.under(WITHOUT_DATABASE).chain(milvus.under(IN_DATABASE));
+        let keys = milvus
+            .under(names::COLLECTIONS_WITHOUT_DATABASE)
+            .chain(milvus.under(names::COLLECTIONS));
         let collections =
             keys.filter(|it| *it.1.value != *TOMBSTONE).filter_map(|(path, entry)| {
                 let (database, id) = ids(path)?;
@@ -76,7 +81,8 @@ impl<'a> Catalogue<'a> {
 
     /// Milvus keeps earlier versions of these keys for a while, which still name what was dropped.
     pub(crate) fn former(&self) -> Self {
-        let folders = [WITHOUT_DATABASE, IN_DATABASE].map(|it| format!("snapshots/{it}"));
+        let folders = [names::COLLECTIONS_WITHOUT_DATABASE, names::COLLECTIONS]
+            .map(|it| format!("snapshots/{it}"));
         let keys = folders.iter().flat_map(|folder| self.milvus.under(folder));
         let former = keys.filter(|it| *it.1.value != *TOMBSTONE).filter_map(|(path, entry)| {
             let (database, id) = ids(split_last(path, b'_')?.0)?;

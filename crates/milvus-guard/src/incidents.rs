@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use proto::v1::{MilvusIncident, MilvusProcess};
 
 use crate::Milvus;
+use crate::channels::{Channels, HandOver};
 use crate::notes::CLOSED;
 use crate::processes::Process;
 use crate::roles::{INDEX_NODE, Roles};
 use crate::session::release;
-use crate::words::span;
+use crate::words::{counted, span};
 
 const LISTED_MAX: usize = 100;
 /// Milvus has seven at most.
@@ -27,6 +28,7 @@ pub(crate) struct Incident<'a> {
     /// When its last session ended.
     pub(crate) ended_at_ms: Option<u64>,
     pub(crate) is_replaced: bool,
+    hand_over: HandOver,
 }
 
 impl Milvus<'_> {
@@ -35,7 +37,11 @@ impl Milvus<'_> {
     pub fn incidents(&self) -> Vec<MilvusIncident> {
         let roster = self.roster();
         let roles = Roles::of(self, &roster);
-        rows(find(&roster, &roles, self.now.0), &roster, &roles)
+        let mut found = find(&roster, &roles, self.now.0);
+        if !found.is_empty() {
+            follow_channels(&mut found, &Channels::of(self, &roster), &roles);
+        }
+        rows(found, &roster, &roles)
     }
 }
 
@@ -53,6 +59,32 @@ pub(crate) fn find<'a>(
     let mut found = Vec::from_iter(found);
     found.sort_by_key(|it| Reverse(it.row.from_ms));
     found
+}
+
+/// Another process in the same role is not enough: Milvus has to give it the channels.
+pub(crate) fn follow_channels(
+    found: &mut [Incident<'_>],
+    channels: &Channels<'_>,
+    roles: &Roles<'_>,
+) {
+    let node = |it: &Incident<'_>| {
+        it.parts.iter().find(|part| part.row.role == channels.role())?.row.server_id
+    };
+    let lost = found.iter().filter_map(|it| Some((node(it)?, it.row.from_ms))).collect();
+    let hand_overs = channels.hand_overs(&lost);
+    for incident in found.iter_mut().filter(|it| it.ended_at_ms.is_some()) {
+        let Some(hand_over) = node(incident).and_then(|id| hand_overs.get(&id)) else { continue };
+        incident.hand_over = *hand_over;
+        // Where the role is vacant, that is what the incident tells.
+        if hand_over.waiting > 0 && roles.staff(channels.role()).active.is_some() {
+            let (row, waiting) = (&mut incident.row, counted(hand_over.waiting, "channel"));
+            if row.effect.is_empty() {
+                row.effect = roles.effect(&[channels.role()]);
+            }
+            row.next = format!("Milvus has yet to open {waiting} of it on a running node");
+            row.reported = true;
+        }
+    }
 }
 
 pub(crate) fn rows(
@@ -94,7 +126,8 @@ impl<'a> Incident<'a> {
                 .is_none_or(|at| !is_replaced && now_ms.saturating_sub(at) < missed_ms),
             ..MilvusIncident::default()
         };
-        let mut incident = Self { row, parts, ended_at_ms, is_replaced };
+        let mut incident =
+            Self { row, parts, ended_at_ms, is_replaced, hand_over: HandOver::default() };
         (incident.row.effect, incident.row.next) = incident.outlook(roles);
         Some(incident)
     }
@@ -139,14 +172,17 @@ impl<'a> Incident<'a> {
             "it was only a standby"
         } else if self.parts.iter().all(|it| it.row.role.ends_with("coord")) {
             "the standby has taken over"
+        } else if self.parts.iter().any(|it| it.row.role == "querynode") {
+            "other query nodes are running, but the keys do not show what they have loaded"
         } else {
             "its work went to the other processes"
         }
     }
 
     fn until_ms(&self, roster: &[Process<'_>], roles: &Roles<'_>) -> Option<u64> {
-        let ended_at_ms = self.ended_at_ms?;
-        self.duties(roles).into_iter().try_fold(ended_at_ms, |until_ms, role| {
+        let ended_at_ms = self.ended_at_ms.filter(|_| self.hand_over.waiting == 0)?;
+        let handed_over_ms = ended_at_ms.max(self.hand_over.opened_at_ms);
+        self.duties(roles).into_iter().try_fold(handed_over_ms, |until_ms, role| {
             let others = roster.iter().filter(|it| {
                 it.row.role == role
                     && it.is_counted()

@@ -12,6 +12,7 @@ use state::keys::milvus::lost_logs::{LogKey, recorded};
 use state::keys::milvus::root_path;
 
 use crate::advice::{Restore, root_flag};
+use crate::reserve;
 use crate::streaming::has_streaming_node;
 use crate::values::split_last;
 use crate::words::{counted, listed, shell_word, shown};
@@ -92,9 +93,16 @@ pub fn texts(state: &State) -> Vec<String> {
     let deleted = by_root(state.keys(), b"").into_iter().map(|(root, lost)| lost.text(root));
     let missed = missed::all(state).map(|it| {
         let (root, timeline) = (shown(it.root), shown(it.timeline.as_bytes()));
-        format!("Milvus {root}: the writes in timeline {timeline} of the backup")
+        match it.is_of_files() {
+            true => format!("Milvus {root}: the files that it wrote after {} ms", it.since_ms),
+            false => format!("Milvus {root}: the writes in timeline {timeline} of the backup"),
+        }
     });
-    deleted.chain(missed).collect()
+    let unchecked = BTreeSet::from_iter(reserve::unchecked(state.keys()).map(|(_, root)| {
+        let whose = root.map_or(String::new(), |it| format!("Milvus {}: ", shown(it)));
+        format!("{whose}Woodpecker may overwrite messages beyond the reserved segments")
+    }));
+    deleted.chain(missed).chain(unchecked).collect()
 }
 
 fn by_root<'a>(keys: &'a Keys, prefix: &[u8]) -> BTreeMap<&'a [u8], Lost<'a>> {

@@ -1,6 +1,6 @@
-//! The timelines of the continuous backup that have writes which this group lacks. Each is recorded
-//! for each Milvus, so that the answer outlasts the leader who saw it, and a backup that falls
-//! silent.
+//! The writes that this group lacks, as a timeline of the continuous backup or Milvus' files show
+//! them. Each is recorded for each Milvus, so that the answer outlasts the leader who saw it, and a
+//! backup that falls silent.
 
 use proto::etcdserverpb::TxnRequest;
 use state::State;
@@ -9,9 +9,12 @@ use state::keys::milvus::root_path;
 use state::keys::record::Entry;
 use state::octets::Octets;
 
+use crate::standstill::clock_ms;
 use crate::writes::{OWN_KEYS, Writes};
 
 const FOLDER: &[u8] = b"missed/";
+/// In place of a timeline, before a time.
+const FILES: &str = "files-";
 /// In place of the time.
 pub const ACCEPTED: &[u8] = b"accepted";
 /// Below Milvus' `etcd.kvSubPath`. It rewrites this key every 3 s for as long as it runs, with a
@@ -29,6 +32,13 @@ pub struct Ahead {
     pub since_ms: u64,
 }
 
+impl Ahead {
+    /// Milvus' files have writes that were made after its clock showed this time.
+    pub(crate) fn of_files(clock_ms: u64) -> Self {
+        Self { timeline: format!("{FILES}{clock_ms}"), since_ms: clock_ms }
+    }
+}
+
 /// What one Milvus lacks, unless the operator has given it up.
 #[derive(Debug, Clone, Copy)]
 pub struct Missed<'a> {
@@ -40,13 +50,17 @@ pub struct Missed<'a> {
 }
 
 impl Missed<'_> {
+    /// Whether Milvus' files have shown it, and not the backup.
+    pub(crate) fn is_of_files(&self) -> bool {
+        self.timeline.starts_with(FILES)
+    }
+
     /// Whether its Milvus has written here since. One that has no clock yet has only just begun.
     pub(crate) fn is_outrun(&self, state: &State) -> bool {
         let Some(clock) = clock(state.keys(), self.root) else {
             return !state.keys().has_catalogue(self.root);
         };
-        let nanos = <[u8; 8]>::try_from(&*clock.value).map_or(0, u64::from_be_bytes);
-        let own_ms = (nanos / 1_000_000).saturating_sub(CLOCK_AHEAD_MS);
+        let own_ms = clock_ms(&clock.value).unwrap_or(0).saturating_sub(CLOCK_AHEAD_MS);
         // Whatever Milvus' clock says, it cannot have written later than the log allows.
         let latest_ms = state.key_written_by(clock.modified).map_or(u64::MAX, |at| at.0);
         own_ms.min(latest_ms) > self.since_ms
@@ -112,7 +126,7 @@ fn key(state: &State, ahead: &Ahead, root: &[u8]) -> Vec<u8> {
 }
 
 /// Looks into each folder of the root path, since `etcd.kvSubPath` can have any name.
-fn clock<'a>(keys: &'a Keys, root: &[u8]) -> Option<&'a Entry> {
+pub(crate) fn clock<'a>(keys: &'a Keys, root: &[u8]) -> Option<&'a Entry> {
     let path = root_path(root);
     let mut from = path.to_vec();
     for _ in 0..FOLDERS_MAX {

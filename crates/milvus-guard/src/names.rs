@@ -4,9 +4,14 @@
 pub const SESSIONS: &str = "session/";
 /// The counter of server ids.
 pub const SESSION_ID: &str = "session/id";
+/// From 2.6.8 on: the newest version that has run, as text.
+pub const VERSION: &str = "session/version";
 pub const QUERY_COORDINATOR: &str = "session/querycoord";
 pub const ROOT_COORDINATOR: &str = "root-coord/";
 pub const DATABASES: &str = "root-coord/database/db-info/";
+pub const COLLECTIONS: &str = "root-coord/database/collection-info/";
+/// From before Milvus had databases.
+pub const COLLECTIONS_WITHOUT_DATABASE: &str = "root-coord/collection/";
 pub const PARTITIONS: &str = "root-coord/partitions/";
 pub const FIELDS: &str = "root-coord/fields/";
 pub const CREDENTIALS: &str = "root-coord/credential/";
@@ -16,6 +21,7 @@ pub const INSERT_LOGS: &str = "datacoord-meta/binlog/";
 pub const DELETE_LOGS: &str = "datacoord-meta/deltalog/";
 pub const STATISTICS_LOGS: &str = "datacoord-meta/statslog/";
 pub const BM25_LOGS: &str = "datacoord-meta/bm25log/";
+pub const COMPACTIONS: &str = "datacoord-meta/compaction-task/";
 pub const INDEXES: &str = "field-index/";
 pub const SEGMENT_INDEXES: &str = "segment-index/";
 pub const CHECKPOINTS: &str = "datacoord-meta/channel-cp/";

@@ -16,12 +16,30 @@ coordinator::reasons! {
     }
 
     KeysOutdated "milvus_keys_outdated" Warning MayFail {
-        meaning: "The continuous backup has writes that this group lacks: it runs on old disks, or \
-            a copy of its disks has run. A Milvus that has not written here since cannot start. \
-            Any other starts with garbage collection off.",
+        meaning: "The continuous backup, or Milvus' files in `milvus.storage`, have writes that \
+            this group lacks: it runs on old disks, or a copy of its disks has run. A Milvus that \
+            has not written here since cannot start. Any other starts with garbage collection off.",
         advice: "If these disks are old, run the restore that the finding prints. If you have gone \
             back on purpose, or the other timeline is that of a copy, run the `quorate milvus \
             accept-loss` that it prints. See [on old disks](milvus-files.md#on-old-disks).",
+    }
+
+    ReserveUnchecked "milvus_reserve_unchecked" Warning Fails {
+        meaning: "The restored keys are so old that Woodpecker, the write-ahead log of Milvus 2.6, \
+            may have more segments than the restore has reserved. It would overwrite them, so \
+            Milvus cannot start.",
+        advice: "Run the `quorate milvus reserve` that the finding prints. Members that have \
+            `milvus.storage` do that by themselves. See \
+            [without the files](woodpecker.md#a-restore-that-does-not-see-the-files).",
+    }
+
+    StorageUnseen "milvus_storage_unseen" Warning {
+        meaning: "The leader cannot list `milvus.storage`, or finds no file of this Milvus there, \
+            so it cannot tell whether the group runs on old disks. Milvus may start, but with \
+            garbage collection off.",
+        advice: "Mend what the finding names: the address, the credentials or the mount. The \
+            leader tries again at growing intervals of up to ten minutes. See \
+            [the guards](milvus-verify.md#in-the-guards).",
     }
 
     CleanupOff "milvus_cleanup_off" Warning {
@@ -30,7 +48,7 @@ coordinator::reasons! {
             off. Milvus would otherwise delete every file that its metadata does not name. \
             Meanwhile no space is freed in the object store.",
         advice: "The pause for a silent backup ends once that answers. Otherwise, first check \
-            that all collections load and have their rows. When you are sure \
+            the files with `quorate milvus verify`. When you are sure \
             that you need no other file, run `quorate milvus allow-cleanup` and restart Milvus. \
             See [after a restore](milvus-files.md#after-a-restore).",
     }
@@ -42,6 +60,15 @@ coordinator::reasons! {
         advice: "Stop every process of that Milvus before you start any. `quorate milvus \
             processes` lists these as `unregistered`. If other keys were deleted too, bring them \
             back while Milvus is stopped.",
+    }
+
+    StartInterrupted "milvus_start_interrupted" Note Fails {
+        meaning: "A streaming node ended while Woodpecker was closing the segments that a restore \
+            had reserved. On a local disk it can then crash at every start, with `invalid footer \
+            record` in its log. No message is lost.",
+        advice: "Stop Milvus, run the `quorate milvus reserve` that the finding prints, and start \
+            Milvus. The note ends with that start. See \
+            [an interrupted start](woodpecker.md#an-interrupted-start).",
     }
 
     ChannelSegmentStale "milvus_channel_segment_stale" Note Fails {
@@ -58,8 +85,9 @@ coordinator::reasons! {
             probably lost power. Before 2.6.6, Milvus' etcd client has no keepalive, and waits on \
             such a connection for up to 15 minutes. Only the members that saw the silence report \
             this.",
-        advice: "Restart Milvus. On Kubernetes, [two sysctls](kubernetes.md#a-node-loses-power) \
-            make it give up on a dead connection sooner.",
+        advice: "Restart Milvus. On Kubernetes, \
+            [two sysctls](kubernetes-milvus.md#a-members-node-loses-power) make it give up on a \
+            dead connection sooner.",
     }
 
     ProcessDown "milvus_process_down" Note MayFail {

@@ -9,8 +9,7 @@ use state::ids::{CollectionId, PartitionId, SegmentId};
 use state::keys::record::Change;
 
 pub use self::stored::StoredLoad;
-use crate::collections::{IN_DATABASE, WITHOUT_DATABASE};
-use crate::names::{DATABASES, PARTITIONS, SEGMENTS};
+use crate::names::{COLLECTIONS, COLLECTIONS_WITHOUT_DATABASE, DATABASES, PARTITIONS, SEGMENTS};
 use crate::values::{CollectionInfo, Segment, TOMBSTONE};
 
 /// The states of a segment whose rows may still be on their way: growing, and sealed for a flush.
@@ -58,11 +57,11 @@ impl<'a> Records<'a> {
         let mut all = self.state.keys().with_prefix(databases.as_bytes());
         let found = all.find_map(|(key, database)| {
             let database_id = str::from_utf8(key.strip_prefix(databases.as_bytes())?).ok()?;
-            let path = format!("{IN_DATABASE}{database_id}");
+            let path = format!("{COLLECTIONS}{database_id}");
             let record = self.get(&format!("{path}/{}", collection.0))?;
             Some((record, Named::decode(&*database.value).ok()?.name))
         });
-        let older = || self.get(&format!("{WITHOUT_DATABASE}{}", collection.0));
+        let older = || self.get(&format!("{COLLECTIONS_WITHOUT_DATABASE}{}", collection.0));
         found.or_else(|| Some((older()?, String::new())))
     }
 

@@ -4,7 +4,7 @@
 use state::State;
 use state::keys::milvus::root_path;
 
-use crate::{deleted_pause, losses, missed};
+use crate::{deleted_pause, losses, missed, reserve};
 
 /// What is known about one meta root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,10 +16,12 @@ pub struct Evidence {
     pub has_loss: bool,
     /// After a restore, an undo or a loss, the operator has not allowed garbage collection yet.
     pub is_restored: bool,
+    /// Woodpecker may have more segments than a restore has reserved.
+    pub is_unchecked: bool,
     pub backup: Backup,
 }
 
-/// How the keys compare with the continuous backup.
+/// How the keys compare with the continuous backup, and with Milvus' files where those are seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Backup {
     /// It has no write that the group lacks, or there is none to compare with.
@@ -58,6 +60,7 @@ pub enum Cause {
     Loss,
     NoKeys,
     Outdated,
+    Unchecked,
 }
 
 impl Evidence {
@@ -72,6 +75,7 @@ impl Evidence {
             has_loss: losses::holds(keys, root),
             is_restored: keys.cleanup_paused_at(root_path(root)).is_some()
                 || deleted_pause::renewal(keys, root).is_some(),
+            is_unchecked: reserve::unchecked(keys).any(|it| it.1 == Some(root)),
             backup: match missed {
                 Some(has_written_since) => Backup::Ahead { has_written_since },
                 None if is_compared => Backup::Agrees,
@@ -89,6 +93,7 @@ impl Evidence {
             Self { backup: Backup::Ahead { has_written_since: false }, .. } => {
                 Ruling::Hold(Cause::Outdated)
             }
+            Self { is_unchecked: true, .. } => Ruling::Hold(Cause::Unchecked),
             Self { backup: Backup::Ahead { .. }, .. } => Ruling::Pause(Doubt::Fork),
             Self { backup: Backup::Unseen, .. } => Ruling::Pause(Doubt::BackupUnseen),
             Self { is_restored: true, .. } => Ruling::Pause(Doubt::Restored),
@@ -104,10 +109,10 @@ mod tests {
     fn all() -> impl Iterator<Item = Evidence> {
         let ahead = |has_written_since| Backup::Ahead { has_written_since };
         [Backup::Agrees, Backup::Unseen, ahead(false), ahead(true)].into_iter().flat_map(|backup| {
-            (0..16).map(move |bits| {
-                let [has_keys, has_consent, has_loss, is_restored] =
-                    [1, 2, 4, 8].map(|bit| bits & bit != 0);
-                Evidence { has_keys, has_consent, has_loss, is_restored, backup }
+            (0..32).map(move |bits| {
+                let [has_keys, has_consent, has_loss, is_restored, is_unchecked] =
+                    [1, 2, 4, 8, 16].map(|bit| bits & bit != 0);
+                Evidence { has_keys, has_consent, has_loss, is_restored, is_unchecked, backup }
             })
         })
     }
@@ -115,7 +120,8 @@ mod tests {
     #[test]
     fn garbage_is_collected_only_over_keys_that_nothing_speaks_against() {
         for it in all().filter(|it| it.ruling() == Ruling::Start) {
-            let is_sound = it.has_keys && !it.is_restored && it.backup == Backup::Agrees;
+            let is_sound =
+                it.has_keys && !it.is_restored && !it.is_unchecked && it.backup == Backup::Agrees;
             assert!(!it.has_loss && (is_sound || (!it.has_keys && it.has_consent)), "{it:?}");
         }
     }
@@ -123,7 +129,7 @@ mod tests {
     #[test]
     fn a_milvus_whose_keys_may_be_right_is_never_held() {
         let is_outdated = |it: &Evidence| it.backup == Backup::Ahead { has_written_since: false };
-        for it in all().filter(|it| it.has_keys && !it.has_loss) {
+        for it in all().filter(|it| it.has_keys && !it.has_loss && !it.is_unchecked) {
             assert_eq!(matches!(it.ruling(), Ruling::Hold(_)), is_outdated(&it), "{it:?}");
         }
     }

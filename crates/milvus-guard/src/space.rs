@@ -9,7 +9,7 @@ use state::keys::milvus::{QUEUE_TYPE, root_path};
 use state::keys::size;
 
 use self::Owner::{Channel, First, Nobody, Second, Shard};
-use crate::collections::{Catalogue, IN_DATABASE, WITHOUT_DATABASE};
+use crate::collections::Catalogue;
 use crate::values::{channel_parts, number};
 use crate::words::shown;
 use crate::{Milvus, names, woodpecker};
@@ -39,8 +39,8 @@ const KINDS: &[(&str, &str, Owner)] = &[
     (names::SEGMENT_INDEXES, "segment indexes", First),
     (names::FIELDS, "schemas", First),
     (names::PARTITIONS, "partitions", First),
-    (IN_DATABASE, "collections", Second),
-    (WITHOUT_DATABASE, "collections", First),
+    (names::COLLECTIONS, "collections", Second),
+    (names::COLLECTIONS_WITHOUT_DATABASE, "collections", First),
     (names::BM25_LOGS, "BM25 logs", First),
     ("datacoord-meta/partition-stats/", "partition statistics", First),
     (names::CHECKPOINTS, "channel checkpoints", Channel),

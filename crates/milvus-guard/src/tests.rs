@@ -345,7 +345,7 @@ fn garbage_is_shown_as_unreadable_text_and_counted_once() {
             texts.push(text);
         };
         milvus.processes(true).into_iter().for_each(|it| see(0, it.1.state, it.1.role));
-        milvus.collections().into_iter().for_each(|it| see(1, it.1.state, it.1.name));
+        milvus.collections("").into_iter().for_each(|it| see(1, it.1.state, it.1.name));
         for (name, row) in milvus.channels("", "", 99) {
             see(2, row.state, milvus.channel(&name).unwrap().summary + &name);
         }

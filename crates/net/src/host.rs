@@ -5,7 +5,7 @@ use std::any::Any;
 use std::cell::RefCell;
 use std::fmt;
 use std::io::{self, IoSlice};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::AsRawFd;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -146,7 +146,8 @@ pub struct Taken {
 }
 
 impl Taken {
-    /// Takes an address; port 0 picks one.
+    /// Takes an address; port 0 picks one. `[::]` stands for every address of the machine, of IPv4
+    /// too, and so becomes `0.0.0.0` on a system without IPv6.
     ///
     /// # Errors
     /// When it is not there, or somebody else has it.
@@ -154,8 +155,26 @@ impl Taken {
         if is_simulated() {
             return Ok(Self { address: wanted, socket: None });
         }
+        match Self::bind(wanted) {
+            // Kernels and sandboxes have several errors for the lack of IPv6.
+            Err(error)
+                if wanted.ip() == Ipv6Addr::UNSPECIFIED
+                    && error.kind() != io::ErrorKind::AddrInUse =>
+            {
+                tracing::info!(%error, port = wanted.port(), "no IPv6: listening on IPv4 alone");
+                Self::bind((Ipv4Addr::UNSPECIFIED, wanted.port()).into())
+            }
+            taken => taken,
+        }
+    }
+
+    fn bind(wanted: SocketAddr) -> io::Result<Self> {
         let v4 = wanted.is_ipv4();
         let socket = if v4 { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        if !v4 {
+            // Otherwise `net.ipv6.bindv6only` decides.
+            socket2::SockRef::from(&socket).set_only_v6(false)?;
+        }
         socket.set_reuseaddr(true)?;
         socket.bind(wanted)?;
         // Two sockets that both allow reuse can hold one address for as long as neither listens.
@@ -204,7 +223,6 @@ impl fmt::Debug for Listener {
 
 impl Listener {
     /// The connections, which send small messages at once.
-    #[must_use]
     pub fn incoming(
         self,
         tls: Option<Arc<MemberTls>>,

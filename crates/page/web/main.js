@@ -1,14 +1,14 @@
 // Draws the page whenever the address or an answer changes, and while time passes.
 
-import { contact } from "./core/contact.js";
+import { contact, presentStatus } from "./core/contact.js";
 import { h, patch } from "./core/dom.js";
 import { view } from "./core/route.js";
-import { askOnce, isPast, isWaiting, loginDemand, track } from "./core/store.js";
+import { askOnce, FORBIDDEN, isPast, isWaiting, loginDemand, track } from "./core/store.js";
 import { headline } from "./parts/blocks.js";
 import { contactBanner, pastBanner } from "./shell/banner.js";
 import { applyTheme, bar } from "./shell/bar.js";
 import { closeOnEscape, followDetails } from "./shell/focus.js";
-import { login } from "./shell/login.js";
+import { login, notAllowed } from "./shell/login.js";
 import { beforeMoment } from "./shell/past.js";
 import { scrubber } from "./shell/scrubber.js";
 import { VIEWS } from "./views/all.js";
@@ -37,6 +37,8 @@ const page = () => {
   const caller = askOnce("GetCaller");
   if (!caller.data && !caller.error)
     return { top: bar(false), body: h("p.note", {}, "Connecting…") };
+  const refusal = presentStatus().error;
+  if (refusal?.status === FORBIDDEN) return { top: bar(false), body: notAllowed(refusal.message) };
   const isOutdated = !isPast() && !["live", "connecting"].includes(contact());
   return {
     top: [bar(true), scrubber()],

@@ -3,11 +3,9 @@
 //! It has two halves. [`channels`] gives data channels to workers: [`plan`] runs its stages
 //! `repair`, `drain`, `join` and `balance`. [`serving`] gives what collections serve to query
 //! nodes: [`plan_query`] runs `groups` and `replicas`, and when nobody has to change places any
-//! more `returns`, `trials`, `tenants`, `channels`, `segments`, `index`, `pins`, `drain` and
-//! `balance`. Beside them, [`demand`] chooses which collections are loaded at all.
+//! more, one `round` over all `needs`. [`demand`] has what it is told of searches.
 //!
-//! A new stage is a module of its half with one function, called in the `mod.rs` there where its
-//! turn is. It gets what earlier stages left of the budget, and reports why it left what it left.
+//! Each stage and each need reports why it left what it left.
 #![no_std]
 #![warn(missing_docs)]
 #![warn(clippy::expect_used, clippy::float_arithmetic, clippy::indexing_slicing)]
@@ -27,7 +25,8 @@ pub use channels::{
 pub use serving::{
     Asked, Filled, ItemCandidate, ItemExplanation, LoadWait, Outlook, Pace, QueryPlan, QueryReport,
     QueryStage, QueryWaiting, QueryWhy, Shifted, Unsettled, WaitCause, bytes_without_room,
-    explain_hand_over, explain_item, explain_load, explain_suspect, group_to_join, has_query_work,
-    old_nodes, outlook, plan_query, plan_query_with, unreadable_without,
+    explain_hand_over, explain_item, explain_load, explain_suspect, foresee, group_to_join,
+    has_query_work, old_nodes, outlook, plan_query, plan_query_for, plan_query_with,
+    unreadable_without,
 };
 pub use view::{Budget, Plan, View};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -24,12 +25,21 @@ const REPORTED_MAX: usize = 20_000;
 type Loaded = Result<Arc<GetShardLeadersResponse>, Error>;
 
 /// The leaders of a collection for one search. While this is held, the collection is reported as
-/// in use, and is not released.
+/// in use, and is not released. The time for which it is held counts as that of the search.
 #[derive(Debug)]
 pub struct InUse {
     leaders: Arc<GetShardLeadersResponse>,
     /// None: the collection is not loaded on demand.
-    _running: Option<Arc<()>>,
+    running: Option<(Instant, Arc<AtomicU64>)>,
+}
+
+impl Drop for InUse {
+    fn drop(&mut self) {
+        if let Some((began, micros)) = &self.running {
+            micros
+                .fetch_add(began.elapsed().as_micros().try_into().unwrap_or(0), Ordering::Relaxed);
+        }
+    }
 }
 
 impl Deref for InUse {
@@ -48,8 +58,9 @@ pub(crate) struct Demands {
 
 #[derive(Debug, Default)]
 struct Book {
-    /// Since the last report: whether a search has begun, and what those under way hold.
-    searches: BTreeMap<u64, (bool, Arc<()>)>,
+    /// Since the last report: whether a search has begun, and the microseconds of those that have
+    /// ended. Each search under way holds that figure.
+    searches: BTreeMap<u64, (bool, Arc<AtomicU64>)>,
     report_every: Duration,
     /// All searches of a collection wait for one load.
     loads: BTreeMap<u64, Weak<OnceCell<Loaded>>>,
@@ -74,9 +85,9 @@ impl Demands {
             let (is_new, running) = book.searches.entry(leaders.collection_id).or_default();
             *is_new = true;
             self.used.notify_one();
-            Arc::clone(running)
+            (Instant::now(), Arc::clone(running))
         });
-        InUse { leaders, _running: running }
+        InUse { leaders, running }
     }
 
     /// Waits for the collection to be loaded, for as long as the operator's deadline.
@@ -110,7 +121,9 @@ impl Demands {
                 }
                 list.push(*id);
                 *is_new = false;
-                Arc::strong_count(running) > 1
+                let is_running = Arc::strong_count(running) > 1;
+                request.search_micros.insert(*id, running.swap(0, Ordering::Relaxed));
+                is_running
             });
             if request == ReportUseRequest::default() {
                 self.used.notified().await;

@@ -31,6 +31,17 @@ writes! { KeySpaceServiceClient:
 }
 
 impl Operator {
+    /// Fits the segments that are reserved for Woodpecker to its files. It can be repeated.
+    pub async fn reserve_segments(
+        &self,
+        request: proto::ReserveSegmentsRequest,
+    ) -> Result<proto::ReserveSegmentsResponse, Error> {
+        self.call(request, Repeat::Always, |channel, request| async move {
+            KeySpaceServiceClient::new(channel).reserve_segments(request).await
+        })
+        .await
+    }
+
     /// Fails if the group would not take these users and roles.
     pub async fn check_etcd_accounts(
         &self,

@@ -169,6 +169,9 @@ impl<'a> Search<'a> {
     /// What the call is waiting for.
     pub(crate) fn delay(&self) -> Delay {
         match (self.out_of_reach.as_ref().or(self.refusal.as_ref()), &self.last) {
+            (Some(refusal), _) if is_distrust(refusal) && self.is_being_served() => {
+                Delay::Silent(self.silent.clone())
+            }
             (Some(refusal), _) => Delay::Refused(refusal.clone()),
             (None, Some(last)) if last.reason().is_none() && !self.is_being_served() => {
                 Delay::Unreachable(last.clone())
@@ -213,8 +216,12 @@ impl<'a> Search<'a> {
                 self.pause();
             }
         }
-        self.note_leader(address, &error);
         tracing::debug!(address, %error, "asking again");
+        if is_distrust(&error) && self.has_another_way(address) {
+            self.failed.insert(address.to_owned());
+            return Ok(());
+        }
+        self.note_leader(address, &error);
         if let Some(reason) = error.reason() {
             self.is_final &= self.operator.extras.final_refusals.contains(&reason);
             // To be sent on to the leader is no reason to wait.
@@ -229,6 +236,14 @@ impl<'a> Search<'a> {
             self.last = Some(error);
         }
         Ok(())
+    }
+
+    /// Whether the group has answered elsewhere, and has not sent the call to this address.
+    fn has_another_way(&self, address: &str) -> bool {
+        match &self.leader {
+            Some(leader) => leader != address,
+            None => self.refusal.as_ref().is_some_and(|it| !is_distrust(it)),
+        }
     }
 
     fn note_leader(&mut self, asked: &str, error: &Error) {
@@ -252,9 +267,43 @@ impl<'a> Search<'a> {
     }
 }
 
+/// It concerns one address, such as a name that the certificate lacks, and not the group.
+fn is_distrust(error: &Error) -> bool {
+    error.reason() == Some("CERTIFICATE_UNTRUSTED")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn refused(reason: &str) -> Error {
+        Error::Refused(Box::new(crate::Refused {
+            code: tonic::Code::Unavailable,
+            message: String::new(),
+            reason: reason.into(),
+            metadata: [("leader_address".into(), "b:1".into())].into(),
+            violations: Vec::new(),
+            address: "a:1".into(),
+        }))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_certificate_is_blamed_only_if_the_call_depends_on_its_address() {
+        let operator = Operator::connect(&"c:1,a:1".parse().unwrap(), crate::Options::default());
+        for (said, untrusted, is_blamed) in
+            [("NO_LEADER", "c:1", false), ("NOT_LEADER", "c:1", false), ("NOT_LEADER", "b:1", true)]
+        {
+            let mut search = Search::new(&operator, Repeat::Always, false);
+            search.failed("a:1", refused(said)).unwrap();
+            search.failed(untrusted, refused("CERTIFICATE_UNTRUSTED")).unwrap();
+            let delay = search.delay();
+            assert_eq!(
+                matches!(&delay, Delay::Refused(it) if is_distrust(it)),
+                is_blamed,
+                "{delay}"
+            );
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn only_what_does_no_harm_is_asked_of_another_while_one_is_silent() {
@@ -291,14 +340,7 @@ mod tests {
     async fn a_leader_that_only_the_follower_reaches_is_named() {
         let operator = Operator::connect(&"a:1".parse().unwrap(), crate::Options::default());
         let mut search = Search::new(&operator, Repeat::Always, false);
-        let sent_on = Error::Refused(Box::new(crate::Refused {
-            code: tonic::Code::Unavailable,
-            message: String::new(),
-            reason: "NOT_LEADER".into(),
-            metadata: [("leader_address".into(), "b:1".into())].into(),
-            violations: Vec::new(),
-            address: "a:1".into(),
-        }));
+        let sent_on = refused("NOT_LEADER");
         let lost = Error::Unreachable { address: "b:1".into(), detail: "dns".into(), sent: false };
         for (address, error) in [("a:1", sent_on.clone()), ("b:1", lost), ("a:1", sent_on)] {
             search.failed(address, error).unwrap();

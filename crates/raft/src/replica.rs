@@ -144,11 +144,11 @@ impl Replica {
         let (term, leader, leader_age) = match leadership {
             Leadership::Leader { term } => {
                 let age = self.quorum_age();
-                (term, Some(me).filter(|_| age.is_none_or(|age| age <= lease)), age)
+                (term, age.is_none_or(|age| age <= lease).then_some(me), age)
             }
             Leadership::Follower { term, leader } => {
                 let age = self.election.heard.age();
-                (term, Some(leader.member).filter(|_| age.is_some_and(|age| age <= lease)), age)
+                (term, age.is_some_and(|age| age <= lease).then_some(leader.member), age)
             }
             Leadership::Unknown { term } => (term, None, None),
         };

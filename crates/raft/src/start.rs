@@ -108,6 +108,9 @@ pub async fn start(
     let _ = replica.raft.set(raft.clone());
     let _ = replica.local_reads.set(Rounds::start(&replica, Scope::Local));
     let _ = replica.remote_reads.set(Rounds::start(&replica, Scope::Remote));
+    if replica.dir.is_replaced() {
+        replica.note_superseded().await;
+    }
     host::spawn(leadership::follow(Arc::clone(&replica), raft));
     host::spawn(driver::run(Arc::clone(&replica)));
     host::spawn(trouble::watch(Arc::clone(&replica)));

@@ -25,15 +25,17 @@ pub(crate) struct Choices(Vec<(Known, String)>);
 
 impl Choices {
     /// `target` has the flags that name where it goes. `is_shared`: there are other groups' backups
-    /// beside these. Reads the files that it chooses to their end, and so blocks.
-    pub(crate) fn among(known: &[Known], is_shared: bool, target: &str) -> Self {
+    /// beside these. The groups of `own` come first: those backups are in a place that no stranger
+    /// writes to. Reads the files that it chooses to their end, and so blocks.
+    pub(crate) fn among(known: &[Known], own: &[Known], is_shared: bool, target: &str) -> Self {
         let families = families(known);
         let mut chosen = Vec::from_iter(families.into_iter().flat_map(heads));
         // Old volumes and trials have the newest writes, and people run the first command.
         let all = chosen.clone();
         chosen.sort_by_key(|it| {
             let is_succeeded = all.iter().any(|other| other.position.succeeds(&it.position));
-            (!it.doubt().is_empty(), is_succeeded, Reverse(it.position.written_ms))
+            let is_stranger = !own.iter().any(|own| own.position.is_related_to(&it.position));
+            (is_stranger, !it.doubt().is_empty(), is_succeeded, Reverse(it.position.written_ms))
         });
         let is_shared = is_shared || chosen.len() > 1;
         let with_command = |it: &Known| (it.clone(), command(it, is_shared, target));
@@ -80,7 +82,7 @@ pub fn for_empty_member(listing: &Listing) -> FindBackupsResponse {
     let (location, known) = (listing.location.to_string(), listing.known());
     let (finding, remedy) = match &listing.error {
         _ if !listing.is_empty() => {
-            let choices = Choices::among(&known, false, TARGET);
+            let choices = Choices::among(&known, &[], false, TARGET);
             let remedy = format!(
                 "if no member of that group has its data any more, stop Milvus, start all members, \
                  and run {}. If the group still runs, `quorate member add N=PEER,CLIENT` takes \
@@ -129,7 +131,7 @@ pub async fn check_files(
     let (mut known, dir) = (listing.known(), dir.display());
     known.retain(|it| !is_blank(it));
     let target = Vec::from_iter(members.iter().map(founders::words)).join(" ");
-    let choices = Choices::among(&known, false, &target);
+    let choices = Choices::among(&known, &[], false, &target);
     let pod = members.first().and_then(|it| Pod::at(&it.peer_address, it.member, release));
     let why = match (&listing.error, known.is_empty()) {
         (None, true) => return Ok(()),

@@ -16,6 +16,7 @@ pub mod plan;
 mod refusal;
 mod request;
 pub mod source;
+mod storage;
 mod users;
 
 pub use generation::GENERATION_MAX;

@@ -1,6 +1,7 @@
 //! A plan as the commands print it: a table or JSON for the answer, and warnings beside it.
 
 use console::{Failure, Output, pairs, render};
+use milvus_files::Report;
 use serde::Serialize;
 
 use crate::contents::{Contents, Reach};
@@ -20,6 +21,9 @@ pub(crate) struct Outlook {
     pub(crate) reach: Option<Reach>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) timeline: Option<String>,
+    /// How the keys compare with `--milvus-storage`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) milvus_files: Vec<Report>,
 }
 
 impl Outlook {
@@ -63,6 +67,7 @@ impl Outlook {
             ("newer backup", self.newer()),
             ("users", self.plan.users.text()),
             ("for Milvus", milvus.into()),
+            ("its files", Vec::from_iter(self.milvus_files.iter().map(Report::summary)).join("; ")),
         ]);
         format!("{}\n\n{}", self.contents(), render::moments(&rest))
     }

@@ -15,8 +15,9 @@ use crate::generation::Record;
 use crate::known::{Known, mark_copies, newest};
 use crate::listing::{Listing, is_blank, is_same};
 use crate::outlook::Outlook;
-use crate::plan::{Facts, Kind, Wanted};
+use crate::plan::{Facts, Kind, Objection, Wanted};
 use crate::source::{self, Read, etcd};
+use crate::storage::Evidence;
 use crate::users::Users;
 use crate::{Backup, guards};
 use state::epoch::Timestamp;
@@ -30,6 +31,8 @@ pub struct Request {
     pub generation: Option<u16>,
     pub accepts_loss: bool,
     pub milvus_is_stopped: bool,
+    /// Where Milvus has its files.
+    pub milvus_storage: Option<Location>,
     /// The users are those of the source, whatever a later backup has.
     pub keeps_own_users: bool,
     pub is_dry_run: bool,
@@ -104,7 +107,7 @@ impl Request {
         let mut around =
             Facts { known: facts.known.iter().cloned().chain(end).collect(), ..facts.clone() };
         let at_hand = Vec::from_iter(later.iter().chain(&places.replaced_users));
-        let mut users =
+        let (mut users, successor) =
             Users::follow(&mut read.backup, &at_hand, self.keeps_own_users, &mut around).await;
         if !self.keeps_own_users {
             let replaced = places.replaced.as_ref().zip(places.replaced_users.as_ref());
@@ -112,7 +115,15 @@ impl Request {
         }
         held.finish().map_err(|why| Failure::new(Code::Conflict, why))?;
         let (warnings, mark) = (around.warnings, read.backup.mark());
-        Ok(Outlook::of(read, Facts { users, warnings, mark, ..facts }.plan()?))
+        let mut plan = Facts { users, warnings, mark, ..facts }.plan()?;
+        let (later, storage) = (successor.or(later), self.milvus_storage.as_ref());
+        read.evidence =
+            Evidence::gather(&read.backup, later.as_ref(), storage, plan.generation).await;
+        plan.warnings.append(&mut read.evidence.warnings);
+        let objection = read.evidence.objection.take().filter(|_| !self.accepts_loss);
+        plan.objection = plan.objection.or(objection.map(Objection::Other));
+        let milvus_files = std::mem::take(&mut read.evidence.files);
+        Ok(Outlook { milvus_files, ..Outlook::of(read, plan) })
     }
 
     fn deleted_files(&self, backup: &Backup, later: Option<&Backup>) -> Option<String> {
@@ -189,14 +200,14 @@ impl Read {
     pub(crate) fn beginning(&self) -> Result<Backup, Failure> {
         let mut backup = self.backup.clone();
         backup.end_sessions().map_err(|why| Failure::new(Code::Conflict, why))?;
-        Ok(backup)
+        Ok(backup.fitted(&self.evidence))
     }
 }
 
 impl Outlook {
     pub(crate) fn of(read: &Read, plan: crate::plan::Plan) -> Self {
         let (backup, reach) = (read.backup.contents(), read.backup.reach.clone());
-        Self { backup, plan, reach, timeline: read.timeline.clone() }
+        Self { backup, plan, reach, timeline: read.timeline.clone(), milvus_files: Vec::new() }
     }
 }
 

@@ -32,13 +32,13 @@ pub struct Users {
 
 impl Users {
     /// Gives `backup` the users of its newest successor, unless it `keeps_own`. `at_hand`: other
-    /// states that were read already.
+    /// states that were read already. Returns that successor too.
     pub(crate) async fn follow(
         backup: &mut Backup,
         at_hand: &[&Backup],
         keeps_own: bool,
         facts: &mut Facts,
-    ) -> Self {
+    ) -> (Self, Option<Backup>) {
         let (mut users, mut left) = (Self::default(), successors(facts));
         let mut later = None;
         while let Some(best) = newest(&left).cloned().filter(|_| later.is_none()) {
@@ -63,7 +63,7 @@ impl Users {
         let unlisted = facts.unlisted.first().filter(|_| is_backup && !facts.accepts_loss);
         let unlisted = unlisted.map(|(place, why)| unreadable(place, why));
         users.objection = users.objection.or(unlisted).filter(|_| !keeps_own);
-        let Some((name, later)) = later else { return users };
+        let Some((name, later)) = later else { return (users, None) };
         users.differences = differences(backup.state(), later.state());
         if !keeps_own {
             facts.warnings.extend(backup.take_users(&later).err());
@@ -71,7 +71,7 @@ impl Users {
         if !users.differences.is_empty() {
             (users.later_backup, users.is_taken) = (Some(name), !keeps_own);
         }
-        users
+        (users, Some(later))
     }
 
     /// The users of a stranger are never taken, but its place is not opened unasked either. The

@@ -74,6 +74,8 @@ pub struct MilvusConfig {
     pub revoke_dead_nodes: bool,
     /// The same for every role.
     pub revoke_dead_processes: bool,
+    /// Where Milvus has its files; unset: the guards do not see them.
+    pub storage: Option<::backup::Location>,
 }
 
 /// Logging of this process.
@@ -182,6 +184,7 @@ impl Config {
                 require_consent: layers.switch("milvus.require_consent")?,
                 revoke_dead_nodes: layers.switch("milvus.revoke_dead_nodes")?,
                 revoke_dead_processes: layers.switch("milvus.revoke_dead_processes")?,
+                storage: layers.milvus_storage()?,
             },
             backup: layers.backup()?,
             log: LogConfig {

@@ -24,17 +24,19 @@ pub mod private;
 pub mod reasons;
 pub mod shutdown;
 pub mod standalone;
+mod storage;
 mod telemetry;
 pub mod undo;
 
 pub use api::{READ_SERVICE, WRITE_SERVICE, differences};
 pub use coordinator::clock;
 pub use coordinator::history::ended;
+pub use coordinator::verdict::quoted;
 pub use descriptors::raise as raise_open_files;
 pub use error::Error;
 pub use node::{Bound, Coordinator};
 pub use state::ids::DEFAULT_GROUP;
-pub use state::level::{ROOT_CONSENT, SERVED};
+pub use state::level::{KNOWN, ROOT_CONSENT, SERVED};
 /// The table of replicated settings, for those who show it.
 pub use state::settings;
 

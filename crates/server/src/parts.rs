@@ -14,6 +14,7 @@ use crate::config::Config;
 use crate::continuous::Continuous;
 use crate::empty_member::EmptyMember;
 use crate::standalone::Duties;
+use crate::storage::Storage;
 
 pub(crate) struct Parts {
     pub(crate) etcd: Arc<EtcdDoor>,
@@ -44,7 +45,9 @@ impl Parts {
             },
         };
         let backup = Arc::new(Continuous::new(config, standalone.map(|it| it.restore.clone())));
-        let guard = Arc::new(Guard::new(guarding, backup.clone()));
+        let storage = config.milvus.storage.clone();
+        let storage = storage.map(|it| -> Arc<dyn milvus_guard::Storage> { Arc::new(Storage(it)) });
+        let guard = Arc::new(Guard::new(guarding, backup.clone(), storage));
         // The volume of a standalone has looked for backups already.
         let looks_into = config.backup.to.clone().filter(|_| standalone.is_none());
         Self {

@@ -7,27 +7,6 @@ of the first installation, which may have none of theirs, so the defaults are re
 {{ if dig "enabled" true (default dict .Values.automation) }}true{{ end }}
 {{- end }}
 
-{{/* False under `helm template`, which knows no kinds. */}}
-{{- define "quorate.isLive" -}}
-{{ if .Capabilities.APIVersions.Has "apps/v1/StatefulSet" }}true{{ end }}
-{{- end }}
-
-{{- define "quorate.installed" -}}
-{{ lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.fullname" .) | toJson }}
-{{- end }}
-
-{{/*
-The member to recover from, while a recovery is under way. Its preview stops the members, so a
-confirmation beside members that are to run is left over: after an upgrade that has failed,
-`--reuse-values` takes the values of the one before.
-*/}}
-{{- define "quorate.survivor" -}}
-{{- $replicas := include "quorate.installed" . | fromJson | dig "spec" "replicas" 0 | int }}
-{{- if and .Release.IsUpgrade (not (and (.Values.recover).confirmed $replicas)) }}
-{{- with (.Values.recover).survivor }}{{ . }}{{ end }}
-{{- end }}
-{{- end }}
-
 {{/* Takes `confirmed` and the name of that value. */}}
 {{- define "quorate.confirmation" -}}
 {{- if not (first .) }}--dry-run
@@ -35,27 +14,6 @@ confirmation beside members that are to run is left over: after an upgrade that 
 {{- else }}
 {{- $remedy := printf "set %s=false to see the plan, and then %s=CODE" (last .) (last .) }}
 {{- fail (printf "%s=true would confirm any later plan too. Each plan has the code that confirms it: %s" (last .) $remedy) }}
-{{- end }}
-{{- end }}
-
-{{/* What the StatefulSet notes of the last restore that was confirmed. A preview ends the note. */}}
-{{- define "quorate.restored" -}}
-{{- $restore := default dict .Values.restore }}
-{{- if not $restore.from }}{{ include "quorate.restoredBefore" . }}
-{{- else if and $restore.confirmed (kindIs "string" $restore.confirmed) }}{{ $restore.from }} {{ $restore.confirmed }}
-{{- else if $restore.confirmed }}{{ $restore.from }}
-{{- end }}
-{{- end }}
-
-{{- define "quorate.restoredBefore" -}}
-{{ include "quorate.installed" . | fromJson | dig "metadata" "annotations" "quorate/restored" "" }}
-{{- end }}
-
-{{/* Helm keeps the values of a finished restore. Their job would refuse, and fail every upgrade. */}}
-{{- define "quorate.isRestoring" -}}
-{{- $done := include "quorate.restoredBefore" . }}
-{{- if and .Release.IsUpgrade (.Values.restore).from }}
-{{- if not (and $done (eq $done (include "quorate.restored" .))) }}true{{ end }}
 {{- end }}
 {{- end }}
 
@@ -114,36 +72,97 @@ confirmation beside members that are to run is left over: after an upgrade that 
 {{- end }}
 
 {{/*
-Takes `root`, `job`, and for a hook its `events`. Each of the `rules` is a resource, its verbs, and
-for Secrets their names; the other names are those of the release's own objects.
+Takes `root`, and for a hook its `phase`, which is `pre` or `post`. Argo CD would begin a `post` hook
+only once all pods are ready, which is what that hook is to bring about. With a phase before it, a
+sync also waits for those pods to the end, so the plan of a restore, after which they stay empty,
+gets none.
+*/}}
+{{- define "quorate.hookNotes" -}}
+{{- $notes := dict }}
+{{- with .phase }}
+{{- $notes = dict "helm.sh/hook" (printf "%s-install,%s-upgrade,%s-rollback" . . .) }}
+{{- if not (include "quorate.isLive" $.root) }}
+{{- $isEarly := and (eq . "pre") (not ($.root.Values.restore).from) }}
+{{- $wave := "argocd.argoproj.io/sync-wave" }}
+{{- $notes = set $notes "argocd.argoproj.io/hook" (ternary "PreSync" "Sync" $isEarly) }}
+{{- $notes = set $notes $wave (get (default dict $.root.Values.commonAnnotations) $wave | default "0") }}
+{{- end }}
+{{- end }}
+{{- toJson $notes }}
+{{- end }}
+
+{{/*
+Takes `root` and `job`. Each run has a name of its own: `kubectl apply` cannot
+change a job, and would take a finished one for the new one. A renderer that is told the cluster's
+kinds gets the same name for the same values, since Argo CD renders again during a sync, and
+replaces a hook itself. A recovery has one name, by which the next job deletes it.
+*/}}
+{{- define "quorate.jobName" -}}
+{{- $run := "" }}
+{{- if include "quorate.isLive" .root }}
+{{- $run = ternary "" (print "-" .root.Release.Revision) (eq .job "recover") }}
+{{- else if .root.Capabilities.APIVersions.Has "apps/v1/StatefulSet" }}
+{{- $run = list .root.Values .root.Chart.Version | toJson | sha256sum | trunc 8 | print "-" }}
+{{- else }}
+{{- $run = randAlphaNum 8 | lower | print "-" }}
+{{- end }}
+{{- include "quorate.fitted" (list .root (print "-" .job $run) 63) }}
+{{- end }}
+
+{{/*
+The Secrets in which Helm would record a rollback to this revision, as JSON. By default it keeps ten
+revisions, so twice as many are enough.
+*/}}
+{{- define "quorate.rollbacks" -}}
+{{- $names := list }}
+{{- range untilStep 1 21 1 }}
+{{- $names = append $names (printf "sh.helm.release.v1.%s.v%d" $.Release.Name (add $.Release.Revision .)) }}
+{{- end }}
+{{- toJson $names }}
+{{- end }}
+
+{{- define "quorate.isHelmHook" -}}
+{{ if .phase }}{{ include "quorate.isLive" .root }}{{ end }}
+{{- end }}
+
+{{/*
+Takes `root`, `job`, and optionally `phase` and `account`. Each of the `rules` is a resource, its
+verbs, and for Secrets and jobs their names; the other names are those of the release's own objects.
 */}}
 {{- define "quorate.rights" -}}
 {{- $name := include "quorate.fullname" .root }}
-{{- $own := dict "statefulsets" (list $name) "pods" list "persistentvolumeclaims" list }}
+{{- $own := dict "statefulsets" (list $name) "services" (list $name) "pods" list "persistentvolumeclaims" list }}
 {{- range untilStep 1 6 1 }}
 {{- $_ := set $own "pods" (append $own.pods (printf "%s-%d" $name .)) }}
 {{- $_ := set $own "persistentvolumeclaims" (append $own.persistentvolumeclaims (printf "data-%s-%d" $name .)) }}
 {{- end }}
-{{- $notes := dict }}
-{{- with .events }}
-{{- $notes = dict "helm.sh/hook" . "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $rules := .rules }}
+{{- if include "quorate.isHelmHook" . }}
+{{- $rules = append $rules (list "jobs" "get" (list (include "quorate.jobName" .))) }}
+{{- $rules = append $rules (list "secrets" "get delete" (include "quorate.rollbacks" .root | fromJsonArray)) }}
+{{- end }}
+{{- $notes := include "quorate.hookNotes" . | fromJson }}
+{{- if .phase }}
+{{- $notes = set $notes "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- end }}
 {{- $metadata := include "quorate.metadata" (dict "root" .root "suffix" (print "-" .job) "annotations" $notes) }}
+{{- if not .account }}
 ---
 apiVersion: v1
 kind: ServiceAccount
 {{ $metadata }}
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 {{ $metadata }}
 rules:
-  {{- range .rules }}
+  {{- range $rules }}
   {{- $resource := first . }}
-  - apiGroups: [{{ ternary "apps" "" (eq $resource "statefulsets") | quote }}]
+  - apiGroups: [{{ get (dict "statefulsets" "apps" "jobs" "batch") $resource | quote }}]
     resources: [{{ $resource }}]
     verbs: {{ splitList " " (index . 1) | toJson }}
-    resourceNames: {{ get $own (trimSuffix "/log" $resource) | default (last .) | toJson }}
+    resourceNames: {{ get $own (splitList "/" $resource | first) | default (last .) | toJson }}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -151,36 +170,42 @@ kind: RoleBinding
 {{ $metadata }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-{{ .job }}}
 subjects:
-  - {kind: ServiceAccount, name: {{ $name }}-{{ .job }}, namespace: {{ quote .root.Release.Namespace }}}
+  - kind: ServiceAccount
+    name: {{ .account | default (printf "%s-%s" $name .job) | quote }}
+    namespace: {{ quote .root.Release.Namespace }}
 {{- end }}
 
-{{/*
-Takes `root` and `job`. Each run has a name of its own: `kubectl apply` cannot change a job, and
-would take a finished one for the new one.
-*/}}
-{{- define "quorate.hookName" -}}
-{{- $run := .root.Release.Revision }}
-{{- if not (include "quorate.isLive" .root) }}
-{{- $run = list .root.Values .root.Chart.Version | toJson | sha256sum | trunc 8 }}
+{{/* Takes the same and optionally `deadline` and `isFleeting`, and gives the rights and the beginning of a job. */}}
+{{- define "quorate.job" -}}
+{{- $notes := include "quorate.hookNotes" . | fromJson }}
+{{- if .phase }}
+{{- $notes = merge $notes (dict "helm.sh/hook-weight" "1" "helm.sh/hook-output-log-policy" "hook-succeeded,hook-failed") }}
 {{- end }}
-{{- include "quorate.fitted" (list .root (printf "-%s-%v" .job $run) 63) }}
+{{- if .isFleeting }}
+{{- $notes = set $notes "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
 {{- end }}
-
-{{/* Takes `root`, `job`, `events` and `weight`, and begins a job whose log Helm prints. */}}
-{{- define "quorate.hook" -}}
-{{- $name := include "quorate.hookName" . }}
-{{- $notes := dict "helm.sh/hook" .events "helm.sh/hook-weight" (toString .weight) }}
-{{- $notes = set $notes "helm.sh/hook-output-log-policy" "hook-succeeded,hook-failed" }}
+{{- include "quorate.rights" . }}
 ---
 apiVersion: batch/v1
 kind: Job
-{{ include "quorate.metadata" (dict "root" .root "name" $name "annotations" $notes) }}
+{{ include "quorate.metadata" (dict "root" .root "name" (include "quorate.jobName" .) "annotations" $notes) }}
 spec:
   backoffLimit: 0
+  # A pod that a drain has taken is replaced, and goes on where that one was.
+  podFailurePolicy:
+    rules:
+      - {action: Ignore, onPodConditions: [{type: DisruptionTarget, status: "True"}]}
+  {{- with .deadline }}
+  activeDeadlineSeconds: {{ . }}
+  {{- end }}
+  {{- /* Flux would take an ordinary job that is gone for drift. The next upgrade removes it. */}}
+  {{- if .phase }}
   ttlSecondsAfterFinished: 600
+  {{- end }}
+  {{- include "quorate.callingPod" . | nindent 2 }}
 {{- end }}
 
-{{/* Takes `root` and `job`, and begins the template of a pod that calls Kubernetes. */}}
+{{/* Takes `root`, `job` and optionally `account`, and begins the template of a pod that calls Kubernetes. */}}
 {{- define "quorate.callingPod" -}}
 template:
   {{- include "quorate.podMetadata" (pick . "root" "job") | nindent 2 }}
@@ -188,11 +213,12 @@ template:
     restartPolicy: Never
     # It has nothing to finish, and must not go on beside the job of a rollback.
     terminationGracePeriodSeconds: 1
-    serviceAccountName: {{ include "quorate.fullname" .root }}-{{ .job }}
+    serviceAccountName: {{ .account | default (printf "%s-%s" (include "quorate.fullname" .root) .job) | quote }}
+    automountServiceAccountToken: true
     {{- include "quorate.anyPod" .root | indent 4 }}
 {{- end }}
 
-{{/* Takes `root`, `job`, `args` and optionally `image`. */}}
+{{/* Takes `root`, `job`, `args` and optionally `phase`, `command` and `image`. */}}
 {{- define "quorate.callingContainer" -}}
 {{- $root := .root -}}
 name: {{ .job }}
@@ -200,9 +226,16 @@ name: {{ .job }}
 args:
   - kubernetes
   - --name={{ include "quorate.fullname" $root }}
+  - --chart={{ $root.Chart.AppVersion }}
   - --members={{ include "quorate.count" $root }}
   - --patience={{ ($root.Values.automation).patience | default "4m" }}
-  - {{ .job }}
+  {{- if and (include "quorate.isLive" $root) (ne .job "renew") }}
+  - --job={{ include "quorate.jobName" . }}
+  {{- end }}
+  {{- if include "quorate.isHelmHook" . }}
+  - --rollbacks={{ include "quorate.rollbacks" $root | fromJsonArray | join "," }}
+  {{- end }}
+  - {{ .command | default .job }}
   {{- include "quorate.items" .args | indent 2 }}
 {{- end }}
 

@@ -37,8 +37,7 @@ A CronJob's name has at most 52 characters; the hash keeps long names apart.
 
 {{/* Kubernetes would take the StatefulSet, and then fail to label its pods with name and hash. */}}
 {{- define "quorate.refuseLongName" -}}
-{{- $isLong := gt (len (include "quorate.fullname" .)) 52 }}
-{{- if and $isLong .Release.IsInstall (include "quorate.isLive" .) }}
+{{- if gt (len (include "quorate.fullname" .)) 52 }}
 {{- $remedy := "choose a shorter name for the release, or set scopedNames=true" }}
 {{- fail (print "the name of a StatefulSet has at most 52 characters: " $remedy) }}
 {{- end }}
@@ -106,7 +105,7 @@ would take them out of their Service before it fails.
 */}}
 {{- define "quorate.refuseRenaming" -}}
 {{- $selector := include "quorate.matchLabels" . }}
-{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- range (include "quorate.found" (list . "apps/v1" "StatefulSet" "") | fromJson).items }}
 {{- $release := dig "annotations" "meta.helm.sh/release-name" "" .metadata }}
 {{- $chart := dig "labels" "helm.sh/chart" "quorate-0.1.0" .metadata }}
 {{- $isOwn := and (eq $release $.Release.Name) (regexMatch (printf `^%s-\d+\.` $.Chart.Name) $chart) }}

@@ -22,7 +22,7 @@ its own under that name, from a chart that made no CA.
 {{- range list "tls.secret" "login.adminSecret" "login.backupSecret" "continuousBackup.secret" }}
 {{- $path := splitList "." . }}
 {{- $named := get (get $.Values (first $path) | default dict) (last $path) | toString }}
-{{- if and (eq $ca $named) $.Release.IsInstall }}
+{{- if and (eq $ca $named) (not (include "quorate.installed" $ | fromJson)) }}
 {{- $why := "the chart keeps the CA's key under that name, and pods would get it" }}
 {{- fail (printf "%s must not be %s: %s. Leave it empty, or name another Secret" . $ca $why) }}
 {{- end }}
@@ -58,13 +58,28 @@ securityContext:
   {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
 {{- end }}
 
+{{/* That of the members, if the values give them one. */}}
+{{- define "quorate.account" -}}
+{{- $account := default dict .Values.serviceAccount }}
+{{- if and $account.annotations (not $account.create) }}
+{{- fail "serviceAccount.annotations needs serviceAccount.create=true: annotate an account of your own yourself" }}
+{{- end }}
+{{- $account.name | default (ternary (include "quorate.fullname" .) "" (not (not $account.create))) }}
+{{- end }}
+
+{{/*
+The same for a job that reads their bucket and may need its cloud role. The job's rights then go to
+that account, so every other job has one of its own.
+*/}}
+{{- define "quorate.bucketAccount" -}}
+{{- if and (include "quorate.bucketEnv" .) (not (.Values.continuousBackup).secret) }}
+{{- include "quorate.account" . }}
+{{- end }}
+{{- end }}
+
 {{- define "quorate.pod" -}}
 automountServiceAccountToken: false
-{{- $account := (.Values.serviceAccount).name }}
-{{- if (.Values.serviceAccount).create }}
-{{- $account = $account | default (include "quorate.fullname" .) }}
-{{- end }}
-{{- include "quorate.given" (dict "serviceAccountName" $account) }}
+{{- include "quorate.given" (dict "serviceAccountName" (include "quorate.account" .)) }}
 {{- include "quorate.anyPod" . }}
 {{- end }}
 
@@ -130,11 +145,6 @@ storageClassName: {{ ternary "" . (eq . "-") | quote }}
 {{ .Values.members | default 3 }}
 {{- end }}
 
-{{- define "quorate.isBootstrapping" -}}
-{{- $isNew := or .Release.IsInstall .Values.bootstrapOnUpgrade }}
-{{- if and .Values.bootstrap $isNew (not .Values.repair.restore) }}true{{ end }}
-{{- end }}
-
 {{/* A variable, because restore arguments may have the flag, which cannot be given twice. */}}
 {{- define "quorate.founding" -}}
 {{ include "quorate.domain" . }}
@@ -142,20 +152,25 @@ storageClassName: {{ ternary "" . (eq . "-") | quote }}
 {{ include "quorate.env" . }}
 {{- end }}
 
-{{/* So that remedies name Helm's commands, which need the jobs and top-level values. */}}
+{{/* So that remedies name Helm's commands, which need a release, the jobs and top-level values. */}}
 {{- define "quorate.releaseEnv" -}}
-{{- if and .Chart.IsRoot (include "quorate.isAutomated" .) }}
+{{- if and .Chart.IsRoot (include "quorate.isAutomated" .) (include "quorate.isLive" .) }}
 - {name: QUORATE_HELM_RELEASE, value: {{ quote .Release.Name }}}
 {{- end }}
 {{- end }}
 
-{{- define "quorate.coordinators" -}}
+{{/* Every group has its first three members. The addresses need the variable DOMAIN. */}}
+{{- define "quorate.firstMembers" -}}
 {{- $members := list }}
 {{- range list 1 2 3 }}
 {{- $members = append $members (printf "%s-%d.$(DOMAIN):7420" (include "quorate.fullname" $) .) }}
 {{- end }}
+{{- join "," $members }}
+{{- end }}
+
+{{- define "quorate.coordinators" -}}
 {{- include "quorate.domain" . }}
-- {name: QUORATE_COORDINATORS, value: {{ join "," $members | quote }}}
+- {name: QUORATE_COORDINATORS, value: {{ include "quorate.firstMembers" . | quote }}}
 {{- end }}
 
 {{- define "quorate.members" -}}
@@ -170,16 +185,56 @@ storageClassName: {{ ternary "" . (eq . "-") | quote }}
 {{ (.Values.continuousBackup).to | default "" }}
 {{- end }}
 
+{{/* Nothing if there is no bucket. With a cloud role there are no keys, and so no Secret. */}}
 {{- define "quorate.bucketEnv" -}}
-{{- $usual := print (include "quorate.fullname" .) "-bucket" -}}
+{{- if or (include "quorate.bucket" . | hasPrefix "s3://") (default "" .Values.milvusStorage | hasPrefix "s3://") -}}
+{{- $named := (.Values.continuousBackup).secret -}}
 envFrom:
   - secretRef:
-      name: {{ .Values.continuousBackup.secret | default $usual | quote }}
+      name: {{ $named | default (print (include "quorate.fullname" .) "-bucket") | quote }}
+      {{- if not $named }}
+      optional: true
+      {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* A directory anywhere else would be lost with the pod, or with the volume that it is to outlast. */}}
+{{- define "quorate.refuseUnmounted" -}}
+{{- range $value, $path := dict "continuousBackup.to" (include "quorate.bucket" .) "milvusStorage" .Values.milvusStorage }}
+{{- if regexMatch "^s3://[^/?]*(:.*)?@" (toString $path) }}
+{{- fail (printf "%s has keys in it, which anyone who reads a pod could see: put them into the Secret of the bucket" $value) }}
+{{- end }}
+{{- $isPlaced := or (not $path) (regexMatch "^s3://[^/?]" (toString $path)) }}
+{{- range $.Values.extraVolumeMounts }}
+{{- $isPlaced = or $isPlaced (hasPrefix (print (clean .mountPath) "/") (print (clean (toString $path)) "/")) }}
+{{- end }}
+{{- if not $isPlaced }}
+{{- $remedy := "give s3://BUCKET/PREFIX, or mount a share there with extraVolumes and extraVolumeMounts" }}
+{{- fail (printf "%s is %s, which is neither a bucket nor on a mounted share: %s" $value $path $remedy) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Only some jobs have these, and the one that restores must not be the first to fail. */}}
+{{- define "quorate.refuseTakenVolumes" -}}
+{{- range .Values.extraVolumes }}
+{{- if has .name (list "backups" "scratch") }}
+{{- fail (printf "extraVolumes has the name %s, which the chart uses itself: choose another" .name) }}
+{{- end }}
+{{- end }}
+{{- range .Values.extraVolumeMounts }}
+{{- if has (clean .mountPath) (list "/backups" "/tmp") }}
+{{- fail (printf "extraVolumeMounts has the path %s, which the chart uses itself: choose another" .mountPath) }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{/* This and the next two are for all pods but those of the backup job. */}}
 {{- define "quorate.env" -}}
 {{ include "quorate.ownEnv" . }}
+{{- with .Values.milvusStorage }}
+- {name: QUORATE_MILVUS__STORAGE, value: {{ quote . }}}
+{{- end }}
 {{- include "quorate.items" .Values.extraEnv }}
 {{- end }}
 

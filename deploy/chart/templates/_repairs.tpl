@@ -1,13 +1,25 @@
-{{/* What the jobs of repair.yaml share with those of restore.yaml and recover.yaml. */}}
+{{/* What the jobs of repair.yaml share with those of rollout.yaml and recover.yaml. */}}
 
-{{/* Takes `root`, `from`, `args` and `restartPolicy`. */}}
+{{/* Takes the root and what is to be restored, and gives the first arguments of `backup restore`. */}}
+{{- define "quorate.restoreSource" -}}
+{{- if eq (last .) "continuous" -}}
+- {{ include "quorate.bucket" (first .) | required "set continuousBackup.to" | quote }}
+{{- else if eq (last .) "newest" -}}
+- --newest-file
+- /backups
+{{- else -}}
+- {{ print "/backups/" (last .) | quote }}
+{{- end }}
+{{- end }}
+
+{{/* Takes `root`, `from` and `args`. */}}
 {{- define "quorate.restorePod" -}}
 {{- $root := .root }}
 {{- $continuous := eq .from "continuous" -}}
 template:
   {{- include "quorate.podMetadata" (dict "root" $root "job" "restore") | nindent 2 }}
   spec:
-    restartPolicy: {{ .restartPolicy }}
+    restartPolicy: OnFailure
     {{- include "quorate.pod" $root | nindent 4 }}
     containers:
       - name: restore
@@ -15,20 +27,11 @@ template:
         args:
           - backup
           - restore
-          {{- if $continuous }}
-          - {{ include "quorate.bucket" $root | required "set continuousBackup.to" | quote }}
-          {{- else if eq .from "newest" }}
-          - --newest-file
-          - /backups
-          {{- else }}
-          - {{ print "/backups/" .from | quote }}
-          {{- end }}
+          {{- include "quorate.restoreSource" (list $root .from) | nindent 10 }}
           {{- include "quorate.members" $root | trim | nindent 10 }}
           {{- include "quorate.items" .args | indent 10 }}
         {{- /* Also for a file: the bucket has the later users. */}}
-        {{- if include "quorate.bucket" $root }}
         {{- include "quorate.bucketEnv" $root | nindent 8 }}
-        {{- end }}
         env:
           {{- include "quorate.founding" $root | nindent 10 }}
         volumeMounts:
@@ -54,9 +57,7 @@ env:
 volumeMounts:
   - {name: data, mountPath: /var/lib/quorate}
   {{- include "quorate.mounts" . | nindent 2 }}
-{{- if include "quorate.bucket" . }}
 {{ include "quorate.bucketEnv" . }}
-{{- end }}
 {{- end }}
 
 {{/* Takes the root and the survivor's number. */}}

@@ -1,22 +1,17 @@
 {{- /*
-No hook: one that runs after the pods are ready would wait forever. And no consent for a new Milvus:
-after the loss of all volumes it would let Milvus start empty, and delete its files.
-
-Only beside the backups of an earlier installation it is a hook, so that Helm prints its refusal.
+Without the chart's jobs; with them, rollout.yaml does this. It gives no consent for a new Milvus:
+after the loss of all volumes that would let Milvus start empty, and delete its files.
 */ -}}
-{{- if include "quorate.isBootstrapping" . -}}
+{{- $isInstalled := include "quorate.installed" . | fromJson -}}
+{{- $isWanted := and .Values.bootstrap (not .Values.repair.restore) (not (include "quorate.isAutomated" .)) -}}
+{{- if and $isWanted (or .Values.bootstrapOnUpgrade (not $isInstalled)) -}}
 {{- $claim := print (include "quorate.fullname" .) "-backups" -}}
-{{- $isKept := lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim -}}
-{{- $hasFiles := or .Values.backup.enabled $isKept -}}
-{{- if and $isKept .Release.IsInstall -}}
-{{ include "quorate.hook" (dict "root" . "job" "bootstrap" "events" "post-install" "weight" 0) }}
-{{- else -}}
+{{- $hasFiles := or .Values.backup.enabled (include "quorate.backupClaim" . | fromJson) -}}
 apiVersion: batch/v1
 kind: Job
 {{ include "quorate.metadata" (dict "root" . "suffix" "-bootstrap") }}
 spec:
   backoffLimit: 20
-{{- end }}
   template:
     {{- include "quorate.podMetadata" (dict "root" . "job" "bootstrap") | nindent 4 }}
     spec:
@@ -29,7 +24,7 @@ spec:
             - member
             - bootstrap
             {{- $memory := include "quorate.memoryLimit" . }}
-            {{- if and .Release.IsInstall $memory }}
+            {{- if and (not $isInstalled) $memory }}
             - --quota-for-memory={{ $memory }}
             {{- end }}
             {{- include "quorate.members" . | trim | nindent 12 }}
@@ -37,7 +32,6 @@ spec:
             {{- if $hasFiles }}
             - {name: QUORATE_BOOTSTRAP_BACKUP_DIR, value: /backups}
             {{- end }}
-            {{- include "quorate.releaseEnv" . | indent 12 }}
             {{- include "quorate.founding" . | nindent 12 }}
           volumeMounts:
             {{- if $hasFiles }}

@@ -1,21 +1,17 @@
 {{- $name := include "quorate.fullname" . -}}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.tls.enabled -}}
-{{- if .Release.IsUpgrade }}{{ include "quorate.refuseRenaming" . }}{{ end -}}
+{{- include "quorate.refuseRenaming" . -}}
 {{- include "quorate.refuseLongName" . -}}
 {{- include "quorate.refuseCaSecret" . -}}
+{{- include "quorate.refuseUnmounted" . -}}
+{{- include "quorate.refuseTakenVolumes" . -}}
 {{- $count := include "quorate.count" . -}}
 {{- $notes := dict -}}
 {{- if include "quorate.isAutomated" . -}}
-{{- $installed := include "quorate.installed" . | fromJson -}}
-{{- $replicas := dig "spec" "replicas" 0 $installed | int -}}
-{{- $noted := dig "metadata" "annotations" "quorate/members" "3" $installed | int -}}
-{{- /* Otherwise the default would remove the members that a person has added. */ -}}
-{{- if and (gt $replicas (int $count)) (ne $replicas $noted) -}}
-{{- fail (printf "StatefulSet %s was scaled to %d by hand: set members=%d, or automation.enabled=false" $name $replicas $replicas) -}}
+{{- /* Argo CD compares no hooks, so it would not sync after a change that only they show. */ -}}
+{{- $asked := pick .Values "automation" "bootstrap" "bootstrapOnUpgrade" "restore" | toJson | sha256sum | trunc 16 -}}
+{{- $notes = dict "quorate/members" $count "quorate/jobs" $asked -}}
 {{- end -}}
-{{- $notes = dict "quorate/members" $count -}}
-{{- end -}}
-{{- with include "quorate.restored" . }}{{ $notes = set $notes "quorate/restored" . }}{{ end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 {{ include "quorate.metadata" (dict "root" . "annotations" $notes) }}
@@ -39,10 +35,10 @@ spec:
           args:
             - serve
             - --data-dir=/var/lib/quorate/data
-            - --client-listen=0.0.0.0:7420
-            - --peer-listen=0.0.0.0:7421
-            - --http-listen=0.0.0.0:7422
-            - --etcd-listen=0.0.0.0:2379
+            - --client-listen=[::]:7420
+            - --peer-listen=[::]:7421
+            - --http-listen=[::]:7422
+            - --etcd-listen=[::]:2379
             - --advertise-client=$(HOST):7420
             - --advertise-peer=$(HOST):7421
             - --advertise-etcd=$(HOST):2379
@@ -65,24 +61,21 @@ spec:
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
-          {{- if include "quorate.bucket" . }}
           {{- include "quorate.bucketEnv" . | nindent 10 }}
-          {{- end }}
           env:
             - name: QUORATE_MEMBER
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
-            - name: NAMESPACE
-              valueFrom:
-                fieldRef: {fieldPath: metadata.namespace}
+            {{- include "quorate.domain" . | nindent 12 }}
             - name: HOST
-              value: {{ $name }}-$(QUORATE_MEMBER).{{ $name }}.$(NAMESPACE).svc
+              value: {{ $name }}-$(QUORATE_MEMBER).$(DOMAIN)
             {{- if dig "autoRejoin" true .Values.AsMap }}
             # A variable, because extraArgs may have the flag, which cannot be given twice.
             - {name: QUORATE_AUTO_REJOIN, value: "true"}
             {{- end }}
             {{- include "quorate.releaseEnv" . | indent 12 }}
-            - {name: QUORATE_COORDINATORS, value: "localhost:7420,$(HOST):7420"}
+            - name: QUORATE_COORDINATORS
+              value: localhost:7420,$(HOST):7420,{{ include "quorate.firstMembers" . }}
             {{- include "quorate.env" . | nindent 12 }}
           ports:
             - {name: client, containerPort: 7420}

@@ -1,4 +1,4 @@
-{{- /* For those who apply the output of `helm template`. Helm itself runs restore.yaml and recover.yaml. */ -}}
+{{- /* For those who apply the output of `helm template`. Helm itself runs rollout.yaml and recover.yaml. */ -}}
 {{- $repair := .Values.repair -}}
 {{- $confirmation := list $repair.confirmed "repair.confirmed" -}}
 {{- if $repair.restore }}
@@ -11,7 +11,7 @@ spec:
   backoffLimit: 20
   # A finished job would keep `kubectl apply` from starting the next restore.
   ttlSecondsAfterFinished: 3600
-  {{- include "quorate.restorePod" (dict "root" . "from" $repair.restore "args" $args "restartPolicy" "OnFailure") | nindent 2 }}
+  {{- include "quorate.restorePod" (dict "root" . "from" $repair.restore "args" $args) | nindent 2 }}
 {{- else if $repair.survivor }}
 ---
 apiVersion: batch/v1

@@ -42,7 +42,7 @@ class Engine(quorate.Engine[Loaded]):
     def search(self, loaded: Loaded, query: bytes) -> bytes:
         return nearest(loaded, Query.decode(query, self.store.config.dimension))
 
-    def lead(self, collection_id: int, channel: str) -> "Leader":
+    def lead(self, collection_id: int, channel: str) -> Leader:
         return Leader(self.store, channel)
 
 

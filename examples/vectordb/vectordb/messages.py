@@ -22,7 +22,7 @@ class Query:
         return head + self.vector.astype("<f4").tobytes() + self.deleted.astype("<i8").tobytes()
 
     @classmethod
-    def decode(cls, data: bytes, dimension: int) -> "Query":
+    def decode(cls, data: bytes, dimension: int) -> Query:
         try:
             k, length = struct.unpack_from("<II", data)
             vector = np.frombuffer(data, "<f4", length, 8)

@@ -45,7 +45,7 @@ class Store:
         self.record = np.dtype([("op", "u1"), ("id", "<i8"), vector])
 
     @classmethod
-    def create(cls, root: Path, config: Config) -> "Store":
+    def create(cls, root: Path, config: Config) -> Store:
         root.mkdir()
         (root / "config.json").write_text(json.dumps(asdict(config)))
         store = cls(root)

@@ -2,15 +2,11 @@
 
 import itertools
 from collections.abc import Callable
-from typing import Generic, TypeVar
-
-K = TypeVar("K")
-A = TypeVar("A")
 
 REPORT_ACKS_MAX = 1000
 
 
-class Acks(Generic[K, A]):
+class Acks[K, A]:
     """The latest one for each key. `hurry` asks for a report."""
 
     def __init__(self, hurry: Callable[[], None]) -> None:

@@ -12,7 +12,7 @@ from google.protobuf.message import Message
 
 from ._errors import QuorateError, Unavailable
 from ._runtime import now
-from ._transport import Connections, Credentials, M
+from ._transport import Connections, Credentials
 
 ATTEMPT_SECONDS = 2.0
 PAUSE_SECONDS_MAX = 0.5
@@ -50,7 +50,9 @@ class Client:
         self._preferred = self.addresses[0]
         self._generation = 0
 
-    async def call(self, request: Message, response: type[M], timeout: float | None = None) -> M:
+    async def call[M: Message](
+        self, request: Message, response: type[M], timeout: float | None = None
+    ) -> M:
         """Makes the unary call of `quorate.v1` that takes this request. A write is applied once."""
         began, tour = now(), Tour(self)
         deadline = began + (self.timeout if timeout is None else timeout)
@@ -83,7 +85,7 @@ class Client:
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    async def _pages(self, request: Message, response: type[M]) -> list[M]:
+    async def _pages[M: Message](self, request: Message, response: type[M]) -> list[M]:
         """All pages of a list."""
         asked: Any = copy.deepcopy(request)
         pages: list[Any] = [await self.call(asked, response)]

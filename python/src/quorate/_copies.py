@@ -4,10 +4,10 @@ import asyncio
 import contextlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, Generic
+from typing import Any
 
 from ._client import Client
-from ._engine import S, Segment, ShardLeader
+from ._engine import Segment, ShardLeader
 from ._errors import QuorateError
 from ._gauge import Gauge
 from ._runtime import log
@@ -48,7 +48,7 @@ def pinned(copies: Iterable[Copy]) -> Iterator[None]:
         ended.set_result(None)
 
 
-class Sealed(Copy, Generic[S]):
+class Sealed[S](Copy):
     def __init__(self, segment: Segment, loaded: S, release: Callable[[S], None]) -> None:
         super().__init__(segment.collection_id, lambda: release(loaded))
         self.segment, self.loaded = segment, loaded
@@ -56,7 +56,7 @@ class Sealed(Copy, Generic[S]):
         self.generations: set[int] = set()
 
 
-class Shard(Copy, Generic[S]):
+class Shard[S](Copy):
     """`changed` is called when there is a newer view to acknowledge."""
 
     def __init__(

@@ -4,14 +4,12 @@ import asyncio
 import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 
 from ._errors import QuorateError
 from ._runtime import Tasks, now
 from ._search_pb2 import SearchResponse, SearchSegmentsRequest, SearchShardRequest
 from ._transport import Connections
 
-W = TypeVar("W")
 # The address of a process, and when it was found to be gone.
 Death = tuple[str, float]
 
@@ -53,7 +51,7 @@ def pass_on(error: QuorateError, unanswered: list[str]) -> None:
 
 
 @dataclass(eq=False)
-class Call(Generic[W]):
+class Call[W]:
     """One that a node has not answered."""
 
     witness: W
@@ -66,7 +64,7 @@ class Call(Generic[W]):
         return self.has_died.is_set() or now() >= self.until
 
 
-class Deaths(Generic[W]):
+class Deaths[W]:
     """Watches nodes that left a call unanswered. A connection can break while its node lives, and
     a query that fills the memory may end its node only after the caller has given up.
     """

@@ -75,17 +75,19 @@ class Use:
         # Of which a search has begun, or ended, since the last report.
         self._begun: set[int] = set()
         self._ended: set[int] = set()
+        # How long those took that have ended.
+        self._micros: Counter[int] = Counter()
         self._seconds = 0.0
         self._has_news = asyncio.Event()
 
     @contextlib.contextmanager
     def search(self) -> Iterator[Callable[[pb.GetShardLeadersResponse], None]]:
         """Call the result before each try. A search counts once, however many it takes."""
-        used: set[int] = set()
+        used: dict[int, float] = {}
 
         def asks(known: pb.GetShardLeadersResponse) -> None:
             if known.report_use_ms and known.collection_id not in used:
-                used.add(known.collection_id)
+                used[known.collection_id] = now()
                 self._begun.add(known.collection_id)
                 self._running[known.collection_id] += 1
                 self._seconds = known.report_use_ms / 1000
@@ -94,8 +96,9 @@ class Use:
         try:
             yield asks
         finally:
-            self._ended |= used
-            for it in used:
+            self._ended.update(used)
+            for it, began in used.items():
+                self._micros[it] += int((now() - began) * 1e6)
                 self._running[it] -= 1
                 if not self._running[it]:
                     del self._running[it]
@@ -111,12 +114,15 @@ class Use:
         while await self._has_news.wait():
             began = now()
             searched, in_use = [*self._begun], [*{*self._running, *self._ended} - self._begun]
+            micros, self._micros = self._micros, Counter()
             self._begun, self._ended = set(), set()
             if not self._running:
                 self._has_news.clear()
             for at in range(0, max(len(searched), len(in_use)), REPORT_IDS_MAX):
                 part = slice(at, at + REPORT_IDS_MAX)
                 request = pb.ReportUseRequest(searched=searched[part], in_use=in_use[part])
+                for it in (*request.searched, *request.in_use):
+                    request.search_micros[it] = micros[it]
                 try:
                     await self._client.call(request, pb.ReportUseResponse, 2 * ATTEMPT_SECONDS)
                 except QuorateError as error:  # what is still in use is in the next report

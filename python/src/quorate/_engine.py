@@ -3,11 +3,8 @@
 import abc
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from ._memory import limit_bytes, resident_bytes
-
-S = TypeVar("S")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -29,7 +26,7 @@ class Segment:
 
 
 @dataclass(frozen=True)
-class View(Generic[S]):
+class View[S]:
     """What one search sees of a shard, beside its sealed rows."""
 
     position: bytes
@@ -59,7 +56,7 @@ class Memory:
     used_bytes: int = 0
 
 
-class ShardLeader(Generic[S]):
+class ShardLeader[S]:
     """Reads one channel. This one serves sealed rows only, and refuses shards with any other."""
 
     def search(self, view: View[S], query: bytes) -> Growing:
@@ -71,7 +68,7 @@ class ShardLeader(Generic[S]):
         """Called when the node leads the shard no more, after its last search."""
 
 
-class Engine(abc.ABC, Generic[S]):
+class Engine[S](abc.ABC):
     """All methods, a ShardLeader's too, are called in threads, several at a time, and may block.
 
     One that keeps the interpreter lock holds up every search of the node. Only `load` and `lead`
@@ -86,7 +83,7 @@ class Engine(abc.ABC, Generic[S]):
     def search(self, loaded: S, query: bytes) -> bytes:
         """One part of the answer. Raise InvalidQuery if the query is to blame."""
 
-    def release(self, loaded: S) -> None:
+    def release(self, loaded: S) -> None:  # noqa: B027  (an engine need not have it)
         """Called once for each load that returned, after the last search in it."""
 
     def lead(self, collection_id: int, channel: str) -> ShardLeader[S]:

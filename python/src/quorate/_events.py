@@ -15,9 +15,7 @@ from .v1.event_pb2 import EventRecord, ListEventsRequest, ListEventsResponse
 POLL_SECONDS = 0.2
 
 
-async def follow(
-    client: Client, after: int | None, channel: str
-) -> AsyncGenerator[EventRecord, None]:
+async def follow(client: Client, after: int | None, channel: str) -> AsyncGenerator[EventRecord]:
     if after is None:
         after = (await _read(client, ListEventsRequest(page_size=1))).header.revision
     request = ListEventsRequest(from_revision=after + 1 if after else 0, channel=channel)

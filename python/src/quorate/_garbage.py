@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from itertools import islice, zip_longest
 
 from ._client import Client
-from ._runtime import T
 from .v1 import garbage_pb2 as pb
 
 CONFIRMED_MAX, REPORTED_MAX = 10_000, 500
@@ -63,7 +62,7 @@ async def report(client: Client, segments: Iterable[pb.GarbageSegment]) -> None:
         await client.call(request, pb.ReportStoredSegmentsResponse)
 
 
-def _batches(items: Iterable[T], size: int) -> Iterator[list[T]]:
+def _batches[T](items: Iterable[T], size: int) -> Iterator[list[T]]:
     rest = iter(items)
     while batch := list(islice(rest, size)):
         yield batch

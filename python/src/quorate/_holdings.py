@@ -12,12 +12,11 @@ import itertools
 import os
 from collections import Counter
 from collections.abc import Callable
-from typing import Generic
 
 from ._acks import REPORT_ACKS_MAX, Acks
 from ._client import Client, generation_of
 from ._copies import Copy, Key, Sealed, Shard
-from ._engine import Engine, Memory, S, Segment
+from ._engine import Engine, Memory, Segment
 from ._errors import shortened
 from ._runtime import Tasks, Threads, ends_within, log, now
 from ._session import Session
@@ -30,7 +29,7 @@ REFUSE_SECONDS, REFUSE_UNPROVEN_SECONDS = 60.0, 10.0
 FIGURES_SECONDS = 2.0
 
 
-class Holdings(Generic[S]):
+class Holdings[S]:
     def __init__(
         self,
         client: Client,

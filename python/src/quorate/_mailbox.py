@@ -5,15 +5,13 @@ import pickle
 import struct
 import tempfile
 import zlib
-from typing import Generic, Self
-
-from ._runtime import T
+from typing import Self
 
 HEADER = struct.Struct("II")  # length and checksum
 READS_MAX = 100
 
 
-class Mailbox(Generic[T]):
+class Mailbox[T]:
     """A file without a name, which only a process that inherits `fd` can open."""
 
     def __init__(self, fd: int) -> None:

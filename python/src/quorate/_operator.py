@@ -299,7 +299,7 @@ class Operator:
 
     def events(
         self, after: int | None = None, *, channel: str = ""
-    ) -> AsyncGenerator[event_pb2.EventRecord, None]:
+    ) -> AsyncGenerator[event_pb2.EventRecord]:
         """The history, each record once and in order, without end; it outlasts any outage.
 
         after: a revision; 0: from the oldest that is kept; None: from when the iteration begins.

@@ -4,12 +4,13 @@ import asyncio
 import contextlib
 import ipaddress
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Any, Generic
+from typing import Any
 
 import grpc
+from google.protobuf.message import Message
 
 from ._client import Client
-from ._engine import Engine, Memory, S
+from ._engine import Engine, Memory
 from ._errors import QuorateError, to_wire
 from ._forks import refuse_if_forked
 from ._holdings import Holdings
@@ -17,7 +18,7 @@ from ._runtime import log
 from ._search_pb2 import SearchResponse, SearchSegmentsRequest, SearchShardRequest
 from ._searches import Searches
 from ._session import Session
-from ._transport import MESSAGE_LIMIT, Connections, Credentials, M, for_server
+from ._transport import MESSAGE_LIMIT, Connections, Credentials, for_server
 from .v1 import common_pb2, node_pb2
 
 GRACE_SECONDS = 2.0
@@ -26,7 +27,7 @@ MEMORY_SECONDS = 1.0
 SEARCH_SECONDS = 60.0
 
 
-class QueryNode(Generic[S]):
+class QueryNode[S]:
     """Loads what the group assigns to it into `engine`, and answers routers.
 
     listen, advertise: where it serves, and where others reach that, if elsewhere.
@@ -147,11 +148,11 @@ class QueryNode(Generic[S]):
             await asyncio.sleep(MEMORY_SECONDS)
 
 
-def _handler(
+def _handler[M: Message](
     request: type[M], search: Callable[[M, float], Awaitable[SearchResponse]]
-) -> "grpc.RpcMethodHandler[M, SearchResponse]":
+) -> grpc.RpcMethodHandler[M, SearchResponse]:
     async def handle(
-        asked: M, context: "grpc.aio.ServicerContext[M, SearchResponse]"
+        asked: M, context: grpc.aio.ServicerContext[M, SearchResponse]
     ) -> SearchResponse:
         try:
             seconds = context.time_remaining()

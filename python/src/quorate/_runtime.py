@@ -8,9 +8,8 @@ import queue
 import threading
 import time
 from collections.abc import Callable, Coroutine, Iterable
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 log = logging.getLogger("quorate")
 
 CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
@@ -23,7 +22,7 @@ def now() -> float:
     return time.clock_gettime(CLOCK)
 
 
-async def ends_within(future: asyncio.Future[T], seconds: float) -> bool:
+async def ends_within[T](future: asyncio.Future[T], seconds: float) -> bool:
     """Waits in steps, so that a suspension of the whole process is not taken for a hang."""
     for _ in range(PATIENCE_STEPS):
         await asyncio.wait([future], timeout=seconds / PATIENCE_STEPS)
@@ -38,7 +37,7 @@ class Tasks:
     def __init__(self) -> None:
         self._running: set[asyncio.Task[Any]] = set()
 
-    def start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def start[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         task = asyncio.create_task(work)
         self._running.add(task)
         task.add_done_callback(self._running.discard)
@@ -61,7 +60,7 @@ class Threads:
         self._jobs: queue.SimpleQueue[Callable[[], None]] = queue.SimpleQueue()
         self._idle = threading.Semaphore(0)
 
-    def start(self, call: Callable[[], T]) -> asyncio.Future[T]:
+    def start[T](self, call: Callable[[], T]) -> asyncio.Future[T]:
         """The future ends when the call does. Do not cancel it: use `asyncio.wait`."""
         loop = asyncio.get_running_loop()
         future: asyncio.Future[T] = loop.create_future()
@@ -91,7 +90,7 @@ class Threads:
                     return
 
 
-async def all_of(work: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
+async def all_of[T](work: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
     """All results, or the first error; then the rest is cancelled."""
     tasks = [asyncio.create_task(it) for it in work]
     try:
@@ -101,7 +100,7 @@ async def all_of(work: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
             task.cancel()
 
 
-async def first_alone(work: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
+async def first_alone[T](work: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
     """As `all_of`, but the rest is drawn from `work` only when the first has succeeded."""
     rest = iter(work)
     return await all_of(itertools.islice(rest, 1)) + await all_of(rest)

@@ -4,12 +4,12 @@ import asyncio
 import contextlib
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
-from typing import Any, Generic
+from typing import Any
 
 from ._client import generation_of
 from ._copies import Copy, Key, Sealed, Shard, pinned
 from ._deaths import ask, pass_on
-from ._engine import Growing, S, View
+from ._engine import Growing, View
 from ._errors import InvalidQuery, QuorateError, Unavailable
 from ._holdings import Holdings
 from ._runtime import all_of, ends_within, first_alone, log, now
@@ -29,7 +29,7 @@ TRIAL_SECONDS, TRIAL_SECONDS_MIN = 3.5, 0.5
 REPLY_SHARE, REPLY_SECONDS_MAX = 0.15, 0.2
 
 
-class Searches(Generic[S]):
+class Searches[S]:
     def __init__(
         self, holdings: Holdings[S], peers: Connections, searches_max: int, search_timeout: float
     ) -> None:

@@ -6,6 +6,7 @@ What is wanted therefore never goes back in time, and the duties need not compar
 
 import asyncio
 import contextlib
+import itertools
 import math
 import secrets
 from typing import Protocol
@@ -57,7 +58,10 @@ class Session:
         self._has_news = self._was_admitted = False
         self._leave_by = self._remind_at = math.inf
         self._restart_within = 0.0
-        who.incarnation, who.level = secrets.token_hex(16), 1
+        # The common part tells the group that a new session is not of another process.
+        process = secrets.token_hex(16)
+        self._incarnations = (f"{process}#{number}" for number in itertools.count(1))
+        who.incarnation, who.level = next(self._incarnations), 1
 
     @property
     def lease_until(self) -> float:
@@ -298,5 +302,5 @@ class Session:
     async def _end(self, *, keep: bool) -> None:
         self.node, self._lease_until = None, min(self.lease_until, now())
         self.renewer.instruct(None)
-        self.who.incarnation = secrets.token_hex(16)
+        self.who.incarnation = next(self._incarnations)
         await self._duties.end(keep=keep)

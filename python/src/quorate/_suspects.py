@@ -62,7 +62,7 @@ class Attempt:
     care: Care | None = None
     is_alone: bool = False  # it is a trial, and no other has run beside it
     unanswered: list[str] = field(default_factory=list)
-    calls: list["Call[Attempt]"] | None = None  # those that are watched, once it has ended
+    calls: list[Call[Attempt]] | None = None  # those that are watched, once it has ended
 
     def is_over(self) -> bool:
         return self.calls is not None and all(it.is_over() for it in self.calls)

@@ -6,7 +6,6 @@ import os
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 import grpc
 from google.protobuf.message import Message
@@ -14,8 +13,6 @@ from google.protobuf.message import Message
 from . import _forks
 from ._errors import Unavailable, from_wire
 from ._runtime import now
-
-M = TypeVar("M", bound=Message)
 
 MESSAGE_LIMIT = ("grpc.max_receive_message_length", 256 << 20)
 # A new connection does not inherit the back-off of the one that it replaces.
@@ -39,7 +36,7 @@ class Credentials:
         for_client(self)
 
     @classmethod
-    def from_env(cls, prefix: str = "QUORATE") -> "Credentials | None":
+    def from_env(cls, prefix: str = "QUORATE") -> Credentials | None:
         """From PREFIX_CA_FILE, _TOKEN_FILE, _CERT_FILE and _KEY_FILE; None without them."""
         ca, *rest = (os.environ.get(f"{prefix}_{it}_FILE") for it in ("CA", "TOKEN", "CERT", "KEY"))
         if not ca and any(rest):
@@ -105,7 +102,9 @@ class Connections:
         connection = self._open.get(address)
         return connection is not None and connection.channel.get_state() is READY
 
-    async def call(self, address: str, request: Message, response: type[M], timeout: float) -> M:
+    async def call[M: Message](
+        self, address: str, request: Message, response: type[M], timeout: float
+    ) -> M:
         path, expected = method_of(type(request))
         if response.__name__ != expected:
             raise TypeError(f"{path} answers with {expected}, not {response.__name__}")

@@ -33,7 +33,7 @@ class Turn:
     collection_id: int
     gauge: Gauge
     deadline: float
-    _on_end: Callable[["Turn"], None]
+    _on_end: Callable[[Turn], None]
     came_at: float = field(default_factory=now)
     # Whether it may run.
     verdict: asyncio.Future[bool] = field(default_factory=asyncio.Future)

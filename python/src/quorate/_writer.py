@@ -7,7 +7,7 @@ from ._acks import Acks
 from ._client import Client
 from ._errors import ChannelLost, QuorateError, Unavailable, shortened
 from ._operator import NewSegment, Operator
-from ._runtime import T, log, now
+from ._runtime import log, now
 from ._session import Session
 from .v1 import collection_pb2, common_pb2
 from .v1 import node_pb2 as pb
@@ -19,7 +19,7 @@ STOP_SECONDS = 5.0
 class OwnedChannel:
     """A channel during one term. Its calls are retried for as long as the term lasts."""
 
-    def __init__(self, duties: "_Consumers", directive: pb.Directive) -> None:
+    def __init__(self, duties: _Consumers, directive: pb.Directive) -> None:
         self.name: str = directive.channel
         self.collection_id: int = directive.collection
         self.term: int = directive.term
@@ -95,7 +95,7 @@ class OwnedChannel:
                 raise
             self.position = position
 
-    async def _insist(self, call: Callable[[], Awaitable[T]]) -> T:
+    async def _insist[T](self, call: Callable[[], Awaitable[T]]) -> T:
         told = None
         while True:
             self.check()

@@ -8,7 +8,7 @@ from harness.checks import Failed
 from harness.installers import conda_forge, make, run
 from harness.omission import LeftOut
 
-GO = "go-nocgo=1.26"
+GO = "go-nocgo=1.27"
 
 
 def go_release(text: str) -> list[int]:

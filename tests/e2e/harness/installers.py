@@ -98,7 +98,7 @@ def exit_on_failure() -> Iterator[None]:
 def install(script: Path, *parts: Part) -> None:
     """Fills the folder that the command line names, and prints its interpreter. It gets a Python
     environment with the requirements beside `script`, and a folder for each part. All are made
-    again when the script or the requirements changed, and a part also when its own code did."""
+    again when Python, the script or the requirements changed, and a part when its own code did."""
     requirements = script.parent / "requirements.txt"
 
     def python(folder: Path) -> None:
@@ -113,7 +113,7 @@ def install(script: Path, *parts: Part) -> None:
         target.mkdir(parents=True, exist_ok=True)
         with (target / "lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            wanted = script.read_text() + requirements.read_text()
+            wanted = sys.version + script.read_text() + requirements.read_text()
             for part in (python, *parts):
                 make(target / part.__name__, part, wanted + inspect.getsource(part))
     print(target / "python/bin/python")

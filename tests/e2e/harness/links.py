@@ -64,7 +64,7 @@ def delay_packets(device: int, delay_s: float, mtu: int, over: threading.Event) 
 
 
 class Network:
-    """A process has at most one."""
+    """A network namespace has at most one."""
 
     def __init__(self, processes: Processes) -> None:
         if not os.access("/dev/net/tun", os.R_OK | os.W_OK):

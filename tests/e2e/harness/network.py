@@ -3,7 +3,6 @@
 A process enters one by starting itself anew through `unshare`, under the same process id.
 """
 
-import ctypes
 import fcntl
 import os
 import platform
@@ -12,15 +11,15 @@ import socket
 import struct
 import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
-from harness.checks import require
 from harness.omission import LeftOut
 from harness.processes import Processes
 from harness.waiting import wait_for
 
 MARK = "LAB_NETWORK"
-CLONE_NEWNET = 0x40000000
 GET_FLAGS, SET_FLAGS, UP = 0x8913, 0x8914, 1
 
 
@@ -58,8 +57,19 @@ def enter() -> None:
 
 def move_thread() -> None:
     """Gives the calling thread a new namespace. It has the right to do so after `enter`."""
-    require(ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0, "no second network namespace")
+    os.unshare(os.CLONE_NEWNET)
     raise_loopback()
+
+
+@contextmanager
+def further() -> Iterator[None]:
+    """The same for a while, so that a test leaves no devices and settings to the next."""
+    with Path("/proc/thread-self/ns/net").open() as before:
+        move_thread()
+        try:
+            yield
+        finally:
+            os.setns(before, os.CLONE_NEWNET)
 
 
 def raise_loopback() -> None:

@@ -68,7 +68,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
-def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None, None, None]:
+def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None]:
     """pytest starts anew in the namespace, so this must come before it captures the output."""
     if early_config.getini("private_network"):
         if "PYTEST_XDIST_WORKER" not in os.environ:
@@ -111,7 +111,7 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
     return True
 
 
-def skip_if_left_out() -> Generator[None, None, None]:
+def skip_if_left_out() -> Generator[None]:
     try:
         return (yield)
     except LeftOut as reason:
@@ -119,12 +119,12 @@ def skip_if_left_out() -> Generator[None, None, None]:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_setup() -> Generator[None, None, None]:
+def pytest_runtest_setup() -> Generator[None]:
     return (yield from skip_if_left_out())
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call() -> Generator[None, None, None]:
+def pytest_runtest_call() -> Generator[None]:
     return (yield from skip_if_left_out())
 
 

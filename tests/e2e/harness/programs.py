@@ -2,11 +2,13 @@
 
 import hashlib
 import os
+import re
 from pathlib import Path
 
 from harness.checks import Failed
 from harness.installers import conda_forge, debian, make_alone
 from harness.paths import TOOLS
+from harness.processes import tool
 
 MINIO_PACKAGE = "minio-server=2025.01.20.14.49.07=hbcca054_1"
 MINIO_SHA256 = "4796c8444a65301727494bf2be4dadf18edaf5078e6018089bcf42cbbbfce6cf"  # of the program
@@ -44,3 +46,11 @@ def install_minio() -> None:
     """At its first use, which must come before the test enters its own network."""
     if "LAB_MINIO" not in os.environ:
         make_alone(TOOLS / "minio", minio, MINIO_SHA256)
+
+
+def libraries(program: Path, *env: str) -> dict[str, Path]:
+    """What a program needs in an empty root: each file, by the path that it must have there.
+    Without this machine's cache, the loader looks only in its own folders."""
+    listed = tool("env", "-i", *env, "/usr/bin/ldd", program)
+    found = re.findall(r"(=> )?(/\S+)", listed)
+    return {f"/lib/{Path(it).name}" if is_named else it: Path(it) for is_named, it in found}

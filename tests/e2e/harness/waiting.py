@@ -4,14 +4,11 @@ import asyncio
 import inspect
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 from harness.checks import Failed
 
-T = TypeVar("T")
 
-
-def wait_for(what: str, seconds: float, look: Callable[[], T | None], every: float = 0.05) -> T:
+def wait_for[T](what: str, seconds: float, look: Callable[[], T | None], every: float = 0.05) -> T:
     """The first answer that is true; fails when there was none in time."""
     until = time.monotonic() + seconds
     while True:

@@ -1,6 +1,6 @@
 module pkg
 
-go 1.26.4
+go 1.27.0
 
 require (
 	github.com/milvus-io/milvus/pkg/v2 v2.6.20

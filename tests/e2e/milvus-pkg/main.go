@@ -3,11 +3,14 @@
 //	pkg start ADDRESS    starts as a Milvus process does, then serves a setting over HTTP
 //	pkg encode           turns lines of JSON into the values that Milvus would store
 //	pkg enum NAME        lists its names and numbers
+//	pkg dump             unpacks recorded keys; like the next, only of 2.6
+//	pkg files            lists the files that keys name
 package main
 
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path"
@@ -44,16 +47,19 @@ func start(address string) error {
 	return http.ListenAndServe(address, nil)
 }
 
+// Those that read their input and take no argument.
+var commands = map[string]func(io.Reader, io.Writer) error{"encode": encode}
+
 func run(args []string) error {
 	switch {
 	case len(args) == 2 && args[0] == "start":
 		return start(args[1])
-	case len(args) == 1 && args[0] == "encode":
-		return encode(os.Stdin, os.Stdout)
+	case len(args) == 1 && commands[args[0]] != nil:
+		return commands[args[0]](os.Stdin, os.Stdout)
 	case len(args) == 2 && args[0] == "enum":
 		return enum(args[1], os.Stdout)
 	}
-	return fmt.Errorf("usage: pkg start ADDRESS | encode | enum NAME")
+	return fmt.Errorf("usage: pkg start ADDRESS | encode | enum NAME | dump | files")
 }
 
 func main() {

@@ -1,13 +1,12 @@
 """Draws requests: few keys, so that calls meet, and now and then something malformed."""
 
 import random
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from compare.known import HAS_NEGATIVE_STARTS, steps
 from compare.pair import EVERYTHING
 from wire import Fields, get, prefix, request
 
-T = TypeVar("T")
 LARGEST = 2**63 - 1
 PREFIXES = [b"a", b"b/", b"\0", b"\xff\xfe"]
 OPERANDS = ["version", "create_revision", "mod_revision", "value", "lease"]
@@ -45,7 +44,7 @@ class Draw:
     def chance(self, percent: float) -> bool:
         return self.dice.random() * 100 < percent
 
-    def one_of(self, *choices: T) -> T:
+    def one_of[T](self, *choices: T) -> T:
         return self.dice.choice(choices)
 
     def flags(self, **percents: float) -> Fields:

@@ -67,7 +67,7 @@ class Report:
     def keep(self, kind: str, example: str) -> None:
         self.examples[kind] = min(self.examples.get(kind, example), example, key=len)
 
-    def add(self, other: "Report") -> None:
+    def add(self, other: Report) -> None:
         self.calls += other.calls
         self.provoked += other.provoked
         self.known += other.known

@@ -52,7 +52,7 @@ class Side:
         self.fragments += answer.fragment
         self.complete[answer.watch_id] = last - answer.fragment
 
-    def until(self, reached: Callable[["Side"], object]) -> None:
+    def until(self, reached: Callable[[Side], object]) -> None:
         while not reached(self):
             self.take(self.stream.receive())
 

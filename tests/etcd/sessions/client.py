@@ -67,7 +67,7 @@ class Client:
                 break
         raise Failed(f"no member answers {method}")
 
-    def hold(self, lock: str, lease: "Lease") -> None:
+    def hold(self, lock: str, lease: Lease) -> None:
         with self.guard:
             if lock in self.holders and self.holders[lock].is_healthy():
                 self.fault(f"two holders of {lock}")

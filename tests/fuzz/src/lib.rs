@@ -1,6 +1,5 @@
 //! Fuzz targets for the decoders, as ordinary functions with their seeds: one file for each.
 //! `main.rs` hands them to libFuzzer; `tests/it/fuzzed.rs` replays seeds and what is in `found`.
-#![expect(clippy::unwrap_used, reason = "whoever calls is a test: what is missing fails it")]
 
 mod authority;
 mod catalogue;

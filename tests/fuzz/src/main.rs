@@ -1,8 +1,6 @@
 //! One target under libFuzzer, for so much processor time. libFuzzer takes the arguments, so
 //! `cargo xtask fuzz` says the rest in the environment. Without it, tries standard input once.
 #![cfg_attr(feature = "libfuzzer", no_main)]
-#![expect(clippy::unwrap_used, reason = "this is a test: what is missing fails it")]
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "xtask reads both")]
 
 use std::path::PathBuf;
 use std::sync::LazyLock;

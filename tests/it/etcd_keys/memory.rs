@@ -37,7 +37,10 @@ fn stalled_readers_lose_their_old_states_and_writes_go_on() {
         while stalled[0].message().await?.is_some() {}
         Ok::<_, tonic::Status>(())
     });
-    assert_eq!(ended.unwrap_err().code(), Code::Unavailable);
+    let ended = ended.unwrap_err();
+    // Where it ends within a message, gRPC has the client report that instead of our status.
+    let is_cut = ended.code() == Code::Internal && ended.message().contains("Unexpected EOF");
+    assert!(ended.code() == Code::Unavailable || is_cut, "{ended:?}");
 }
 
 #[test]

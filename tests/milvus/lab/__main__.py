@@ -8,8 +8,9 @@ from pathlib import Path
 from harness.checks import Failed
 from harness.options import positive, seeds
 from harness.processes import Processes
+from harness.programs import install_minio
 from harness.runner import conclude
-from lab import alive, backup, modules
+from lab import alive, backup, files, modules
 from lab.backup import programs
 from lab.compare import PARTS
 from lab.living import CASES
@@ -143,6 +144,7 @@ def arguments() -> argparse.Namespace:
     moving_commands(plain)
     alive.add_commands(plain)
     backup.add_commands(plain)
+    files.add_commands(plain)
     modules.add_commands(plain)
     return parser.parse_args()
 
@@ -284,6 +286,9 @@ def main() -> None:
     if options.command in backup.COMMANDS:
         programs.install(options)
         conclude(lambda _, data, found: backup.run(options, data, found), options.keep)
+    if options.command in files.COMMANDS:
+        install_minio()
+        conclude(partial(files.run, options), options.keep)
     if options.command in modules.COMMANDS:
         modules.install(options)
         conclude(lambda _, data, found: modules.run(options, data, found), options.keep)

@@ -64,7 +64,7 @@ class Restore:
         """None while Milvus does not answer."""
         try:
             answer = self.collection.query("id >= 0", timeout=5)
-        except (MilvusException, grpc.RpcError):
+        except MilvusException, grpc.RpcError:
             return None
         if not answer:
             raise Failed("Milvus answers that there are no rows")

@@ -22,7 +22,7 @@ class Watcher(threading.Thread):
         self.errors, self.ended, self.reopened = list[str](), False, -1
         self.call: Any = None
 
-    def requests(self, stop: "queue.Queue[None]") -> Iterator[object]:
+    def requests(self, stop: queue.Queue[None]) -> Iterator[object]:
         for number, prefix in enumerate(self.prefixes, 1):
             create = rpc.WatchCreateRequest(
                 key=prefix,

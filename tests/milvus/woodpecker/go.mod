@@ -1,6 +1,6 @@
 module woodpecker
 
-go 1.26.0
+go 1.27.0
 
 require github.com/zilliztech/woodpecker v0.1.29
 

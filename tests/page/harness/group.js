@@ -10,7 +10,8 @@ import { promisify } from "node:util";
 import { eventually } from "./wait.js";
 
 const PROGRAM = process.env.LAB_QUORATE ?? assert.fail("LAB_QUORATE must name the program");
-const LISTEN = ["client", "peer", "http", "etcd"].map((port) => `--${port}-listen=127.0.0.1:0`);
+const PORTS = /** @type {const} */ (["client", "peer", "http", "etcd"]);
+const LISTEN = PORTS.map((port) => `--${port}-listen=127.0.0.1:0`);
 
 export class Group {
   folder = mkdtempSync(join(tmpdir(), "quorate-page-"));
@@ -22,11 +23,7 @@ export class Group {
   /** @type {(size: number, ...flags: string[]) => Promise<void>} */
   start = async (size, ...flags) => {
     const members = Array.from({ length: size }, (_, index) => index + 1);
-    for (const member of members) {
-      const data = join(this.folder, String(member));
-      const own = [`--member=${member}`, `--data-dir=${data}`, `--port-file=${data}.json`];
-      this.#spawn(`member-${member}`, ["serve", "--stop-with-stdin", ...own, ...LISTEN, ...flags]);
-    }
+    for (const member of members) this.#serve(member, ...LISTEN, ...flags);
     const ports = await eventually(() => members.map((member) => this.ports(member)));
     this.env.QUORATE_COORDINATORS = ports.map((it) => it.client).join();
     await this.run(
@@ -34,6 +31,19 @@ export class Group {
       ...ports.map((it, index) => `${index + 1}=${it.peer},${it.client}`),
     );
     await eventually(() => this.run("status"));
+  };
+
+  /** After a kill, on the ports that it had. @param {number} member */
+  restart = (member) => {
+    const ports = this.ports(member);
+    this.#serve(member, ...PORTS.map((port) => `--${port}-listen=${ports[port]}`));
+  };
+
+  /** @type {(member: number, ...flags: string[]) => void} */
+  #serve = (member, ...flags) => {
+    const data = join(this.folder, String(member));
+    const own = [`--member=${member}`, `--data-dir=${data}`, `--port-file=${data}.json`];
+    this.#spawn(`member-${member}`, ["serve", "--stop-with-stdin", ...own, ...flags]);
   };
 
   /** @type {(member: number) => Record<"client" | "peer" | "http" | "etcd", string>} */
@@ -68,7 +78,7 @@ export class Group {
     const collections = [{ collection_id: `${id}`, name, partitions, channels, segments }];
     const file = join(this.folder, "catalog.json");
     writeFileSync(file, JSON.stringify({ collections }));
-    await this.run("collection put --file", file);
+    await this.run("collection put --no-wait --file", file);
     await this.run(`channel add --collection ${id}`, ...channels);
   };
 

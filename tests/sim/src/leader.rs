@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use coordinator::leader::planning::{Look, Planner};
 use coordinator::leader::silence::SilenceMeter;
+use planner::demand::Demand;
 use planner::{Budget, View};
 use state::command::{Command, Request};
 use state::epoch::{Term, Timestamp};
@@ -214,7 +215,12 @@ impl<S: Half> Leadership<S> {
             return;
         }
         let view = View { state, term: self.term, now };
-        let plan = S::Planner::plan(&view, &Budget { moves_max: desk.moves_max }, &mut self.cache);
+        let plan = S::Planner::plan(
+            &view,
+            &Budget { moves_max: desk.moves_max },
+            &Demand::default(),
+            &mut self.cache,
+        );
         let wake_at = plan.wake_at;
         self.looked = Some(Look { state: Arc::new(state.clone()), at: now, wake_at });
         let Some(command) = plan.decision.map(|decision| decision.command) else { return };

@@ -29,7 +29,6 @@ pub fn number(variable: &str) -> Option<u64> {
     Some(text.parse().unwrap_or_else(|_| panic!("{variable} is a number, not {text:?}")))
 }
 
-#[expect(clippy::print_stdout, reason = "only tests call it, and show it when they fail")]
 pub fn say(line: &str) {
     println!("{line}");
 }

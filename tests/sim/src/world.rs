@@ -2,6 +2,7 @@
 //! trouble, then a phase of calm in which everything has to come to rest.
 
 use coordinator::leader::planning::Planner;
+use planner::demand::Demand;
 use planner::{Budget, View};
 use state::command::Request;
 use state::epoch::{Term, Timestamp};
@@ -225,8 +226,13 @@ impl<S: Half> World<S> {
         let mut found = S::unrest(self);
         let now = Timestamp(state.now().0 + 600_000);
         let view = View { state, term: self.term, now };
-        let chosen =
-            S::Planner::plan(&view, &Budget { moves_max: 100 }, &mut Default::default()).decision;
+        let chosen = S::Planner::plan(
+            &view,
+            &Budget { moves_max: 100 },
+            &Demand::default(),
+            &mut Default::default(),
+        )
+        .decision;
         if let Some(command) = chosen.map(|decision| decision.command) {
             found.push(format!("to do: {command}"));
         }

@@ -35,7 +35,7 @@ impl Crowd {
             let (mut members, tally) = (members.clone(), Arc::clone(&tally));
             members.rotate_left(client % MEMBERS.len());
             let write = async move {
-                for number in 0_u64.. {
+                for number in 0_u64..=u64::MAX {
                     let key = Bytes::from(format!("k{client}/{number}"));
                     let put =
                         PutRequest { key: key.clone(), value: key.clone(), ..Default::default() };

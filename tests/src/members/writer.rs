@@ -64,7 +64,7 @@ impl Writer {
         let (written, failed) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicUsize::new(0)));
         let (writes, failures) = (Arc::clone(&written), Arc::clone(&failed));
         let task = group.runtime.spawn(async move {
-            for number in 0_u64.. {
+            for number in 0_u64..=u64::MAX {
                 let (key, value) = (Bytes::from(format!("k{number}")), Bytes::from_static(&VALUE));
                 let put = PutRequest { key: key.clone(), value, ..PutRequest::default() };
                 if keys.put(put).await.is_ok() {

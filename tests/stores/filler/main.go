@@ -69,17 +69,19 @@ func (f *filler) write(writer, number int) bool {
 
 // A delete that has too many keys for the memory names the end of a part that fits.
 func (f *filler) deleteAll() {
-	for parts := 1; ; parts++ {
-		_, err := f.client.Delete(background, prefix, clientv3.WithPrefix())
-		if err == nil {
-			fmt.Printf("deleted in %d parts\n", parts)
+	whole := clientv3.GetPrefixRangeEnd(prefix)
+	for end, parts, refusals := whole, 1, 0; ; {
+		_, err := f.client.Delete(background, prefix, clientv3.WithRange(end))
+		if err == nil && end == whole {
+			fmt.Printf("deleted in %d parts, after %d refusals\n", parts, refusals)
 			return
-		}
-		_, end, isNamed := strings.Cut(err.Error(), "first those before ")
-		if !isNamed {
+		} else if err == nil {
+			end, parts = whole, parts+1
+		} else if _, named, isNamed := strings.Cut(err.Error(), "first those before "); isNamed {
+			end, refusals = named, refusals+1
+		} else {
 			log.Fatal(err)
 		}
-		must(f.client.Delete(background, prefix, clientv3.WithRange(end)))
 	}
 }
 

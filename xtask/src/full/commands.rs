@@ -9,7 +9,7 @@ use anyhow::{Context, bail};
 
 use super::suites::Suite;
 use crate::milvus::{self, PROGRAM};
-use crate::workspace::{Workspace, run};
+use crate::workspace::Workspace;
 use crate::{build, fuzz, released, tests};
 
 /// The folders of tests/ that have an `install.py`, and a command of xtask with their name.
@@ -77,9 +77,7 @@ impl<'a> Commands<'a> {
         let source = if let Some(named) = env::var_os(PROGRAM) {
             PathBuf::from(named)
         } else {
-            let mut cargo = self.workspace.cargo();
-            run(cargo.args(["build", "--locked", "--release", "--package", "quorate"]))?;
-            target.join("release/quorate")
+            self.workspace.release_program()?
         };
         let copy = released::keep(target.join("full"), |part| {
             let copied = fs::copy(&source, part).map(drop);

@@ -7,13 +7,14 @@ use std::path::Path;
 use crate::tidy::tree;
 
 /// Our crates, each with those of ours that it may name; both without `quorate-` before the name.
-const OURS: [(&str, &str); 23] = [
+const OURS: [(&str, &str); 24] = [
     ("state", ""),
     ("planner", "state"),
     ("proto", ""),
     ("input", ""),
     ("etcd-file", ""),
     ("milvus-guard", "coordinator state proto net"),
+    ("milvus-files", "backup milvus-guard state"),
     ("memory", ""),
     ("net", "input memory"),
     ("raft", "proto net memory"),
@@ -25,8 +26,8 @@ const OURS: [(&str, &str); 23] = [
     ("page", "api coordinator proto net"),
     (
         "server",
-        "api page backup restore etcd milvus milvus-guard coordinator state proto input net raft \
-         memory",
+        "api page backup restore etcd milvus milvus-files milvus-guard coordinator state proto \
+         input net raft memory",
     ),
     ("client", "proto net"),
     ("console", "client input net"),
@@ -34,10 +35,15 @@ const OURS: [(&str, &str); 23] = [
     ("lab", "client console proto net"),
     (
         "restore",
-        "backup coordinator client console etcd-file milvus-guard state proto input net raft",
+        "backup coordinator client console etcd-file milvus-files milvus-guard state proto input \
+         net raft",
     ),
-    ("migrate", "restore client console etcd-file milvus-guard state proto input net"),
-    ("quorate", "client server backup restore console migrate kubernetes lab input net memory"),
+    ("migrate", "restore client console etcd-file milvus-files milvus-guard state proto input net"),
+    (
+        "quorate",
+        "client server backup restore console migrate milvus-files milvus-guard kubernetes \
+         lab input net memory",
+    ),
 ];
 
 /// Our packages that no crate of the program names, with the same.

@@ -22,9 +22,12 @@ const QUORUM_WAIT: Duration = Duration::from_secs(1);
 /// INVALID_ARGUMENT for options that are not permitted; NOT_LEADER if the leader was asked for.
 pub async fn findings(
     api: &ApiContext,
-    read: Option<v1::ReadOptions>,
+    v1::ListFindingsRequest { read, at_ms }: v1::ListFindingsRequest,
 ) -> Result<v1::ListFindingsResponse, Status> {
     let (header, mut verdict) = judge(api, read.unwrap_or_default()).await?;
+    if past::asked().is_some() {
+        api.judge_time(at_ms, &mut verdict).await?;
+    }
     let backup = verdict.backup.take().map(|backup| {
         let proto::members::Backup { location, timeline, lag_ms, through_ms, error, forks, .. } =
             backup;
@@ -90,13 +93,13 @@ async fn judge(
 }
 
 fn caveat() -> v1::Finding {
-    let text = "this is only what the stored state of that moment proves: quorum, members, disks \
-        and certificates are not judged";
+    let text = "this is only what the history of that moment proves: members, disks and \
+        certificates are not judged";
     v1::Finding {
         reason: "past".into(),
         severity: v1::Severity::Note.into(),
         text: text.into(),
-        remedy: "`quorate events --notable` shows leader changes and disk stalls".into(),
+        remedy: "`quorate events --notable` shows outages, leader changes and disk stalls".into(),
         ..Default::default()
     }
 }

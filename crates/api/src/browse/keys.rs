@@ -69,6 +69,17 @@ pub(super) fn list(keys: &Keys, asked: &v1::ListKeysRequest, most: usize) -> v1:
     answer
 }
 
+pub(super) fn scan(keys: &Keys, prefix: &[u8], from: &[u8], most: usize) -> v1::ScanKeysResponse {
+    let found = keys.starting_at(from.max(prefix)).take_while(|(key, _)| key.starts_with(prefix));
+    let pairs = found.map(|(key, entry)| {
+        let value =
+            if milvus_guard::secrets::is_secret(key) { Vec::new() } else { entry.value.to_vec() };
+        v1::scan_keys_response::Pair { key: key.to_vec().into(), value: value.into() }
+    });
+    let (pairs, more) = crate::pages::page_of(most, pairs, prost::Message::encoded_len);
+    v1::ScanKeysResponse { header: None, pairs, more }
+}
+
 pub(super) fn describe(keys: &Keys, key: &[u8]) -> v1::DescribeKeyResponse {
     // The oldest version has no change of its own any more.
     let oldest = keys.history_of(key).next().map_or(keys.get(key), |(_, it)| it.before.as_ref());

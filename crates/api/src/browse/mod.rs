@@ -16,6 +16,7 @@ use crate::{ApiContext, read, status};
 
 /// A scan copies no key but those of its page.
 const LISTING_BYTES: u64 = 2 << 20;
+const SCANNED_MAX: usize = 10_000;
 
 /// Serves BrowseService.
 #[derive(Debug)]
@@ -57,6 +58,30 @@ impl BrowseService for Browse {
         let mut described = read.await.map_err(|_| status::stopping())?;
         self.0.reads.archive.date(&mut described.versions).await;
         Ok(Response::new(v1::DescribeKeyResponse { header, ..described }))
+    }
+
+    async fn scan_keys(
+        &self,
+        request: Request<v1::ScanKeysRequest>,
+    ) -> Result<Response<v1::ScanKeysResponse>, Status> {
+        let v1::ScanKeysRequest { read, prefix, from, page_size } = request.into_inner();
+        let most = match usize::try_from(page_size) {
+            Ok(0) => SCANNED_MAX,
+            Ok(most @ ..=SCANNED_MAX) => most,
+            _ => {
+                return Err(status::bad_field("page_size", page_size, "at most 10000 keys a page"));
+            }
+        };
+        let view = self.0.reads.view_of(&KeyRange::prefix(&prefix), read.as_ref()).await?;
+        let header = Some(self.0.reads.header(&view));
+        let share = self.0.core.budget.take_for_job(2 * LISTING_BYTES);
+        let share = share.map_err(|shortage| status::memory_short(shortage.to_string()))?;
+        let scanned = net::host::spawn_blocking(move || {
+            let _held = share;
+            keys::scan(view.state.keys(), &prefix, &from, most)
+        });
+        let scanned = scanned.await.map_err(|_| status::stopping())?;
+        Ok(Response::new(v1::ScanKeysResponse { header, ..scanned }))
     }
 
     async fn list_node_items(

@@ -1,19 +1,19 @@
-//! The calls about collections that are loaded on demand. The leader's duty decides; these tell it
+//! The calls about collections that are loaded on demand. The planner decides; these tell it
 //! what is wanted, and wait.
 
 use std::time::Duration;
 
 use coordinator::access::caller;
 use coordinator::leader::LeaderTerm;
-use coordinator::leader::demand::{TooMany, WAITING_MAX};
+use coordinator::leader::demand::{Room, TooMany, WAITING_MAX};
 use coordinator::view::View;
+use futures::future::OptionFuture;
 use planner::demand::Obstacle;
 use proto::v1;
 use state::State;
-use state::command::{Command, Request};
 use state::epoch::Timestamp;
 use state::ids::{CollectionId, GroupName, Text};
-use state::loads::LoadRequest;
+use state::items::suspects::{CollectionItem, SuspectStatus};
 use state::loads::demand::{DemandCommand, Marked};
 use state::serving::command::QueryCommand;
 use state::settings::Setting;
@@ -24,7 +24,7 @@ use super::{Collections, find, leaders};
 use crate::convert::spelling::Spelling;
 use crate::convert::{self, catalog};
 use crate::status;
-use crate::status::query::{self, TOO_MANY_LOADS};
+use crate::status::query::{self, ITEM_QUARANTINED, TOO_MANY_LOADS};
 
 const WAIT_MAX_MS: u32 = 1_000;
 /// A refusal changes no state, so nothing else would wake a call for it.
@@ -49,12 +49,23 @@ fn taken_room(group: &GroupName, missing: u64) -> String {
     format!("{missing} bytes, which collections in use have in {:?}", group.as_str())
 }
 
+fn over_share(group: &GroupName, missing: u64) -> String {
+    format!(
+        "{}; one collection may have only half of a resource group while others need it",
+        taken_room(group, missing)
+    )
+}
+
 /// What a load on demand would wait for, and what would end that.
 pub fn explain(obstacle: &Obstacle) -> (String, &'static str) {
     match obstacle {
         Obstacle::InUse { group, missing } => {
             let waits = format!("a load needs {}", taken_room(group, *missing));
             (waits, "those become idle, or a query node joins")
+        }
+        Obstacle::OverShare { group, missing } => {
+            let waits = format!("a load needs {}", over_share(group, *missing));
+            (waits, "more query nodes, or a resource group of its own")
         }
         Obstacle::Refused(rejection) => (rejection.to_string(), "more or larger query nodes"),
     }
@@ -87,10 +98,14 @@ impl Collections {
             catalog::at_most(field, ids.len(), REPORTED_MAX)
                 .map(|()| Vec::from_iter(ids.into_iter().map(CollectionId)))
         };
+        catalog::at_most("search_micros", request.search_micros.len(), 2 * REPORTED_MAX)?;
         let (searched, in_use) =
             (ids("searched", request.searched)?, ids("in_use", request.in_use)?);
         let (leader, core) = (self.0.writes.leader_term().await?, &self.0.core);
-        leader.demands.note(&core.views.now().state, core.clock.stamp(), &searched, &in_use);
+        let state = core.views.now().state;
+        leader.demands.note(&state, core.clock.stamp(), &searched, &in_use);
+        let ran = request.search_micros.into_iter();
+        leader.demands.note_time(&state, ran.map(|(id, micros)| (CollectionId(id), micros)));
         Ok(())
     }
 
@@ -117,6 +132,7 @@ impl Collections {
             if !state.is_on_demand(collection) || has_failed {
                 return Err(unready);
             }
+            refuse_quarantined(state, collection, now)?;
             let times = (now, asked_at.plus_ms(wait_ms));
             leader
                 .demands
@@ -166,30 +182,49 @@ impl Collections {
         query::refuse(TOO_MANY_LOADS, message)
     }
 
-    /// Releases cold collections if this load, which a person has asked for, needs their memory.
-    pub(super) async fn make_room(&self, load: &LoadRequest) -> Result<(), Status> {
-        let (leader, core) = (self.0.writes.leader_term().await?, &self.0.core);
-        let (state, now, load) = (core.views.now().state, core.clock.stamp(), load.clone());
-        if !state.has_demand_marks() {
-            return Ok(());
-        }
-        let releases = net::host::spawn_blocking(move || {
-            let view = planner::View { state: &state, term: leader.term, now };
-            leader.demands.room_for(&view, load.collection, &QueryCommand::Load(load))
-        });
-        let actor = Text::cut(&format!("planner:{}", core.raft.place().member));
-        let request = |it| Request {
-            actor: actor.clone(),
-            retry: None,
-            command: Command::Query(QueryCommand::OnDemand(it)),
-        };
-        for releases in releases.await.unwrap_or_default().chunks(256) {
-            let recorded =
-                core.proposer.record(releases.iter().cloned().map(request).collect()).await;
-            recorded.map_err(|error| status::record(&error, "releasing cold collections"))?;
-        }
-        Ok(())
+    /// Has marked collections released if this command, which a person has given, needs their
+    /// memory.
+    pub(super) async fn make_room(
+        &self,
+        write: Option<&v1::WriteOptions>,
+        collection: CollectionId,
+        command: &QueryCommand,
+    ) -> Result<Option<Room>, Status> {
+        let leader = self.0.writes.leader_term().await?;
+        let is_needed = self.0.core.views.now().state.has_demand_marks()
+            && !write.is_some_and(|write| write.validate_only);
+        let room = is_needed.then(|| leader.demands.make_room(collection, command.clone()));
+        Ok(OptionFuture::from(room).await)
     }
+}
+
+/// No search is to wait out its time for a collection that cannot be served before the next trial.
+fn refuse_quarantined(
+    state: &State,
+    collection: CollectionId,
+    now: Timestamp,
+) -> Result<(), Status> {
+    let is_missed = |of: CollectionItem| {
+        let is_first = state.load(collection).is_some_and(|it| it.current.is_none());
+        state
+            .copies_of(of)
+            .any(|key| state.needed(key).current || is_first && state.needed(key).any())
+            && state.copies_of(of).all(|key| state.item(key).is_none())
+    };
+    let pauses = state.suspects_of(collection).filter_map(|(of, it)| match it.status {
+        SuspectStatus::Quarantined { until } if is_missed(*of) => Some((until.since(now), of.item)),
+        _ => None,
+    });
+    let Some((ms, item)) = pauses.max().filter(|(ms, _)| *ms > WAIT_MAX_MS.into()) else {
+        return Ok(());
+    };
+    let message = format!(
+        "{item} of {collection} is quarantined for another {} s, because nodes die when they load \
+         it; `quorate explain collection {}` has the evidence and the remedy",
+        ms.div_ceil(1_000),
+        collection.0
+    );
+    Err(query::refuse(ITEM_QUARANTINED, message))
 }
 
 fn waiting(
@@ -201,7 +236,10 @@ fn waiting(
     let wait = state.load(collection).and_then(|load| planner::explain_load(state, load, now));
     let (waiting_for, lacks_room) = match (obstacle, wait) {
         (Some(Obstacle::InUse { group, missing }), _) => (taken_room(group, *missing), true),
-        (_, Some(wait)) => (wait.what, wait.cause == planner::WaitCause::Room),
+        (Some(Obstacle::OverShare { group, missing }), _) => (over_share(group, *missing), true),
+        (_, Some(wait)) => {
+            (input::moments::moments(&wait.what), wait.cause == planner::WaitCause::Room)
+        }
         (_, None) => (String::from("its turn to be loaded"), false),
     };
     v1::LoadOnDemandResponse { leaders: None, waiting_for, lacks_room }

@@ -31,7 +31,7 @@ use state::serving::event::QueryEvent;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
-use self::summaries::{describe, summary};
+use self::summaries::describe;
 use super::convert::spelling::{self, Spelling};
 use super::convert::{self, catalog, replicas};
 use super::read::page_rows;
@@ -252,8 +252,7 @@ impl CollectionService for Collections {
         let rows = page_rows(request.page_size)?;
         let after = after(&request.page_token)?.map(CollectionId);
         let (view, header) = self.read(request.read.as_ref()).await?;
-        let found = view.state.collections_after(after);
-        let found = found.filter_map(|(id, _)| summary(&view.state, *id));
+        let found = summaries::listed(&view.state, &request, after)?;
         let (collections, next_page_token) = page(rows, found, |row| row.collection_id);
         Ok(Response::new(v1::ListCollectionsResponse { header, collections, next_page_token }))
     }
@@ -311,10 +310,9 @@ impl CollectionService for Collections {
                 load.priority = old.priority;
             }
         }
-        if !request.write.as_ref().is_some_and(|write| write.validate_only) {
-            self.make_room(&load).await?;
-        }
-        let receipt = self.write_for(reason, request.write, QueryCommand::Load(load)).await?;
+        let load = QueryCommand::Load(load);
+        let _room = self.make_room(request.write.as_ref(), collection, &load).await?;
+        let receipt = self.write_for(reason, request.write, load).await?;
         Ok(Response::new(v1::LoadCollectionResponse { receipt }))
     }
 
@@ -344,8 +342,10 @@ impl CollectionService for Collections {
             replica_number: catalog::replica_number("replica_number", request.replica_number)?,
             groups: catalog::groups("resource_groups", &request.resource_groups)?,
         };
-        let receipt =
-            self.write_for(reason, request.write, QueryCommand::UpdateLoad(update)).await?;
+        let first = update.collections.first().copied().unwrap_or(CollectionId(0));
+        let update = QueryCommand::UpdateLoad(update);
+        let _room = self.make_room(request.write.as_ref(), first, &update).await?;
+        let receipt = self.write_for(reason, request.write, update).await?;
         Ok(Response::new(v1::UpdateLoadResponse { receipt }))
     }
 
@@ -391,7 +391,8 @@ impl CollectionService for Collections {
         let request = request.into_inner();
         let (view, header) = self.read(request.read.as_ref()).await?;
         let id = request.collection.map(|meant| find(&view.state, Some(&meant))).transpose()?;
-        Ok(Response::new(v1::ListSuspectsResponse { header, ..suspects::list(&view.state, id) }))
+        let found = suspects::list(&view.state, id, self.0.core.clock.stamp());
+        Ok(Response::new(v1::ListSuspectsResponse { header, ..found }))
     }
 
     async fn get_load_progress(

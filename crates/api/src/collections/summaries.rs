@@ -1,14 +1,37 @@
 //! A collection as a row of a list, and in full.
 
+use std::collections::BTreeSet;
+
 use proto::v1;
 use state::State;
-use state::ids::CollectionId;
+use state::ids::{CollectionId, Text};
 use state::loads::Load;
+use tonic::Status;
 
 use super::loads;
 use crate::convert::{catalog, replicas};
 
-pub(super) fn summary(state: &State, id: CollectionId) -> Option<v1::CollectionSummary> {
+const IDS_MAX: usize = 1_000;
+
+/// Those that a request means, ascending.
+pub(super) fn listed<'a>(
+    state: &'a State,
+    request: &v1::ListCollectionsRequest,
+    after: Option<CollectionId>,
+) -> Result<impl Iterator<Item = v1::CollectionSummary> + use<'a>, Status> {
+    let v1::ListCollectionsRequest { name, collection_ids, .. } = request;
+    catalog::at_most("collection_ids", collection_ids.len(), IDS_MAX)?;
+    let mut chosen = BTreeSet::from_iter(collection_ids.iter().copied().map(CollectionId));
+    if let Some(name) = Text::new(name).ok().filter(|_| !name.is_empty()) {
+        chosen.extend(state.collections_named(&name));
+    }
+    chosen.retain(|id| Some(*id) > after);
+    let is_all = name.is_empty() && collection_ids.is_empty();
+    let all = state.collections_after(after).map(|(id, _)| *id).take_while(move |_| is_all);
+    Ok(all.chain(chosen).filter_map(|id| summary(state, id)))
+}
+
+fn summary(state: &State, id: CollectionId) -> Option<v1::CollectionSummary> {
     let collection = state.collection(id)?;
     let load = state.load(id).map(AsRef::as_ref);
     let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use proto::v1;
 use state::State;
+use state::epoch::Timestamp;
 use state::ids::CollectionId;
 use state::items::Item;
 use state::items::suspects::{CollectionItem, Death, Suspect, SuspectStatus};
@@ -12,23 +13,36 @@ const LISTED_MAX: usize = 1_000;
 
 /// Those of one collection, or of all; without a header.
 #[must_use]
-pub fn list(state: &State, collection: Option<CollectionId>) -> v1::ListSuspectsResponse {
-    let meant = state.suspects().filter(|(of, _)| collection.is_none_or(|it| it == of.collection));
+pub fn list(
+    state: &State,
+    collection: Option<CollectionId>,
+    now: Timestamp,
+) -> v1::ListSuspectsResponse {
+    let items = state.suspects().map(|(of, suspect)| (of.collection, item(state, *of), suspect));
+    let channels = state.suspect_channels(now).map(|(channel, suspect)| {
+        let item = v1::suspect::Item::Channel(channel.spec.name.to_string());
+        (channel.spec.collection, Some(item), suspect)
+    });
+    let meant = items.chain(channels).filter(|(of, ..)| collection.is_none_or(|it| it == *of));
     let mut all = Vec::from_iter(meant);
-    all.sort_by_key(|(_, suspect)| Reverse(suspect.failed_trials));
-    let listed = all.iter().take(LISTED_MAX).map(|(of, suspect)| wire(state, **of, suspect));
+    all.sort_by_key(|(.., suspect)| Reverse(suspect.failed_trials));
     let total = u64::try_from(all.len()).unwrap_or(u64::MAX);
+    let listed =
+        all.into_iter().take(LISTED_MAX).map(|(of, item, suspect)| wire(of, item, suspect));
     v1::ListSuspectsResponse { header: None, suspects: listed.collect(), total }
 }
 
-fn wire(state: &State, of: CollectionItem, suspect: &Suspect) -> v1::Suspect {
-    let item = match of.item {
+fn item(state: &State, of: CollectionItem) -> Option<v1::suspect::Item> {
+    match of.item {
         Item::Segment(segment) => Some(v1::suspect::Item::SegmentId(segment.0)),
         Item::Channel(shard) => {
             let channel = state.collection(of.collection).and_then(|it| it.channel_of(shard));
             channel.map(|name| v1::suspect::Item::Channel(name.to_string()))
         }
-    };
+    }
+}
+
+fn wire(of: CollectionId, item: Option<v1::suspect::Item>, suspect: &Suspect) -> v1::Suspect {
     let quarantined_until_ms = match suspect.status {
         SuspectStatus::Quarantined { until } => until.0,
         SuspectStatus::Suspected | SuspectStatus::FailedTrial | SuspectStatus::Excused => 0,
@@ -40,7 +54,7 @@ fn wire(state: &State, of: CollectionItem, suspect: &Suspect) -> v1::Suspect {
         other_loads: loads.saturating_sub(1),
     };
     v1::Suspect {
-        collection_id: of.collection.0,
+        collection_id: of.0,
         item,
         quarantined_until_ms,
         failed_trials: suspect.failed_trials,

@@ -49,7 +49,7 @@ pub(crate) async fn open(
     }
     let (out, pieces) = mpsc::channel(2);
     let (api, place) = (Arc::clone(api), (view.index, view.term));
-    let present = Some(view.state).filter(|_| request.revision == 0);
+    let present = (request.revision == 0).then_some(view.state);
     let reader = api.core.budget.reader();
     net::host::spawn(async move {
         let index = place.0;

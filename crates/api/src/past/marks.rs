@@ -17,7 +17,7 @@ use state::keys::KeysEvent;
 use state::keys::milvus::diary::Happening;
 use state::node::Registration;
 
-pub(super) use self::outages::outages;
+pub(super) use self::outages::{GroupOutages, outages};
 use self::sentences::{Names, Sentence};
 use crate::events::audit;
 
@@ -144,8 +144,7 @@ impl Marks {
             if self.ended.len() >= ENDED_MAX {
                 self.ended.pop_front();
             }
-            let (revision, at) = (record.revision, record.at);
-            self.ended.push_back(Ended { node: node.node, registration, revision, at, cause });
+            self.ended.push_back(Ended::new(record, node.node, registration, cause));
         } else if let Event::Keys(KeysEvent::LeaseConnectionChanged { disconnected_at, .. }) = event
         {
             self.disconnects.extend(disconnected_at.map(|at| (at.0, record.revision.0)));
@@ -165,16 +164,17 @@ impl Marks {
         span_ms: &RangeInclusive<u64>,
         most: usize,
         hides_users: bool,
-        outages: &[v1::TimelineMark],
+        [of_group, of_milvus]: [&[v1::TimelineMark]; 2],
     ) -> (Vec<v1::TimelineMark>, usize) {
         let all = self.ranks.values().flat_map(|marks| marks.iter().rev());
         let allowed = all.filter(|it| !(hides_users && it.is_about_users)).map(|it| &it.shown);
         // The ends of sessions remain only where they are older than all outages that are known.
-        let known_from_ms = outages.last().map_or(u64::MAX, |it| it.at_ms);
+        let known_from_ms = of_milvus.last().map_or(u64::MAX, |it| it.at_ms);
         let is_told = |it: &v1::TimelineMark| {
             it.kind == "milvus" && it.severity == "error" && it.at_ms >= known_from_ms
         };
-        let mut found = outages.iter().chain(allowed.filter(|it| !is_told(it))).filter(|it| {
+        let outages = of_group.iter().chain(of_milvus);
+        let mut found = outages.chain(allowed.filter(|it| !is_told(it))).filter(|it| {
             it.at_ms <= *span_ms.end() && it.until_ms.unwrap_or(it.at_ms) >= *span_ms.start()
         });
         let mut marks = Vec::from_iter(found.by_ref().take(most).cloned());

@@ -17,6 +17,7 @@ use coordinator::history::ended::EndedSessions;
 use coordinator::leader::LeaderTerm;
 use coordinator::verdict::findings::Verdict;
 use coordinator::verdict::judge_past;
+use coordinator::verdict::reasons::group::Reason;
 use coordinator::view::View;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
@@ -40,7 +41,7 @@ const CALLS: &str = "GetStatus GetSettings ListChannels DescribeChannel FindOwne
     ListNodes DescribeNode ForecastDrain ListCheckers GetBalanceStatus GetDistribution
     CheckDistribution ListPins PlanBalance Explain ListTasks CheckHealth ListFindings
     ListResourceGroups DescribeResourceGroup DescribeMilvus ListMilvusProcesses ListMilvusChannels
-    ListMilvusCollections GetMilvusSpace ListKeys DescribeKey ListNodeItems ListSuspects";
+    ListMilvusCollections GetMilvusSpace ListKeys DescribeKey ScanKeys ListNodeItems ListSuspects";
 
 struct Scope {
     revision: Revision,
@@ -112,6 +113,20 @@ impl ApiContext {
     pub(crate) async fn verdict_at(&self, revision: Revision) -> Result<(View, Verdict), Status> {
         let moment = self.reads.archive.moment(revision).await?;
         Ok((moment.view.clone(), judge_past(&self.core, &moment.view, &moment.ended).await))
+    }
+
+    /// Adds the outage of the group in which a past time lies, if there was one.
+    pub(crate) async fn judge_time(&self, at_ms: u64, verdict: &mut Verdict) -> Result<(), Status> {
+        let now_ms = self.core.time(&self.reads.archive.present().await?).0;
+        let outages = self.reads.archive.timeline.lock().outages.marks(&self.core, now_ms);
+        if let Some(it) = outages.iter().find(|it| (it.at_ms..=it.until_ms()).contains(&at_ms)) {
+            let remedy = match it.ongoing {
+                true => "run `quorate health` without `--at`",
+                false => "it is over; the members' logs of that time tell the cause",
+            };
+            verdict.add(Reason::NoQuorum, || (it.text.clone(), remedy));
+        }
+        Ok(())
     }
 
     /// Looks at the sessions that had ended by the view that this call has taken.

@@ -40,7 +40,9 @@ impl HistoryService for History {
         let outages = net::host::spawn_blocking(move || marks::outages(&view.state, now_ms));
         let mut outages = outages.await.map_err(|_| status::stopping())?;
         let timeline = archive.timeline.lock();
+        let mut own_outages = timeline.outages.marks(core, now_ms);
         timeline.place(&mut outages);
+        timeline.place(&mut own_outages);
         let from_ms = match (asked.from_ms, asked.span_ms) {
             (0, 0) => timeline.first_from(0, Revision(0)).map_or(to_ms, |it| it.at_ms.min(to_ms)),
             (0, span_ms) => to_ms.saturating_sub(span_ms),
@@ -51,7 +53,7 @@ impl HistoryService for History {
             &(from_ms..=to_ms),
             most.into(),
             core.gate.hides_users(),
-            &outages,
+            [&own_outages, &outages],
         );
         let oldest = timeline.first_from(index, revision);
         Ok(Response::new(v1::GetTimelineResponse {
@@ -75,21 +77,22 @@ impl HistoryService for History {
         let view = archive.admitted_view()?;
         let (present, now_ms) = (self.moment_of(&view), self.0.core.time(&view).0);
         drop(view);
-        let moment = match request.into_inner().by {
+        let (moment, asked_ms) = match request.into_inner().by {
             Some(By::Revision(revision)) if revision != present.revision => {
-                v1::Moment { revision, at_ms: archive.time_of(Revision(revision)).await?.0 }
+                (v1::Moment { revision, at_ms: archive.time_of(Revision(revision)).await?.0 }, 0)
             }
-            None | Some(By::Revision(_)) => present,
+            None | Some(By::Revision(_)) => (present, 0),
             Some(By::AtMs(at_ms)) if at_ms > now_ms.saturating_add(AHEAD_MS_MAX) => {
                 let allowed = "that time is in the future; check its date and time zone";
                 return Err(status::bad_field("at_ms", at_ms, allowed));
             }
-            Some(By::AtMs(at_ms)) => self.in_force(at_ms, present).await?,
+            Some(By::AtMs(at_ms)) => (self.in_force(at_ms, present).await?, at_ms),
             Some(By::AgoMs(ago_ms)) => {
-                self.in_force(now_ms.saturating_sub(ago_ms), present).await?
+                let at_ms = now_ms.saturating_sub(ago_ms);
+                (self.in_force(at_ms, present).await?, at_ms)
             }
         };
-        Ok(Response::new(v1::FindMomentResponse { moment: Some(moment) }))
+        Ok(Response::new(v1::FindMomentResponse { moment: Some(moment), asked_ms }))
     }
 
     async fn compare_moments(

@@ -12,7 +12,7 @@ use state::epoch::Revision;
 use state::event::{Event, EventRecord};
 use state::keys::KeysEvent;
 
-use super::marks::Marks;
+use super::marks::{GroupOutages, Marks};
 
 /// A day, if something happens every second.
 const TICKS_MAX: usize = 86_400;
@@ -38,6 +38,7 @@ pub(super) struct Timeline {
     /// The revision at which an import last began those numbers anew.
     renumbered: u64,
     pub(super) marks: Marks,
+    pub(super) outages: GroupOutages,
 }
 
 impl Timeline {
@@ -57,6 +58,9 @@ impl Timeline {
             self.ticks.push_back(Tick { moment, index: *index, total: last.total + 1 });
             self.follow_writes(record);
             self.marks.take(record, present, ended);
+            if let [Event::OutageEnded { from, until }] = record.events[..] {
+                self.outages.note(from, until);
+            }
         }
     }
 

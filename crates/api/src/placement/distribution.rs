@@ -7,6 +7,7 @@ use proto::v1;
 use state::State;
 use state::epoch::Timestamp;
 use state::ids::{CollectionId, NodeId, SegmentId, Shard};
+use state::items::counts::ShardCounts;
 use state::items::{Item, ItemKey};
 use state::node::{Node, NodeStatus, Role};
 use tonic::Status;
@@ -169,4 +170,15 @@ pub fn tasks(
         }
     }
     (tasks, total)
+}
+
+/// How many items wait for a node, without those that are tasks because they have failed.
+pub fn unplaced(state: &State) -> u64 {
+    let sum = |counts: &[ShardCounts]| counts.iter().map(|it| u64::from(it.any)).sum::<u64>();
+    let lacking = state.lacking().filter_map(|id| state.replica(id)).map(|replica| {
+        let placed = state.replica_counts(replica.replica).map_or(0, |it| sum(&it.placed));
+        sum(state.wanted(replica.collection)).saturating_sub(placed)
+    });
+    let failed = state.troubles().filter(|(key, _)| state.item(**key).is_none()).count();
+    lacking.sum::<u64>().saturating_sub(u64::try_from(failed).unwrap_or(u64::MAX))
 }

@@ -219,7 +219,8 @@ impl PlacementService for Placement {
         let (tasks, total) =
             distribution::tasks(&view.state, self.0.core.time(&view), limit, |_| true);
         let (tasks, _) = pages::page(limit, tasks.into_iter());
-        Ok(Response::new(v1::ListTasksResponse { header, tasks, total }))
+        let unplaced = distribution::unplaced(&view.state);
+        Ok(Response::new(v1::ListTasksResponse { header, tasks, total, unplaced }))
     }
 
     async fn get_metrics(
@@ -237,7 +238,7 @@ impl PlacementService for Placement {
         &self,
         request: Request<v1::ListFindingsRequest>,
     ) -> Result<Response<v1::ListFindingsResponse>, Status> {
-        checkups::findings(&self.0, request.into_inner().read).await.map(Response::new)
+        checkups::findings(&self.0, request.into_inner()).await.map(Response::new)
     }
 
     async fn check_health(

@@ -28,6 +28,8 @@ pub const COLLECTION_NOT_FULLY_LOADED: Known =
 /// The collection has no current target.
 pub const COLLECTION_ON_RECOVERING: Known =
     Known(106, "COLLECTION_ON_RECOVERING", Code::FailedPrecondition, true);
+/// A search needs an item that kills the nodes which load it.
+pub const ITEM_QUARANTINED: Known = Known(103, "ITEM_QUARANTINED", Code::FailedPrecondition, false);
 /// Too many loads on demand are waited for.
 pub const TOO_MANY_LOADS: Known = Known(4, "TOO_MANY_LOADS", Code::ResourceExhausted, true);
 /// The collection has no such partition.

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -34,6 +34,11 @@ pub fn sync_folder(folder: &Path) -> io::Result<()> {
         }
         other => other,
     }
+}
+
+pub(crate) fn stored_ms(modified: SystemTime) -> u64 {
+    let age = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(age.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[derive(Clone)]
@@ -75,8 +80,7 @@ impl Store for Directory {
                     continue;
                 }
                 for (name, file) in entries(&path.join(&inner))? {
-                    let age = file.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
-                    let stored_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+                    let stored_ms = stored_ms(file.modified()?);
                     if file.is_file() && !name.starts_with(PARTIAL) {
                         let key = format!("{outer}/{inner}/{name}");
                         listing.push(Listed { key, bytes: file.len(), stored_ms });
@@ -200,7 +204,7 @@ fn read_chunk(file: File) -> io::Result<(Bytes, Option<File>)> {
     let bytes = file.metadata()?.len().min(CHUNK_BYTES);
     let mut chunk = Vec::with_capacity(usize::try_from(bytes).unwrap_or(0));
     let count = (&file).take(CHUNK_BYTES).read_to_end(&mut chunk)?;
-    Ok((chunk.into(), Some(file).filter(|_| wide(count) == CHUNK_BYTES)))
+    Ok((chunk.into(), (wide(count) == CHUNK_BYTES).then_some(file)))
 }
 
 /// Without those that vanish meanwhile, and links that lead nowhere.

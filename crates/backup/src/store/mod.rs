@@ -13,8 +13,8 @@ use futures::{StreamExt, TryStreamExt};
 use tokio::time::timeout;
 
 pub(crate) use self::bucket::{Bucket, Variables};
-pub(crate) use self::directory::Directory;
 pub use self::directory::sync_folder;
+pub(crate) use self::directory::{Directory, stored_ms};
 pub(crate) use self::memory::Memory;
 use crate::error::{Error, Fault};
 use crate::object::wide;
@@ -26,11 +26,14 @@ const SLOWEST_BYTES_PER_SECOND: u64 = 128 << 10;
 /// The content of an object on its way.
 pub(crate) type Chunks = BoxStream<'static, Result<Bytes, Fault>>;
 
+/// An object or a file.
 #[derive(Debug, Clone)]
-pub(crate) struct Listed {
-    pub(crate) key: String,
-    pub(crate) bytes: u64,
-    pub(crate) stored_ms: u64,
+pub struct Listed {
+    /// Its path below the location, with slashes.
+    pub key: String,
+    pub bytes: u64,
+    /// By the clock of the store. A copy has a later time.
+    pub stored_ms: u64,
 }
 
 #[derive(Debug, Clone, Default)]

@@ -223,6 +223,10 @@ async fn keys_come_from_the_files_of_the_aws_command_line_and_follow_them() {
         repository.timelines().await.unwrap();
         assert_eq!(bucket.quirks.lock().key_id, id);
     }
+    let colons = "[work]\naws_access_key_id: colon=\naws_secret_access_key : hush\n";
+    fs::write(folder.join("credentials"), colons).unwrap();
+    repository.timelines().await.unwrap();
+    assert_eq!(bucket.quirks.lock().key_id, "colon=");
     for (variable, said) in [
         (("AWS_PROFILE", "sso"), "`sso_session`, which is not supported"),
         (("AWS_ROLE_ARN", "role"), "AWS_ROLE_ARN is ignored without AWS_WEB_IDENTITY_TOKEN_FILE"),

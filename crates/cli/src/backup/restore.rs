@@ -14,6 +14,7 @@ use restore::{GENERATION_MAX, Request};
 use crate::key_flags::{self, KeyFlags};
 use crate::member::awaited::Awaited;
 use crate::member::member_address;
+use crate::milvus::{STORAGE_VARIABLE, location};
 
 /// Arguments of `backup restore`.
 #[derive(Debug, Args)]
@@ -101,6 +102,10 @@ pub(crate) struct PlanFlags {
     /// of its group has them.
     #[arg(long)]
     users_of_backup: bool,
+    /// Compare the keys with Milvus' files in this directory or bucket, and reserve exactly the
+    /// segments that Woodpecker has there.
+    #[arg(long, value_name = "STORAGE", env = STORAGE_VARIABLE, hide_env_values = true)]
+    milvus_storage: Option<String>,
 }
 
 /// Flags of every command that begins a group from old data.
@@ -124,12 +129,16 @@ pub(crate) struct FoundingFlags {
 }
 
 impl Restore {
+    pub(crate) fn code(&self) -> Option<&str> {
+        self.flags.plan.confirm.as_deref()
+    }
+
     pub(crate) async fn run(self, global: &Global, output: &Output) -> Result<(), Failure> {
         let source = match self.newest_file {
             true => restore::source::newest_file(&self.source).await?,
             false => self.source,
         };
-        let request = self.flags.request(source);
+        let request = self.flags.request(source)?;
         let Some(backup_dir) = self.backup_dir else {
             self.awaited.wait(&self.members, global).await?;
             let members =
@@ -145,9 +154,14 @@ impl Restore {
 }
 
 impl SourceFlags {
-    fn request(&self, source: PathBuf) -> Request {
+    fn request(&self, source: PathBuf) -> Result<Request, Failure> {
         let etcd = etcd::Options { skips_hash_check: self.skip_hash_check, ..self.etcd.options() };
-        Request { at: self.at, timeline: self.timeline.clone(), etcd, ..self.plan.request(source) }
+        Ok(Request {
+            at: self.at,
+            timeline: self.timeline.clone(),
+            etcd,
+            ..self.plan.request(source)?
+        })
     }
 }
 
@@ -167,13 +181,14 @@ impl EtcdFlags {
 }
 
 impl PlanFlags {
-    pub(crate) fn request(&self, source: PathBuf) -> Request {
-        Request {
+    pub(crate) fn request(&self, source: PathBuf) -> Result<Request, Failure> {
+        Ok(Request {
             source,
+            milvus_storage: location(self.milvus_storage.as_deref())?,
             keeps_own_users: self.users_of_backup,
             confirmed: self.confirm.clone(),
             ..self.founding.request()
-        }
+        })
     }
 }
 

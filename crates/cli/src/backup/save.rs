@@ -200,7 +200,7 @@ pub(crate) async fn download(
 
 /// Unlike the directory of a fenced member, its backup does not know of the successor.
 async fn warn_if_shut_out(global: &Global, output: &Output) -> Option<()> {
-    let asked = client::proto::ListFindingsRequest { read: global.read() };
+    let asked = client::proto::ListFindingsRequest { read: global.read(), at_ms: 0 };
     let findings = connect(global).ok()?.list_findings(asked).await.ok()?.findings;
     let cause = findings.into_iter().find(|it| it.reason == "member_shut_out")?.text;
     output.note(&format!(

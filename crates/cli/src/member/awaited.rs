@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 const ANSWER_WAIT: Duration = Duration::from_secs(2);
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(crate) struct Awaited {
     /// First wait this long for all listed members to answer.
     #[arg(long, env = "QUORATE_WAIT_FOR_MEMBERS", value_parser = duration, value_name = "DURATION")]

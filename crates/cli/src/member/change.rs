@@ -96,7 +96,10 @@ pub(super) async fn run(change: Change, global: &Global, output: &Output) -> Res
     drop(progress);
     warn_if_fragile(answer.voters.len(), output);
     if is_leaving && answer.changed && global.files.credentials()?.connector().is_some() {
-        output.note("its key may still do everything: if others could get it, rotate the CA");
+        output.note(
+            "the key of the former member can still do everything: if others could get it, rotate \
+             the CA",
+        );
     }
     let shown =
         Changed { changed: answer.changed, voters: answer.voters, learners: answer.learners };

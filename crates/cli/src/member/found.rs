@@ -18,7 +18,7 @@ use server::SERVED;
 use super::awaited::Awaited;
 use super::member_address;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(crate) struct Bootstrap {
     /// All members, each as NUMBER=PEER_ADDRESS,CLIENT_ADDRESS.
     #[arg(required = true, value_parser = member_address, value_name = "N=PEER,CLIENT")]
@@ -48,7 +48,7 @@ struct Bootstrapped {
     created: bool,
 }
 
-pub(super) async fn bootstrap(
+pub(crate) async fn bootstrap(
     arguments: Bootstrap,
     global: &Global,
     output: &Output,

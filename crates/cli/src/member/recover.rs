@@ -57,5 +57,5 @@ pub(crate) async fn run(
         }
     };
     let options = Options { member, backup_to, is_confirmed };
-    survivor::recover(&plan.request(data_dir), &options, global, output).await
+    survivor::recover(&plan.request(data_dir)?, &options, global, output).await
 }

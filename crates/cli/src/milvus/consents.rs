@@ -10,7 +10,10 @@ use client::proto::{
 };
 use console::{Code, Failure, Global, Output, connect};
 use migrate::{Setting, refused, shown, woodpecker};
+use milvus_files::{Report, Verdict};
 use serde_json::json;
+
+use super::verify;
 
 /// Subcommands of `milvus`.
 #[derive(Debug, Subcommand)]
@@ -29,9 +32,16 @@ pub(crate) enum Consent {
         /// The etcd.rootPath of that Milvus; needed if several are affected.
         #[arg(long, value_name = "PATH")]
         root: Option<String>,
+        /// First check Milvus' files in this directory or bucket; default: the group's
+        /// milvus.storage.
+        #[arg(long, value_name = "STORAGE", env = verify::STORAGE_VARIABLE, hide_env_values = true)]
+        milvus_storage: Option<String>,
+        /// Go on although files are missing, are newer than the keys, or cannot be checked.
+        #[arg(long)]
+        accept_loss: bool,
     },
-    /// Let Milvus start without the deleted keys, or the backup's later writes, that `health`
-    /// reports. Their rows are lost.
+    /// Let Milvus start without the deleted keys, the later writes or the check of Woodpecker's
+    /// files that `health` reports. Their rows are lost.
     AcceptLoss {
         /// The etcd.rootPath of that Milvus; needed if several are affected.
         #[arg(long, value_name = "PATH")]
@@ -45,7 +55,10 @@ impl Consent {
         match self {
             Self::New { root, another } => allow_new(root, another, &operator, output).await,
             Self::AcceptLoss { root } => accept_loss(root, &operator, output).await,
-            Self::AllowCleanup { root } => allow_cleanup(root, &operator, output).await,
+            Self::AllowCleanup { root, milvus_storage, accept_loss } => {
+                let check = Check { storage: milvus_storage, accepts_loss: accept_loss };
+                allow_cleanup(root, check, &operator, output).await
+            }
         }
     }
 }
@@ -125,13 +138,53 @@ fn given_up(losses: &[String]) -> String {
     text
 }
 
+/// The look at Milvus' files before it may delete some.
+struct Check {
+    storage: Option<String>,
+    accepts_loss: bool,
+}
+
+impl Check {
+    /// Of the Milvus under this root path; none: no storage is known.
+    async fn run(
+        self,
+        path: &str,
+        described: &DescribeKeySpaceResponse,
+        operator: &Operator,
+        output: &Output,
+    ) -> Result<Option<Report>, Failure> {
+        let given = verify::location(self.storage.as_deref())?;
+        let Some(storage) = given.clone().or(verify::location(Some(&described.milvus_storage))?)
+        else {
+            return Ok(None);
+        };
+        let (group, path) = (verify::Group(operator, None), path.trim_end_matches('/'));
+        let known = Vec::from_iter(described.milvus_roots.iter().map(|it| it.to_vec()));
+        let (_, report) = verify::compare(&group, &known, Some(path), &storage, output).await?;
+        let is_sound = matches!(report.verdict, Verdict::Sound | Verdict::Garbage);
+        if self.accepts_loss || (is_sound && !report.is_blank()) {
+            return Ok(Some(report));
+        }
+        let (path, storage) = (server::quoted(path), server::quoted(&storage.to_string()));
+        let flag = given.map_or(String::new(), |_| format!(" --milvus-storage {storage}"));
+        let why = format!(
+            "garbage collection stays off: {}. `quorate milvus verify {storage} --root {path}` has \
+             the details. To let Milvus delete every file that its keys do not name all the same, \
+             run `quorate milvus allow-cleanup --root {path}{flag} --accept-loss`",
+            report.summary()
+        );
+        Err(Failure::new(Code::Conflict, why))
+    }
+}
+
 async fn allow_cleanup(
     root: Option<String>,
+    check: Check,
     operator: &Operator,
     output: &Output,
 ) -> Result<(), Failure> {
     let described = describe(operator).await?;
-    let mut paused = described.paused_cleanups;
+    let mut paused = described.paused_cleanups.clone();
     let path_of =
         |key: &[u8]| shown(key).rsplit_once("config/").map_or(String::new(), |it| it.0.into());
     if let Some(wanted) = &root {
@@ -149,6 +202,10 @@ async fn allow_cleanup(
         );
         return Err(Failure::new(Code::Conflict, why));
     }
+    let files = match paths.first() {
+        Some(path) => check.run(path, &described, operator, output).await?,
+        None => None,
+    };
     for setting in &paused {
         let asked = AllowCleanupRequest { write: None, key: setting.key.clone() };
         operator.allow_cleanup(asked).await.map_err(refused)?;
@@ -162,7 +219,9 @@ async fn allow_cleanup(
         }
         _ => String::from("Your own setting applies from Milvus' next start."),
     };
-    output.show(&json!({ "settings": settings }), |_| lines.chain([end]).collect())
+    let checked = files.iter().map(|it| format!("Milvus' files: {}.\n", it.summary()));
+    let shown = json!({ "settings": settings, "files": files });
+    output.show(&shown, |_| checked.chain(lines).chain([end]).collect())
 }
 
 async fn accept_loss(

@@ -95,7 +95,7 @@ impl Undo {
 
     async fn in_group(&self, operator: &Operator) -> Result<Answer, client::Error> {
         let to = match self.to {
-            Some(to) => Some(super::look_up(operator, to).await?),
+            Some(to) => super::look_up(operator, to).await?.moment,
             None => None,
         };
         let revision = to.map(|it| it.revision).or(self.revision).unwrap_or_default();

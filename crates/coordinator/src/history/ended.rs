@@ -45,9 +45,39 @@ pub struct Ended {
     pub at: Timestamp,
     /// Why.
     pub cause: DownCause,
+    /// The same process has begun a new session in its place.
+    pub is_resumed: bool,
+}
+
+/// Whether the session that a record begins is of the same process as this one, which it ends.
+/// None: it begins none, or the worker does not tell.
+#[must_use]
+pub fn resumes(record: &EventRecord, ended: &Registration) -> Option<bool> {
+    record.events.iter().find_map(|event| {
+        let Event::NodeCameUp { registration, .. } = event else { return None };
+        registration.has_process_of(ended)
+    })
 }
 
 impl Ended {
+    /// The end of this session in this record.
+    #[must_use]
+    pub fn new(
+        record: &EventRecord,
+        node: NodeId,
+        registration: Registration,
+        cause: DownCause,
+    ) -> Self {
+        let is_resumed = resumes(record, &registration) == Some(true);
+        Self { node, registration, revision: record.revision, at: record.at, cause, is_resumed }
+    }
+
+    /// Whether another process took its name or address.
+    #[must_use]
+    pub fn is_taken_over(&self) -> bool {
+        self.cause == DownCause::Replaced && !self.is_resumed
+    }
+
     /// Why, in words.
     #[must_use]
     pub const fn reason(&self) -> &'static str {
@@ -55,6 +85,7 @@ impl Ended {
             DownCause::Expired => DIED,
             DownCause::Exited => EXITED,
             DownCause::Revoked => "it left, or an operator ended it",
+            DownCause::Replaced if self.is_resumed => "its process registered again",
             DownCause::Replaced => "another process registered under its name or address",
         }
     }
@@ -74,14 +105,7 @@ impl EndedSessions {
         for event in &record.events {
             let Event::NodeWentDown { node, cause } = event else { continue };
             let Some(found) = before.node(node.node) else { continue };
-            let ended = Ended {
-                node: node.node,
-                registration: found.registration.clone(),
-                revision: record.revision,
-                at: record.at,
-                cause: *cause,
-            };
-            self.push(ended);
+            self.push(Ended::new(record, node.node, found.registration.clone(), *cause));
         }
     }
 
@@ -144,10 +168,10 @@ impl EndedSessions {
     pub(crate) fn contested(&self, now: Timestamp) -> Vec<Registration> {
         let last = self.last.lock();
         let mut losses = BTreeMap::new();
-        for Ended { registration, at, cause, .. } in last.iter().rev() {
+        for ended @ Ended { registration, at, .. } in last.iter().rev() {
             let is_newest = !losses.contains_key(&registration.name);
             let within_ms = if is_newest { CONTEST_OVER_MS } else { CONTEST_MS };
-            if *cause == DownCause::Replaced && now.since(*at) < within_ms {
+            if ended.is_taken_over() && now.since(*at) < within_ms {
                 losses.entry(&registration.name).or_insert((0, registration)).0 += 1;
             }
         }
@@ -180,7 +204,7 @@ impl EndedSessions {
         let Some(ended) = self.find(|ended| ended.node == session.node) else { return over };
         let Registration { name, address, .. } = &ended.registration;
         let mut live = state.nodes().filter(|node| node.status != NodeStatus::Down);
-        let successor = (ended.cause == DownCause::Replaced).then(|| {
+        let successor = ended.is_taken_over().then(|| {
             state.node_by_name(name).or_else(|| live.find(|it| it.registration.address == *address))
         });
         let Some(node) = successor.flatten() else { return format!("{over}: {}", ended.reason()) };

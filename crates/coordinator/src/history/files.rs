@@ -93,6 +93,11 @@ impl HistoryFiles {
         self.inner().segments.iter().cloned().collect()
     }
 
+    /// Where the member keeps when it last had a leader. That is history too, and goes with it.
+    pub(crate) fn contact_file(&self) -> PathBuf {
+        self.dir.join("quorum")
+    }
+
     /// The last revision in the files.
     #[must_use]
     pub fn last(&self) -> Option<Revision> {

@@ -1,58 +1,81 @@
-//! The duty that loads marked collections for searches, and releases cold ones. Who waits, and what
-//! is in use, it knows only from routers, which tell a new leader the same.
+//! Who waits for a marked collection, and which are in use. The leader knows that only from
+//! routers, which tell a new leader the same; the planner decides.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use planner::View;
-use planner::demand::{self, Obstacle, Round, Use, Uses};
+use planner::demand::{self, Demand, Obstacle, Traffic, Use, Uses, Want};
 use state::State;
-use state::command::Command;
-use state::epoch::{Revision, Timestamp};
+use state::epoch::Timestamp;
 use state::ids::{CollectionId, GroupName, Text};
-use state::loads::demand::{Decision, DemandCommand};
-use state::outcome::Outcome;
+use state::loads::demand::{Decision, DemandCommand, ReleaseCause};
 use state::serving::command::QueryCommand;
 use state::settings::Setting;
-use tokio::sync::Notify;
-use tokio::time::sleep;
-use tracing::warn;
+use tokio::sync::{Notify, watch};
 
-use super::{LeaderTerm, Parts};
+use super::LeaderTerm;
 
 /// Collections that all callers together may wait for.
 pub const WAITING_MAX: usize = 1_024;
-/// Loads, and releases of idle collections, in one log entry.
-const DECISIONS_MAX: usize = 64;
 /// A request lasts this much longer than its call, until the router has repeated it.
 const REPEATED_WITHIN_MS: u64 = 250;
 /// A load that takes longer no longer counts against its caller, so broken ones lock nobody out.
 const CHARGED_MS: u64 = 30_000;
-/// While somebody waits for room, and otherwise.
-const LOOK: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(250));
+/// While somebody waits for room.
+const LOOK_MS: u64 = 20;
 const SWEEP_MS: u64 = 2_000;
 /// A shorter wait for room is normal during a scan.
-const ROOM_AWAITED_MS: u64 = 5_000;
+pub(crate) const ROOM_AWAITED_MS: u64 = 5_000;
+/// For so long after its last search, a collection that could not be loaded is a finding.
+const FAILURE_TOLD_MS: u64 = 60_000;
+/// Then a command is written without its room, and apply says what it lacks.
+const ROOM_WAIT: Duration = Duration::from_secs(5);
 
 /// What routers have told this leader.
 #[derive(Debug, Default)]
 pub struct Demands {
-    uses: Mutex<Uses>,
-    wants: Mutex<BTreeMap<CollectionId, Want>>,
-    asked: Notify,
+    heard: Mutex<Heard>,
+    waiting: Mutex<Waiting>,
+    pub(super) asked: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Heard {
+    uses: Uses,
+    /// For how many microseconds searches have run since the traffic was last measured.
+    ran: BTreeMap<CollectionId, u64>,
+    traffic: Traffic,
+    measure_at: Timestamp,
+    sweep_at: Timestamp,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    searches: BTreeMap<CollectionId, Search>,
+    /// Each is kept for as long as its caller holds the [`Room`], and is told once it was planned.
+    rooms: Vec<(Want, watch::Sender<bool>)>,
+    /// Searches that were refused, or have waited for long, with when that was last so.
+    failures: BTreeMap<CollectionId, (Timestamp, Obstacle)>,
+    look_at: Option<Timestamp>,
 }
 
 /// A collection that a search has asked for.
 #[derive(Debug, Clone)]
-struct Want {
+struct Search {
     caller: Text,
     since: Timestamp,
     until: Timestamp,
     obstacle: Option<Obstacle>,
     is_decided: bool,
+}
+
+/// No load on demand takes the room that was made for a command, until this is dropped.
+#[derive(Debug)]
+#[must_use]
+pub struct Room {
+    _planned: watch::Receiver<bool>,
 }
 
 /// Whose limit a further load would exceed.
@@ -76,38 +99,51 @@ impl Demands {
         caller: &Text,
         (now, until): (Timestamp, Timestamp),
     ) -> Result<(), TooMany> {
-        self.note(state, now, &[], &[collection]);
-        let (mut wants, until) = (self.wants.lock(), until.plus_ms(REPEATED_WITHIN_MS));
         if state.load(collection).is_some() {
+            self.note(state, now, &[], &[collection]);
             return Ok(());
         }
+        self.heard.lock().of(state, collection, now).loading(now);
+        let (waiting, until) = (&mut *self.waiting.lock(), until.plus_ms(REPEATED_WITHIN_MS));
+        let searches = &mut waiting.searches;
         // A load that was decided on a newer state than this one is asked for again, to no effect.
-        if let Some(want) = wants.get_mut(&collection).filter(|it| !it.is_decided) {
-            want.until = want.until.max(until);
+        if let Some(search) = searches.get_mut(&collection).filter(|it| !it.is_decided) {
+            search.until = search.until.max(until);
             return Ok(());
         }
-        wants.retain(|id, it| *id != collection && it.lasts(state, *id, now));
+        searches.retain(|id, it| *id != collection && it.lasts(state, *id, now));
         let most = state.number(Setting::OnDemandLoadsPerCaller);
-        if wants.values().filter(|it| it.caller == *caller).count().try_into().unwrap_or(most)
-            >= most
-        {
+        let own = searches.values().filter(|it| it.caller == *caller).count();
+        if own.try_into().unwrap_or(most) >= most {
             return Err(TooMany::OfCaller(most));
         }
-        if wants.len() >= WAITING_MAX {
+        if searches.len() >= WAITING_MAX {
             return Err(TooMany::OfAll);
         }
-        let caller = caller.clone();
-        wants.insert(
-            collection,
-            Want { caller, since: now, until, obstacle: None, is_decided: false },
-        );
+        let (caller, obstacle) = (caller.clone(), None);
+        searches
+            .insert(collection, Search { caller, since: now, until, obstacle, is_decided: false });
+        waiting.look_at = Some(now);
         self.asked.notify_one();
         Ok(())
     }
 
+    /// Has the planner release marked collections if this command needs their memory.
+    pub async fn make_room(&self, collection: CollectionId, command: QueryCommand) -> Room {
+        let (tell, mut planned) = watch::channel(false);
+        {
+            let mut waiting = self.waiting.lock();
+            waiting.rooms.push((Want::Room { collection, command }, tell));
+            waiting.look_at = Some(Timestamp::default());
+        }
+        self.asked.notify_one();
+        drop(tokio::time::timeout(ROOM_WAIT, planned.wait_for(|it| *it)).await);
+        Room { _planned: planned }
+    }
+
     /// Why the last round did not load it.
     pub fn obstacle(&self, collection: CollectionId) -> Option<Obstacle> {
-        self.wants.lock().get(&collection)?.obstacle.clone()
+        self.waiting.lock().searches.get(&collection)?.obstacle.clone()
     }
 
     /// Takes in a report of a router.
@@ -118,11 +154,10 @@ impl Demands {
         searched: &[CollectionId],
         in_use: &[CollectionId],
     ) {
-        let mut uses = self.uses.lock();
+        let mut heard = self.heard.lock();
         let all = searched.iter().map(|it| (*it, true)).chain(in_use.iter().map(|it| (*it, false)));
         for (collection, is_search) in all.filter(|(it, _)| state.is_on_demand(*it)) {
-            let heard =
-                uses.entry(collection).or_insert_with(|| Use::unheard(state, collection, now));
+            let heard = heard.of(state, collection, now);
             heard.seen = now;
             if is_search {
                 heard.searched(state, now);
@@ -130,57 +165,146 @@ impl Demands {
         }
     }
 
-    /// For each collection that has waited for room for a while, where and how many bytes it lacks.
-    pub fn without_room(&self, now: Timestamp) -> Vec<(GroupName, u64)> {
-        let wants = self.wants.lock();
-        let lasting = wants.values().filter(|it| now.since(it.since) >= ROOM_AWAITED_MS);
-        let lack = |it: &Want| match &it.obstacle {
-            Some(Obstacle::InUse { group, missing }) => Some((group.clone(), *missing)),
-            Some(Obstacle::Refused(_)) | None => None,
-        };
-        lasting.filter_map(lack).collect()
+    /// Takes in for how many microseconds the searches ran that have ended at a router.
+    pub fn note_time(&self, state: &State, ran: impl Iterator<Item = (CollectionId, u64)>) {
+        let mut heard = self.heard.lock();
+        for (collection, micros) in ran.filter(|(it, _)| state.is_on_demand(*it)) {
+            let sum = heard.ran.entry(collection).or_default();
+            *sum = sum.saturating_add(micros);
+        }
+    }
+
+    /// The collections that searches could not load of late, and why.
+    pub fn failures(&self, state: &State, now: Timestamp) -> Vec<(CollectionId, Obstacle)> {
+        let Waiting { failures, searches, .. } = &mut *self.waiting.lock();
+        failures.retain(|collection, (at, obstacle)| {
+            let is_told = match obstacle {
+                Obstacle::InUse { .. } => searches.contains_key(collection),
+                Obstacle::OverShare { .. } | Obstacle::Refused(_) => {
+                    now.since(*at) < FAILURE_TOLD_MS
+                }
+            };
+            is_told && state.is_on_demand(*collection) && state.load(*collection).is_none()
+        });
+        failures.iter().map(|(collection, (_, it))| (*collection, it.clone())).collect()
     }
 
     /// Why a search could not load this collection now.
     pub fn foresee(&self, view: &View<'_>, collection: CollectionId) -> Option<Obstacle> {
-        let uses = self.uses.lock().clone();
-        Round::new(view, &uses).load(collection, &Text::default()).err()
+        let wants = vec![Want::Search { collection, caller: Text::default(), since: Timestamp(0) }];
+        let demand = Demand { uses: self.heard.lock().uses.clone(), wants, traffic: None };
+        planner::foresee(view, &demand).pop().flatten()
     }
 
-    /// The releases that make room for a load that a person has asked for; none: they would not.
-    pub fn room_for(
+    /// When a plan is due for what is not in the state.
+    pub(super) fn plan_at(&self, state: &State) -> Option<Timestamp> {
+        let sweep_at = state.has_demand_marks().then(|| self.heard.lock().sweep_at);
+        sweep_at.into_iter().chain(self.waiting.lock().look_at).min()
+    }
+
+    /// The input of a plan.
+    pub(super) fn present(&self, state: &State, now: Timestamp) -> Demand {
+        let wants = {
+            let Waiting { searches, rooms, look_at, .. } = &mut *self.waiting.lock();
+            searches.retain(|id, it| it.lasts(state, *id, now));
+            rooms.retain(|(_, caller)| !caller.is_closed());
+            let mut open = Vec::from_iter(searches.iter().filter(|(_, it)| !it.is_decided));
+            open.sort_by_key(|(_, it)| it.since);
+            let is_open = !open.is_empty() || rooms.iter().any(|(_, planned)| !*planned.borrow());
+            *look_at = is_open.then(|| now.plus_ms(LOOK_MS));
+            let want = |(id, it): (&CollectionId, &Search)| Want::Search {
+                collection: *id,
+                caller: it.caller.clone(),
+                since: it.since,
+            };
+            rooms.iter().map(|(want, _)| want.clone()).chain(open.into_iter().map(want)).collect()
+        };
+        if !state.has_demand_marks() {
+            return Demand { wants, ..Demand::default() };
+        }
+        let (loading, mut heard) = (demand::being_loaded(state), self.heard.lock());
+        for collection in loading.into_iter().filter(|it| state.is_on_demand(*it)) {
+            let is_first = state.load(collection).is_some_and(|it| it.current.is_none());
+            let heard = heard.of(state, collection, now);
+            if is_first { heard.loading(now) } else { heard.seen = now }
+        }
+        let traffic = (now >= heard.sweep_at).then(|| heard.sweep(state, now));
+        Demand { uses: heard.uses.clone(), wants, traffic }
+    }
+
+    /// Takes in a decision that has taken effect.
+    pub(super) fn note_decided(&self, command: &DemandCommand) {
+        match command {
+            DemandCommand::Decide { collection, decision: Decision::Load { .. } } => {
+                self.waiting
+                    .lock()
+                    .searches
+                    .entry(*collection)
+                    .and_modify(|it| it.is_decided = true);
+            }
+            // One decision may not have had room for all that are idle.
+            DemandCommand::Decide {
+                decision: Decision::Release { cause: ReleaseCause::Idle, .. },
+                ..
+            } => self.heard.lock().sweep_at = Timestamp::default(),
+            _ => {}
+        }
+    }
+
+    /// Tells the callers what a plan has made of their wants. Returns how many it has newly
+    /// refused.
+    pub(super) fn answer(
         &self,
-        view: &View<'_>,
-        collection: CollectionId,
-        load: &QueryCommand,
-    ) -> Vec<DemandCommand> {
-        let uses = self.uses.lock().clone();
-        let mut round = Round::new(view, &uses);
-        round.make_room(collection, load).map(|()| round.commands).unwrap_or_default()
+        now: Timestamp,
+        answers: impl Iterator<Item = (Want, Option<Obstacle>)>,
+    ) -> u64 {
+        let (waiting, mut refused) = (&mut *self.waiting.lock(), 0);
+        for (want, obstacle) in answers {
+            let Want::Search { collection, .. } = want else {
+                let rooms = waiting.rooms.iter().filter(|(it, _)| *it == want);
+                rooms.for_each(|(_, planned)| _ = planned.send_replace(true));
+                continue;
+            };
+            let Some(search) = waiting.searches.get_mut(&collection) else { continue };
+            let is_refused = |it: &Option<Obstacle>| matches!(it, Some(Obstacle::Refused(_)));
+            refused += u64::from(is_refused(&obstacle) && !is_refused(&search.obstacle));
+            search.obstacle = obstacle;
+            let has_failed = |it: &Obstacle| {
+                !matches!(it, Obstacle::InUse { .. }) || now.since(search.since) >= ROOM_AWAITED_MS
+            };
+            if let Some(obstacle) = search.obstacle.clone().filter(has_failed) {
+                waiting.failures.insert(collection, (now, obstacle));
+            }
+            if waiting.failures.len() > WAITING_MAX {
+                waiting.failures.pop_first();
+            }
+        }
+        refused
     }
+}
 
-    /// Those that wait, oldest first.
-    fn waiting(&self, state: &State, now: Timestamp) -> Vec<(CollectionId, Text)> {
-        let mut wants = self.wants.lock();
-        wants.retain(|id, it| it.lasts(state, *id, now));
-        let mut waiting = Vec::from_iter(wants.iter().filter(|(_, it)| !it.is_decided));
-        waiting.sort_by_key(|(_, it)| it.since);
-        waiting.into_iter().map(|(id, it)| (*id, it.caller.clone())).collect()
+impl Heard {
+    fn of(&mut self, state: &State, collection: CollectionId, now: Timestamp) -> &mut Use {
+        self.uses.entry(collection).or_insert_with(|| Use::unheard(state, collection, now))
     }
 
     /// Begins to count the idle time of loaded collections that nobody has reported.
-    fn sweep(&self, state: &State, now: Timestamp, forgets: bool) {
-        let mut uses = self.uses.lock();
-        if forgets {
-            *uses = uses
-                .iter()
-                .filter(|(it, _)| state.is_on_demand(**it))
-                .map(|(id, it)| (*id, *it))
-                .collect();
+    fn sweep(&mut self, state: &State, now: Timestamp) -> Traffic {
+        self.sweep_at = now.plus_ms(SWEEP_MS.min(state.number(Setting::OnDemandMinIdleMs) * 2));
+        if self.uses.len() > state.collection_count() {
+            let marked = self.uses.iter().filter(|(it, _)| state.is_on_demand(**it));
+            self.uses = marked.map(|(id, it)| (*id, *it)).collect();
         }
         for collection in demand::residents(state) {
-            uses.entry(collection).or_insert_with(|| Use::unheard(state, collection, now));
+            if !self.uses.contains_key(&collection) {
+                self.of(state, collection, now);
+            }
         }
+        if now >= self.measure_at {
+            self.measure_at = now.plus_ms(SWEEP_MS);
+            self.traffic.end_window(state, now, &std::mem::take(&mut self.ran));
+        }
+        self.traffic.clone()
     }
 }
 
@@ -188,10 +312,15 @@ impl LeaderTerm {
     /// See [`demand::spare_bytes`]. While loads wait for room, memory is missing whatever the sum
     /// says, since what is free is then in pieces that are too small.
     pub fn spare_bytes(&self, state: &State, now: Timestamp) -> BTreeMap<GroupName, i64> {
-        let (uses, wants) = (self.demands.uses.lock().clone(), self.demands.wants.lock().clone());
-        let view = View { state, term: self.term, now };
-        let mut spare = demand::spare_bytes(&view, &uses, |it| wants.contains_key(&it));
-        for (group, missing) in self.demands.without_room(now) {
+        let uses = self.demands.heard.lock().uses.clone();
+        let waiting = Vec::from_iter(self.demands.waiting.lock().searches.keys().copied());
+        let mut spare = demand::spare_bytes(&View { state, term: self.term, now }, &uses, waiting);
+        for (_, obstacle) in self.demands.failures(state, now) {
+            let (Obstacle::InUse { group, missing } | Obstacle::OverShare { group, missing }) =
+                obstacle
+            else {
+                continue;
+            };
             let most = 0_i64.saturating_sub_unsigned(missing);
             spare.entry(group).and_modify(|it| *it = if *it < 0 { *it } else { most });
         }
@@ -199,7 +328,7 @@ impl LeaderTerm {
     }
 }
 
-impl Want {
+impl Search {
     fn lasts(&self, state: &State, collection: CollectionId, now: Timestamp) -> bool {
         match state.load(collection) {
             Some(load) => {
@@ -207,121 +336,5 @@ impl Want {
             }
             None => now < self.until,
         }
-    }
-}
-
-/// The duty.
-pub async fn run(parts: Parts, leader: Arc<LeaderTerm>) {
-    let mut views = parts.views.subscribe_beyond_keys();
-    let (mut sweep_at, mut relieved) = (Timestamp::default(), Revision::default());
-    loop {
-        let (state, now, demands) = (views.state(), parts.clock.stamp(), &leader.demands);
-        if !state.has_demand_marks() {
-            drop(state);
-            if views.changed().await.is_err() {
-                return;
-            }
-            continue;
-        }
-        demands.note(&state, now, &[], &Vec::from_iter(demand::being_loaded(&state)));
-        let (waiting, sweeps) = (demands.waiting(&state, now), now >= sweep_at);
-        if sweeps {
-            sweep_at = now.plus_ms(SWEEP_MS.min(state.number(Setting::OnDemandMinIdleMs) * 2));
-        }
-        // An older report would have the same room made twice.
-        let report = leader.item_planning.report().filter(|it| it.revision >= relieved);
-        let report = report.filter(|it| it.lacks_room());
-        let look = if waiting.is_empty() { LOOK.1 } else { LOOK.0 };
-        let mut commands = Vec::new();
-        if sweeps || report.is_some() || !waiting.is_empty() {
-            let (leader, totals) = (Arc::clone(&leader), Arc::clone(&parts.totals));
-            let decide = move || {
-                let view = View { state: &state, term: leader.term, now };
-                let uses = leader.demands.current(&state, now, sweeps);
-                let mut round = Round::new(&view, &uses);
-                report.inspect(|report| round.relieve(report));
-                let relieves = !round.commands.is_empty();
-                let refused = leader.demands.load(&mut round, &waiting);
-                totals.demand_refusals.fetch_add(refused, Ordering::Relaxed);
-                if sweeps {
-                    round.release_idle(DECISIONS_MAX);
-                    round.note_hot(state::limits::UPDATE_LOADS_MAX);
-                }
-                (round.commands, relieves)
-            };
-            let Ok((decided, relieves)) = net::host::spawn_blocking(decide).await else { return };
-            commands = decided;
-            if relieves {
-                relieved = Revision(u64::MAX);
-            }
-        } else {
-            drop(state);
-        }
-        let is_full = commands.len() >= DECISIONS_MAX;
-        if !commands.is_empty() {
-            record(&parts, &leader.demands, commands).await;
-            relieved = relieved.min(parts.views.now().state.revision());
-        }
-        if is_full {
-            sweep_at = if sweeps { now } else { sweep_at };
-            continue;
-        }
-        tokio::select! {
-            () = demands.asked.notified() => {}
-            () = sleep(look) => {}
-        }
-    }
-}
-
-impl Demands {
-    fn current(&self, state: &State, now: Timestamp, sweeps: bool) -> Uses {
-        if sweeps {
-            let has_dropped = self.uses.lock().len() > state.collection_count();
-            self.sweep(state, now, has_dropped);
-        }
-        self.uses.lock().clone()
-    }
-
-    /// Returns how many it has newly refused.
-    fn load(&self, round: &mut Round<'_>, waiting: &[(CollectionId, Text)]) -> u64 {
-        let mut refused = 0;
-        for (collection, caller) in waiting {
-            if round.commands.len() >= DECISIONS_MAX {
-                break;
-            }
-            let obstacle = round.load(*collection, caller).err();
-            if let Some(want) = self.wants.lock().get_mut(collection) {
-                let is_refused = |it: &Option<Obstacle>| matches!(it, Some(Obstacle::Refused(_)));
-                refused += u64::from(is_refused(&obstacle) && !is_refused(&want.obstacle));
-                want.obstacle = obstacle;
-            }
-        }
-        refused
-    }
-}
-
-/// Logs decisions, and counts those that took effect.
-async fn record(parts: &Parts, demands: &Demands, commands: Vec<DemandCommand>) {
-    let request = |it: &DemandCommand| {
-        parts.request("planner", Command::Query(QueryCommand::OnDemand(it.clone())))
-    };
-    let done = match parts.record(commands.iter().map(request).collect()).await {
-        Ok(done) => done,
-        Err(error) => return warn!(%error, "loads and releases on demand were not recorded"),
-    };
-    for (command, outcome) in commands.iter().zip(done.outcomes.iter()) {
-        let (DemandCommand::Decide { collection, decision }, Outcome::Accepted(_)) =
-            (command, outcome)
-        else {
-            continue;
-        };
-        let counter = match decision {
-            Decision::Load { .. } => {
-                demands.wants.lock().entry(*collection).and_modify(|it| it.is_decided = true);
-                &parts.totals.demand_loads
-            }
-            Decision::Release { .. } => &parts.totals.demand_releases,
-        };
-        counter.fetch_add(1, Ordering::Relaxed);
     }
 }

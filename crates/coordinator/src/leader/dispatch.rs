@@ -190,6 +190,7 @@ pub const fn is_routine(event: &Event) -> bool {
     match event {
         Event::MetaCommitted { .. } | Event::WatchCompleted { .. } => true,
         Event::LeaderStarted { .. }
+        | Event::OutageEnded { .. }
         | Event::NodeCameUp { .. }
         | Event::NodeBeganStopping { .. }
         | Event::NodeStoppedStopping { .. }

@@ -19,6 +19,7 @@ use self::planning::Planning;
 use self::planning::channels::Channels;
 use self::planning::items::Items;
 use crate::clock::Clock;
+use crate::contact::Contact;
 use crate::history::History;
 use crate::proposer::{Done, Proposer, RecordError};
 use crate::view::Views;
@@ -30,6 +31,7 @@ pub mod dispatch;
 mod doors;
 pub mod effects;
 pub mod levels;
+mod outages;
 pub mod planning;
 pub(crate) mod renewals;
 pub mod routers;
@@ -114,6 +116,8 @@ pub struct Parts {
     pub history: Arc<History>,
     /// Time.
     pub clock: Arc<Clock>,
+    /// When this member was last without a leader.
+    pub contact: Arc<Contact>,
     /// Totals over all leaderships, for metrics.
     pub totals: Arc<planning::Totals>,
     /// Clean-ups completed, for metrics.
@@ -217,8 +221,8 @@ async fn ended(leadership: &mut watch::Receiver<Leadership>, term: Term) {
     let _ = leadership.wait_for(|now| !same(now)).await;
 }
 
-/// The ordered start: LeaderStart applied, a level that is served, sessions, leases, dispatch,
-/// deadlines, effects, planner, writes.
+/// The ordered start: LeaderStart applied, a level that is served, the outage before, sessions,
+/// leases, dispatch, deadlines, effects, planner, writes.
 async fn establish(
     parts: &Parts,
     term: Term,
@@ -236,6 +240,7 @@ async fn establish(
         tokio::time::sleep(crate::limits::ESTABLISH_AGAIN).await;
     }
     levels::reach_served(parts).await;
+    let settled = outages::record(parts, None).await;
     let view = parts.views.now();
     let (sessions, renewals) = sessions::Sessions::start(&view.state, &parts.clock);
     let log_gap_ms = view.state.now().0.saturating_sub(last_write.0);
@@ -260,9 +265,9 @@ async fn establish(
     tasks.spawn(guarded(&leader, deadlines::run(parts.clone())));
     tasks.spawn(guarded(&leader, effects::run(parts.clone())));
     tasks.spawn(guarded(&leader, levels::run(parts.clone())));
+    tasks.spawn(guarded(&leader, outages::run(parts.clone(), settled)));
     tasks.spawn(guarded(&leader, planning::run::<Channels>(parts.clone(), Arc::clone(&leader))));
     tasks.spawn(guarded(&leader, planning::run::<Items>(parts.clone(), Arc::clone(&leader))));
-    tasks.spawn(guarded(&leader, demand::run(parts.clone(), Arc::clone(&leader))));
     (leader, tasks)
 }
 

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use prost::Message;
 use proto::members::from_member::Answer;
 use proto::members::to_member::Call;
-use proto::members::{FromMember, Heard, HeardLease, Noted, Recalled, Roll, RollCall, ToMember};
+use proto::members::{
+    FromMember, Gap, Heard, HeardLease, Noted, Recalled, Roll, RollCall, ToMember,
+};
 use raft::AnswerError;
 use state::epoch::Revision;
 use state::keys::record::{Hearing, LeaseId, LeaseRef};
@@ -144,6 +146,7 @@ impl Memory {
         request: Bytes,
         now_ms: u64,
         roll: impl FnOnce(&RollCall) -> Roll,
+        gap: impl FnOnce() -> Gap,
     ) -> Result<Bytes, AnswerError> {
         let unknown =
             || AnswerError::Refused(String::from("this version does not support the call"));
@@ -152,6 +155,7 @@ impl Memory {
             Call::Heard(heard) => Answer::Noted(self.note(&heard, now_ms).into()),
             Call::Recall(recall) => Answer::Recalled(self.recall(recall.term, now_ms)),
             Call::RollCall(asked) => Answer::Roll(roll(&asked)),
+            Call::TellGap(_) => Answer::Gap(gap()),
         };
         Ok(FromMember { answer: Some(answer) }.encode_to_vec().into())
     }
@@ -162,11 +166,12 @@ pub(crate) fn answerer(core: &Core) -> raft::Answerer {
     let (clock, raft) = (Arc::clone(&core.clock), core.raft.clone());
     let (memory, lease_connections) =
         (Arc::clone(&core.memory), Arc::clone(&core.lease_connections));
+    let contact = Arc::clone(&core.contact);
     Arc::new(move |request: Bytes| {
         // That outlives a restart, unlike what is remembered here.
         memory.lock().hear_of(raft.place().term);
         let roll = |asked: &RollCall| lease_connections.roll(asked, &raft);
-        let answer = memory.lock().answer(request, local_ms(&clock), roll);
+        let answer = memory.lock().answer(request, local_ms(&clock), roll, || contact.tell());
         Box::pin(std::future::ready(answer))
     })
 }

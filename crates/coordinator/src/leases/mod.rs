@@ -3,7 +3,7 @@
 
 pub mod memory;
 pub mod renewal_tracker;
-mod replication;
+pub(crate) mod replication;
 mod roll_call;
 
 use std::collections::BTreeMap;

@@ -41,7 +41,7 @@ impl Known {
     }
 }
 
-fn voters(parts: &Parts) -> Vec<u64> {
+pub(crate) fn voters(parts: &Parts) -> Vec<u64> {
     let members = parts.raft.status().members;
     members.iter().filter(|seat| seat.voter).map(|seat| seat.member.member).collect()
 }
@@ -73,7 +73,7 @@ async fn wait(pause: &mut Duration) {
     *pause = BEAT.min(*pause * 2);
 }
 
-pub(super) async fn call(parts: &Parts, member: u64, call: Call) -> Option<Answer> {
+pub(crate) async fn call(parts: &Parts, member: u64, call: Call) -> Option<Answer> {
     let request = ToMember { call: Some(call) }.encode_to_vec();
     let answer = parts.raft.ask_member(member, request.into(), CALL).await.ok()?;
     FromMember::decode(answer).ok()?.answer
@@ -99,7 +99,9 @@ async fn tell(parts: &Parts, leader: &LeaderTerm, member: u64, voters: &[u64]) {
         let to = heard.to;
         let noted = match call(parts, member, Call::Heard(heard)).await {
             Some(Answer::Noted(noted)) => Noted::try_from(noted).unwrap_or_default(),
-            Some(Answer::Recalled(_) | Answer::Roll(_)) | None => Noted::Unspecified,
+            Some(Answer::Recalled(_) | Answer::Roll(_) | Answer::Gap(_)) | None => {
+                Noted::Unspecified
+            }
         };
         match noted {
             Noted::Done => {

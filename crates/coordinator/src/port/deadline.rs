@@ -46,8 +46,9 @@ mod tests {
             request.set_timeout(timeout);
             assert_eq!(timeout_of(&request.into_parts().0.into_headers()), Some(timeout));
         }
-        let of =
-            |it: &str| timeout_of(&[(HEADER.clone(), it.parse().unwrap())].into_iter().collect());
+        let of = |it: &str| {
+            timeout_of(&HeaderMap::from_iter([(HEADER.clone(), it.as_bytes().try_into().unwrap())]))
+        };
         assert_eq!(of("99999999H"), Some(Duration::from_hours(99_999_999)));
         assert_eq!(["", "S", "5", "5s", "-1S", "123456789S", "1é"].map(of), [None; 7]);
     }

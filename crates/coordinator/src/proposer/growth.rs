@@ -38,6 +38,7 @@ pub(super) fn adds_data(command: &Command) -> bool {
         | Command::Revoke { .. }
         | Command::ExpireSession { .. }
         | Command::NodeExited { .. }
+        | Command::RecordOutage { .. }
         | Command::MarkDropped { .. }
         | Command::RemoveChannel { .. }
         | Command::Release { .. }

@@ -73,7 +73,7 @@ fn is_reached(answers: &Answers, member: u64) -> bool {
     answers.probed.links.values().flatten().any(|it| it.to == member && it.round_trip_us.is_some())
 }
 
-fn named(members: &[u64]) -> String {
+pub(super) fn named(members: &[u64]) -> String {
     let numbers: Vec<String> = members.iter().map(u64::to_string).collect();
     format!("member{} {}", if members.len() == 1 { "" } else { "s" }, numbers.join(", "))
 }

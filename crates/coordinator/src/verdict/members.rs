@@ -10,6 +10,7 @@ use state::level::SERVED;
 
 use super::findings::Verdict;
 use super::pods::Pod;
+use super::quorum;
 use super::reasons::group::Reason;
 
 /// Entries that a member may be behind. The answers are not of one moment, so under load there is
@@ -40,7 +41,9 @@ pub async fn ask(raft: &raft::Handle) -> Answers {
 pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
     differing(&answers.witnesses, verdict);
     absent(answers, verdict);
-    answers.probed.rejoins.iter().for_each(|(member, it)| rejoin(*member, *it, verdict));
+    for (member, it) in &answers.probed.rejoins {
+        rejoin(*member, *it, &answers.probed, verdict);
+    }
     super::stalls::judge(seats, answers, verdict);
     super::commits::judge(seats, answers, verdict);
     lagging(&answers.witnesses, verdict);
@@ -67,13 +70,24 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
             "unless it is being added right now, finish with `quorate member add \
              {member}={peer_address},{client_address}`, or run `quorate member remove {member}`"
         );
-        verdict.add(Reason::Learner, || (format!("member {member} does not vote yet"), remedy));
+        needing_quorum(
+            Reason::Learner,
+            format!("member {member} does not vote yet"),
+            remedy,
+            verdict,
+        );
     }
     if seats.iter().filter(|seat| seat.voter).count() == 2 && rejoins.is_empty() {
         let text = "two members vote: the loss of either stops all writes";
         let remedy = "start a third and run `quorate member add N=PEER,CLIENT`";
-        verdict.add(Reason::TwoVoters, || (text, remedy));
+        needing_quorum(Reason::TwoVoters, text.into(), remedy.into(), verdict);
     }
+}
+
+/// Adds a finding whose remedy works only in a group that has a quorum.
+fn needing_quorum(reason: Reason, text: String, remedy: String, verdict: &mut Verdict) {
+    let remedy = if quorum::is_missing(verdict) { quorum::COMES_FIRST.into() } else { remedy };
+    verdict.add(reason, || (text, remedy));
 }
 
 /// Both sides of a recovery or restore.
@@ -148,29 +162,40 @@ fn absent(answers: &Answers, verdict: &mut Verdict) {
             (None, None) => format!("member {member} does not answer"),
         };
         let or_tls = if has_tls { ", or check its tls.ca and tls.cert" } else { "" };
-        let remedy = format!(
-            "start it{or_tls}; if it lost its data, run `quorate member replace {member}`; if it \
-             moved, `quorate member update {member}=PEER,CLIENT`"
-        );
+        let mut remedy = format!("start it, or fix the network{or_tls}");
+        if !quorum::is_missing(verdict) {
+            remedy = format!(
+                "{remedy}; if it lost its data, run `quorate member replace {member}`; if it \
+                 moved, `quorate member update {member}=PEER,CLIENT`"
+            );
+        }
         let remedy = verdict.pod().map_or(remedy, |pod| pod.member_away(member));
         verdict.add(Reason::MemberAway, || (text, remedy));
     }
 }
 
 /// A member that answers, but not from the directory that the group knows.
-fn rejoin(member: u64, rejoin: Rejoin, verdict: &mut Verdict) {
+fn rejoin(member: u64, rejoin: Rejoin, probed: &raft::Probed, verdict: &mut Verdict) {
     let (lost, replace) = (
         format!("member {member} has lost its data"),
         format!("`quorate member replace {member}`"),
     );
-    let wait = || String::from("wait, and stop no other member meanwhile");
+    let wait = "wait, and stop no other member meanwhile";
     let (text, remedy) = match rejoin {
-        Rejoin::Due => (format!("{lost}, and is replaced once the others have a quorum"), wait()),
+        Rejoin::Due | Rejoin::After(_) if quorum::is_missing(verdict) => (lost, String::new()),
+        Rejoin::Due | Rejoin::After(_) if probed.too_small.contains_key(&member) => {
+            (lost, "give it more memory, and restart it".into())
+        }
+        // Only the leader learns of other obstacles, such as a full disk or an older release.
+        Rejoin::Due => (
+            format!("{lost}, and is about to be replaced"),
+            format!("{wait}; if no copy begins within a minute, {replace} says why"),
+        ),
         Rejoin::After(other) => (
             format!("{lost}, and is replaced after member {other}"),
             format!("wait; if member {other} stays away, run {replace}"),
         ),
-        Rejoin::CatchingUp => (format!("{lost}, and is copying that of the others"), wait()),
+        Rejoin::CatchingUp => (format!("{lost}, and is copying that of the others"), wait.into()),
         Rejoin::NotAsked => (lost, format!("run {replace}")),
         Rejoin::EmptyAgain => (
             format!("{lost} for the second time within an hour, and waits for a person"),
@@ -180,12 +205,20 @@ fn rejoin(member: u64, rejoin: Rejoin, verdict: &mut Verdict) {
         ),
         Rejoin::OldVolume => {
             let trouble = raft::Trouble::Superseded { member };
-            (trouble.cause(), remedy_of(&trouble, verdict))
+            let mut remedy = remedy_of(&trouble, verdict);
+            // Its newest volume may bring the quorum back, but nothing can replace it before.
+            if quorum::is_missing(verdict) {
+                remedy = verdict.pod().map_or_else(
+                    || "start it on its newest volume".into(),
+                    |pod| pod.newest_volume(member),
+                );
+            }
+            return verdict.add(Reason::MemberAway, || (trouble.cause(), remedy));
         }
     };
     // Scripts and alerts know by `member_away` that a member does not follow the log.
     let reason = if rejoin == Rejoin::CatchingUp { Reason::Learner } else { Reason::MemberAway };
-    verdict.add(reason, || (text, remedy));
+    needing_quorum(reason, text, remedy, verdict);
 }
 
 /// Raising it further than is needed is a person's decision, since it ends the way back.
@@ -231,7 +264,7 @@ fn lagging(found: &[MemberWitness], verdict: &mut Verdict) {
             let remedy = "wait while the number falls; otherwise look at its disk, processor \
                 and network";
             let text = format!("member {member} is {behind} entries behind");
-            verdict.add(Reason::MemberLags, || (text, remedy));
+            needing_quorum(Reason::MemberLags, text, remedy.into(), verdict);
         }
     }
 }

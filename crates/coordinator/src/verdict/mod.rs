@@ -7,6 +7,7 @@ pub mod findings;
 pub mod invariants;
 pub mod members;
 pub mod pods;
+mod quorum;
 pub mod reasons;
 mod security;
 pub(crate) mod serving;
@@ -55,7 +56,7 @@ pub async fn judge(
         }
     }
     let status = core.raft.status();
-    this_member(core, &status, unconfirmed, &mut verdict);
+    this_member(core, &status, &answers.probed, unconfirmed, &mut verdict);
     members::judge(&status.members, answers, &mut verdict);
     members::level(&view.state, answers, &mut verdict);
     security::judge(&core.gate, &view.state, answers, &mut verdict);
@@ -68,8 +69,9 @@ pub async fn judge(
         serving::loads(&view.state, &summary, core.time(view), &mut verdict);
     }
     if let Some(leader) = core.leading() {
-        serving::demands(&leader.demands, core.time(view), &mut verdict);
+        serving::demands(&view.state, &leader.demands, core.time(view), &mut verdict);
     }
+    serving::unwatched(&view.state, &core.history, core.time(view), &mut verdict);
     serving::judge(&view.state, &core.history.ended, core.time(view), &mut verdict);
     for violation in core.invariants.violations(&view.state, check_age).await {
         let remedy = "keep copies of the data directories and report this; \
@@ -95,6 +97,7 @@ pub async fn judge_past(core: &Core, view: &View, ended: &EndedSessions) -> Verd
             &mut verdict,
         );
     }
+    serving::unwatched(&view.state, &core.history, core.time(view), &mut verdict);
     serving::judge(&view.state, ended, core.time(view), &mut verdict);
     verdict
 }
@@ -106,21 +109,11 @@ pub fn quoted(text: &str) -> String {
     if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
-fn no_quorum_remedy(core: &Core, member: u64) -> String {
-    let dir = core.raft.data_dir();
-    let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
-    format!(
-        "start the members that are down, or fix the network; only if most are lost for good, stop \
-         Milvus and member {member}, and run `quorate member recover --data-dir {}` on its \
-         machine",
-        quoted(&dir.to_string_lossy())
-    )
-}
-
 /// Why the member that answers cannot do its work.
 fn this_member(
     core: &Core,
     status: &raft::Status,
+    probed: &raft::Probed,
     unconfirmed: Option<&str>,
     verdict: &mut Verdict,
 ) {
@@ -139,26 +132,11 @@ fn this_member(
         verdict.add(Reason::NoGroup, || ("this coordinator belongs to no group yet", remedy));
         return;
     }
-    let health = core.readiness();
-    if !health.writable && core.raft.disk_stall().is_some() && core.raft.place().leader.is_none() {
-        // The others may well have one: to follow it, this member has to store a vote.
-        let text = format!("member {member} knows no leader while its disk is stalled");
-        verdict.add(Reason::NoQuorum, || (text, "ask another member"));
-    } else if !health.writable {
-        verdict.add(Reason::NoQuorum, || {
-            (
-                "there is no leader with a quorum",
-                core.pod.as_ref().map_or_else(|| no_quorum_remedy(core, member), Pod::no_quorum),
-            )
-        });
-    } else if let Some(why) = unconfirmed {
-        let remedy = "ask again; if it lasts, look at the disks and the network of the members";
-        verdict.add(Reason::NoQuorum, || (format!("no quorum answered: {why}"), remedy));
-    }
+    quorum::judge(core, status, probed, unconfirmed, verdict);
     if status.state == MemberState::Suspect {
         let text = format!("another member says that the data of member {member} is wrong");
         members::differ(text, verdict);
-    } else if !health.ready && !is_too_low(&core.raft) {
+    } else if !core.readiness().ready && !is_too_low(&core.raft) && !quorum::is_missing(verdict) {
         let remedy = "wait until it has heard a leader and applied the log, or ask another member";
         verdict.add(Reason::NotCaughtUp, || (format!("member {member} has not caught up"), remedy));
     }

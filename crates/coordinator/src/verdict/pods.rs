@@ -43,8 +43,8 @@ impl Pod {
                 format!("run {preview}, which shows the plan and its code, and then {confirm}")
             }
             None => format!(
-                "restore a file from the claim {}-backups as in docs/kubernetes.md, \"Repair \
-                 without Helm\"",
+                "restore a file from the claim {}-backups as in docs/kubernetes-without-helm.md, \
+                 \"Repair without Helm\"",
                 self.stateful_set
             ),
         };
@@ -56,7 +56,7 @@ impl Pod {
         let set = &self.stateful_set;
         format!(
             "if all volumes are lost, {}. If the group still runs, run {} with the number of one \
-             of its members. At an installation, wait for the job {set}-bootstrap",
+             of its members. At an installation, wait for the job that bootstraps the group",
             self.restore(),
             self.kubectl(&format!("exec {set}-N -- quorate member add {address}"))
         )
@@ -118,19 +118,28 @@ impl Pod {
         )
     }
 
-    pub(super) fn no_quorum(&self) -> String {
+    /// In words that "lost for good" follows.
+    pub(super) fn bring_back(&self) -> String {
+        format!(
+            "bring back the pods that {} shows as down, or fix the network; only if the volumes of \
+             most are",
+            self.kubectl("get pods -o wide")
+        )
+    }
+
+    pub(super) fn recovery(&self) -> String {
         let values = format!("recover.survivor={},recover.confirmed=false", self.member);
         let recover = self.helm_upgrade(&values).map_or_else(
-            || "follow docs/kubernetes.md, \"Repair without Helm\"".into(),
+            || "follow docs/kubernetes-without-helm.md, \"Repair without Helm\"".into(),
             |command| {
                 format!("run {command}, which stops all members and shows what would be lost")
             },
         );
-        format!(
-            "bring back the pods that {} shows as down, or fix the network; only if the volumes of \
-             most are lost for good, stop Milvus and {recover}",
-            self.kubectl("get pods -o wide")
-        )
+        format!("stop Milvus and {recover}")
+    }
+
+    pub(super) fn newest_volume(&self, member: u64) -> String {
+        format!("bind its newest volume to the claim data-{}", self.name(member))
     }
 
     /// None: the remedy is the same as on a machine.
@@ -142,8 +151,8 @@ impl Pod {
                 self.kubectl(&format!("exec {}-N -- quorate health", self.stateful_set))
             )),
             Trouble::Superseded { member } => Some(format!(
-                "bind its newest volume to the claim data-{}; if that is lost, {}",
-                self.name(*member),
+                "{}; if that is lost, {}",
+                self.newest_volume(*member),
                 self.new_volume(&member.to_string())
             )),
             Trouble::Removed { .. } | Trouble::Moved { .. } | Trouble::Fenced { .. } => None,
@@ -177,6 +186,6 @@ mod tests {
         );
         assert!(pod(None).disk_low(3).contains("`kubectl -n prod patch pvc data-meta-3 -p '{"));
         let upgrade = "`helm upgrade -n prod mine CHART --reuse-values --set recover.survivor=2,";
-        assert!(pod(Some("mine")).no_quorum().contains(upgrade));
+        assert!(pod(Some("mine")).recovery().contains(upgrade));
     }
 }

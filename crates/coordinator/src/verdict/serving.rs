@@ -1,11 +1,13 @@
 //! Findings about workers and what they serve. Every scrape comes here: it may visit nodes and
 //! notable loads, but never segments, items or data channels. `waits` has those that must.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use planner::WaitCause;
+use planner::demand::Obstacle;
 use state::State;
 use state::epoch::Timestamp;
-use state::ids::{CollectionId, NodeId};
+use state::ids::{ChannelName, CollectionId, NodeId};
 use state::loads::Load;
 use state::loads::replica::{Replica, ReplicaPhase};
 use state::node::{NodeStatus, Registration, Role};
@@ -15,22 +17,38 @@ use super::findings::{Shared, Verdict};
 use super::reasons::workers::Reason;
 use super::survey::Summary;
 use super::waits;
+use crate::history::History;
 use crate::history::ended::{CONTEST_OVER_MS, EndedSessions};
-use crate::leader::demand::Demands;
+use crate::leader::demand::{Demands, ROOM_AWAITED_MS};
 
 /// How long a dead worker is a finding. Nobody says that a worker is not meant to come back, so the
 /// warning has to end by itself.
 const DEAD_TOLD_MS: u64 = 3_600_000;
+const NEW_CHANNEL_MS: u64 = 2_000;
+/// So many channels without a node are looked at for one that is not new.
+const NEW_CHANNELS_MAX: usize = 256;
 
 pub(crate) fn loads(state: &State, summary: &Summary, now: Timestamp, verdict: &mut Verdict) {
     let notable = || summary.notable.iter().filter_map(|it| state.load(*it)).map(AsRef::as_ref);
     for load in notable() {
         of_load(state, load, now, verdict);
     }
+    failed_on_demand(state, verdict);
     waits::hand_offs(state, notable(), now, verdict);
     waits::hand_overs(state, now, verdict);
-    waits::quarantined(state, verdict);
+    waits::quarantined(state, now, verdict);
     waits::garbage(state, now, verdict);
+}
+
+/// A marked collection that was released while it failed to load would fail again.
+fn failed_on_demand(state: &State, verdict: &mut Verdict) {
+    let released = |id| state.load(id).is_none() && state.is_on_demand(id);
+    for (id, failed) in state.failed_loads().filter(|(id, _)| released(*id)) {
+        add(state, verdict, (Reason::LoadFailing, id), &"released", || {
+            let text = format!("the last load of {} failed: {}", name_of(state, id), failed.reason);
+            (text, format!("repair the cause, and run `quorate collection load {}`", id.0))
+        });
+    }
 }
 
 /// The time changes only the words of these findings.
@@ -45,10 +63,41 @@ fn of_load(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict) {
     zones(state, load, verdict);
 }
 
-pub(super) fn demands(demands: &Demands, now: Timestamp, verdict: &mut Verdict) {
-    let waiting = demands.without_room(now);
-    let (count, bytes) =
-        (waiting.len(), waiting.iter().map(|it| it.1).fold(0, u64::saturating_add));
+pub(super) fn demands(state: &State, demands: &Demands, now: Timestamp, verdict: &mut Verdict) {
+    let (mut count, mut bytes) = (0_usize, 0_u64);
+    for (id, obstacle) in demands.failures(state, now) {
+        let (cause, why, remedy) = match obstacle {
+            Obstacle::InUse { missing, .. } => {
+                (count, bytes) = (count + 1, bytes.saturating_add(missing));
+                continue;
+            }
+            Obstacle::OverShare { group, missing } => (
+                "share",
+                format!(
+                    "it needs more than half of resource group {group}, and other collections are \
+                     using {missing} bytes of that"
+                ),
+                "add query nodes, or give it a resource group of its own",
+            ),
+            Obstacle::Refused(rejection) => {
+                (rejection.reason(), rejection.to_string(), "add more or larger query nodes")
+            }
+        };
+        add(state, verdict, (Reason::OnDemandRefused, id), &cause, || {
+            (format!("searches cannot load {}: {why}", name_of(state, id)), remedy)
+        });
+    }
+    let lacking = state.lacking().filter_map(|it| state.replica(it)).map(|it| it.collection);
+    for load in BTreeSet::from_iter(lacking).into_iter().filter_map(|it| state.load(it)) {
+        let is_waking = load.is_loading() && state.is_on_demand(load.collection);
+        if is_waking
+            && now.since(load.progress_at) >= ROOM_AWAITED_MS
+            && planner::explain_load(state, load, now).is_some_and(|it| it.cause == WaitCause::Room)
+        {
+            (count, bytes) =
+                (count + 1, bytes.saturating_add(planner::bytes_without_room(state, load)));
+        }
+    }
     if count > 0 {
         let text = format!(
             "searches of {count} collections wait for {bytes} bytes of memory, which collections \
@@ -59,14 +108,20 @@ pub(super) fn demands(demands: &Demands, now: Timestamp, verdict: &mut Verdict) 
 }
 
 pub(crate) fn judge(state: &State, ended: &EndedSessions, now: Timestamp, verdict: &mut Verdict) {
-    unwatched(state, verdict);
     silent(state, verdict);
     for (name, reservation) in state.restarting() {
         let text =
             format!("worker {name} is restarting; its items wait until {}", reservation.until);
         verdict.add(Reason::WorkerRestarting, || (text, "start it again under the same name"));
     }
-    for Registration { name, address, .. } in ended.contested(now) {
+    // A writer that a channel kills again and again has no rival.
+    let is_killed = |it: &Registration| {
+        let last = state.suspect_channels(now).flat_map(|(_, suspect)| &suspect.deaths);
+        last.map(|death| &death.worker).any(|worker| *worker == it.name)
+    };
+    for Registration { name, address, .. } in
+        ended.contested(now).into_iter().filter(|it| !is_killed(it))
+    {
         let text =
             format!("worker {name} at {address} keeps losing its session to another process");
         let remedy = "give each worker a name and an address of its own; if there is only one \
@@ -188,11 +243,25 @@ fn is_stranded(state: &State, load: &Load, replica: &Replica) -> bool {
 }
 
 /// Channels that no node consumes, nor is told to.
-fn unwatched(state: &State, verdict: &mut Verdict) {
-    let Some(first) = state.buffered().next() else { return };
+pub(super) fn unwatched(state: &State, history: &History, now: Timestamp, verdict: &mut Verdict) {
+    let has_worker = || {
+        state.nodes().any(|it| it.status == NodeStatus::Up && it.registration.role == Role::Data)
+    };
+    // Every new channel is without a node until the next plan.
+    let is_new = |name: &&ChannelName| {
+        let unplaced = state.channel(name).filter(|it| it.placed_by.is_none());
+        let added = unplaced.and_then(|it| history.get(it.added));
+        added.is_some_and(|it| now.since(it.record.at) < NEW_CHANNEL_MS) && has_worker()
+    };
+    let mut buffered = state.buffered().take(NEW_CHANNELS_MAX);
+    let Some(first) = buffered.find(|it| !is_new(it)) else { return };
     let text = match state.counts().buffered {
         1 => format!("channel {first} has no node"),
         count => format!("{count} channels have no node, the first is {first}"),
+    };
+    let text = match state.channel_suspect(first) {
+        Some(_) => format!("{text}; writers died soon after they got it, so it waits for a trial"),
+        None => text,
     };
     let remedy = format!("`quorate explain channel {first}` names the cause and its remedy");
     verdict.add(Reason::ChannelsWithoutNode, || (text, remedy));

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use planner::{LoadWait, WaitCause};
 use state::State;
+use state::channel::ChannelSpec;
 use state::epoch::Timestamp;
 use state::ids::CollectionId;
 use state::items::{Item, Place};
@@ -99,7 +100,23 @@ fn add(
 }
 
 /// Those that no load needs keep their record, and harm nobody.
-pub(super) fn quarantined(state: &State, verdict: &mut Verdict) {
+pub(super) fn quarantined(state: &State, now: Timestamp, verdict: &mut Verdict) {
+    for (channel, suspect) in state.suspect_channels(now).filter(|(_, it)| it.failed_trials > 0) {
+        let ChannelSpec { name, collection, .. } = &*channel.spec;
+        verdict.add(Reason::ItemQuarantined, || {
+            let deaths = suspect.deaths.iter().map(|it| format!("{} at {}", it.worker, it.at));
+            let deaths = Vec::from_iter(deaths).join(", ");
+            let text = format!(
+                "data channel {name} is quarantined, because writers died soon after they got it: \
+                 {deaths}"
+            );
+            let then = match state.collection(*collection) {
+                Some(_) => format!(", then run `quorate collection retry {}`", collection.0),
+                None => String::from("; the channel is tried again after a pause"),
+            };
+            (text, format!("read those workers' logs and repair the cause{then}"))
+        });
+    }
     for (of, _) in state.suspects().filter(|(_, suspect)| suspect.failed_trials > 0) {
         let needed = state.copies_of(*of).find(|key| state.needed(*key).any());
         let Some(wait) = needed.and_then(|key| planner::explain_suspect(state, key)) else {
@@ -114,6 +131,16 @@ pub(super) fn quarantined(state: &State, verdict: &mut Verdict) {
 pub(super) fn garbage(state: &State, now: Timestamp, verdict: &mut Verdict) {
     if !state.collects_garbage() {
         return;
+    }
+    if state.garbage_awaits_consent() {
+        verdict.add(Reason::GarbageHeld, || {
+            let generation = state.revision().generation();
+            let remedy = format!(
+                "if no other group uses these files any more, run `quorate settings set \
+                 garbage_generation={generation}`"
+            );
+            ("this group was restored, so it lists no files for deletion", remedy)
+        });
     }
     let count = u64::try_from(state.unconfirmed_segments()).unwrap_or(u64::MAX);
     let max = state.number(Setting::GarbageMax);

@@ -195,7 +195,9 @@ impl Node {
         let (kind, count) = (head.get_u16_le(), usize::from(head.get_u16_le()));
         node.is_sound = kind == LEAF || (kind == BRANCH && count > 0);
         let (mut next, mut taken) = (PAGE_HEAD + count * ITEM, 0);
-        for (place, mut item) in bytes[PAGE_HEAD..].chunks_exact(ITEM).take(count).enumerate() {
+        let (items, _) = bytes[PAGE_HEAD..].as_chunks::<ITEM>();
+        for (place, item) in items.iter().take(count).enumerate() {
+            let mut item = item.as_slice();
             item.advance(if kind == BRANCH { 0 } else { 4 });
             let mut after = |at: usize| at.saturating_add(narrow(item.get_u32_le().into()));
             let start = after(PAGE_HEAD + place * ITEM);

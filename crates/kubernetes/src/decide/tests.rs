@@ -9,7 +9,7 @@ fn seat(member: u64, word: &str) -> (Seat, Option<Standing>) {
     let is_down = has("down") || has("crashing") || has("gone");
     let data = match () {
         () if is_down || has("unreached") => Data::Unknown("refused".into()),
-        () if has("empty") => Data::Empty { sees_backup: has("backup") },
+        () if has("empty") => Data::Empty,
         () => Data::Of("group".into()),
     };
     let is_sound = data == Data::Of("group".into()) && !has("lagging");
@@ -125,8 +125,7 @@ fn voters_are_removed_only_while_the_rest_is_sound() {
 
 #[test]
 fn empty_pods_without_a_group_are_never_made_one() {
-    assert_eq!(step("new-empty new-empty new-empty"), Step::NoGroup { sees_backup: false });
-    assert_eq!(step("new-empty new-empty-backup new-empty"), Step::NoGroup { sees_backup: true });
+    assert_eq!(step("new-empty new-empty new-empty"), Step::NoGroup);
     assert_waits(step("new-empty new-empty new-down"), "pod q-3 does not answer");
     assert_waits(step("new-unready new-empty new-empty"), "pod q-2 has no data");
 }
@@ -150,4 +149,17 @@ fn whatever_the_picture_no_deleted_pod_takes_the_quorum_with_it() {
         restarts += 1;
     }
     assert!(restarts > 1_000, "{restarts}");
+}
+
+#[test]
+fn a_group_is_begun_only_once_every_pod_has_answered() {
+    for decide in [gather, survey] {
+        let step = |words| decide(&picture(words, 3));
+        assert_eq!(step("new-empty new-empty new-empty"), Step::Done);
+        assert_eq!(step("new-empty old-down new-empty"), Step::Replace(2));
+        assert_waits(step("new-empty new-empty new-gone"), "q-3 does not exist");
+        assert_eq!(step("old old old"), Step::Done, "a member that serves is not restarted");
+    }
+    assert_eq!(survey(&picture("new new new-down", 3)), Step::Done);
+    assert_waits(gather(&picture("new new new-down", 3)), "q-3 does not answer");
 }

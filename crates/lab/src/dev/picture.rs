@@ -154,7 +154,7 @@ async fn nodes(group: &Group) -> Vec<Node> {
 async fn collections(group: &Group) -> Vec<Collection> {
     let read = ReadOptions { consistency: Consistency::Stale.into(), min_revision: 0 };
     let request =
-        ListCollectionsRequest { read: Some(read), page_size: 1000, page_token: String::new() };
+        ListCollectionsRequest { read: Some(read), page_size: 1000, ..Default::default() };
     let listed = group.operator.all_collections(request).await.unwrap_or_default().into_iter();
     let asked = listed.filter(|one| one.replica_number > 0);
     let mut collections: Vec<Collection> = asked

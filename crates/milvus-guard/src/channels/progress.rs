@@ -153,6 +153,6 @@ impl<'a> Progress<'a> {
     }
 }
 
-const fn is_open(is_streaming: bool, state: u64) -> bool {
+pub(super) const fn is_open(is_streaming: bool, state: u64) -> bool {
     state == OPEN || (state == COMPLETE && !is_streaming)
 }

@@ -4,7 +4,6 @@
 use super::Form::{
     self, Count, Flag, Hybrid, Id, Millis, Named, Nanos, Operation, Pair, Seconds, Sum, Text,
 };
-use crate::collections::{IN_DATABASE, WITHOUT_DATABASE};
 use crate::names;
 
 /// Its name, the field numbers that lead to it, and how to read it.
@@ -13,8 +12,8 @@ pub(super) type Field = (&'static str, &'static [u32], Form);
 /// Folder below the meta root, kind, fields. The first that fits counts.
 pub(super) const KINDS: &[(&str, &str, &[Field])] = &[
     (names::DATABASES, "database", DATABASE),
-    (IN_DATABASE, "collection", COLLECTION),
-    (WITHOUT_DATABASE, "collection", COLLECTION),
+    (names::COLLECTIONS, "collection", COLLECTION),
+    (names::COLLECTIONS_WITHOUT_DATABASE, "collection", COLLECTION),
     ("root-coord/database/aliases/", "alias", ALIAS),
     ("root-coord/aliases/", "alias", ALIAS),
     (names::PARTITIONS, "partition", PARTITION),
@@ -25,7 +24,7 @@ pub(super) const KINDS: &[(&str, &str, &[Field])] = &[
     (names::STATISTICS_LOGS, "statistics logs", LOGS),
     (names::BM25_LOGS, "BM25 logs", LOGS),
     (names::CHECKPOINTS, "checkpoint", CHECKPOINT),
-    ("datacoord-meta/compaction-task/", "compaction", COMPACTION),
+    (names::COMPACTIONS, "compaction", COMPACTION),
     (names::WATCHES, "channel assignment", WATCH),
     (names::PHYSICAL, "physical channel", PHYSICAL_CHANNEL),
     (names::BROADCASTS, "broadcast", BROADCAST),

@@ -20,9 +20,9 @@ use crate::losses::Finding;
 use crate::rule::{Cause, Doubt, Evidence, Ruling};
 use crate::session::is_of_active_coordinator;
 use crate::words::shown;
-use crate::{advice, deleted_pause, missed, waiting};
+use crate::{advice, deleted_pause, missed, reserve, standstill, waiting};
 
-/// How long starts wait for a backup that has not answered yet.
+/// How long starts wait for a backup or a storage that has not answered yet.
 const BACKUP_WAIT: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const REFUSED_READ_DELAY: Duration = Duration::from_secs(1);
@@ -85,8 +85,19 @@ impl Guard {
             }
             Begin::Log(key) => {
                 let state = port.core().views.now().state;
-                let Some(root) = state.keys().lost_log_key_of(key) else { return Ok(()) };
-                Err(self.hold(port.core(), &state, root, Cause::Loss).await)
+                if let Some(root) = state.keys().lost_log_key_of(key) {
+                    return Err(self.hold(port.core(), &state, root, Cause::Loss).await);
+                }
+                // It may close the reserved segments: a refusal of that would leave files on
+                // which it crashes.
+                let is_new = |log: &[u8]| {
+                    key.strip_prefix(log).is_some_and(|it| it.starts_with(b"/segments/"))
+                        && state.keys().get(key).is_none()
+                };
+                let unchecked = reserve::unchecked(state.keys()).find(|it| is_new(it.0));
+                unchecked.map_or(Ok(()), |(_, root)| {
+                    Err(held(port.core(), &self.unchecked(state.keys(), root)))
+                })
             }
         }
     }
@@ -117,9 +128,17 @@ impl Guard {
         let (core, mut reading) = (port.core(), readers::Wait::new(root, step));
         loop {
             let sight = self.backups.sight(core).await;
-            let state = port.fresh().await?.state;
-            let doubt = match self.ruling(&state, root, self.is_compared(sight, &state, root)) {
+            let has_seen_files = self.ask_about_files(core, root).await;
+            let view = port.fresh().await?;
+            let (now, state) = (core.time(&view), view.state);
+            let is_compared = self.is_compared(sight, &state, root) && has_seen_files;
+            let doubt = match self.ruling(&state, root, is_compared) {
                 Ruling::Start => return Ok(()),
+                Ruling::Hold(Cause::Unchecked) if !has_seen_files && self.may_wait_for_backup() => {
+                    drop(state);
+                    sleep(LOOK_EVERY).await;
+                    continue;
+                }
                 Ruling::Hold(cause) => return Err(self.hold(core, &state, root, cause).await),
                 Ruling::Pause(doubt) => doubt,
             };
@@ -128,6 +147,9 @@ impl Guard {
             if doubt == Doubt::BackupUnseen && !is_awaited && self.may_wait_for_backup() {
                 // The answer may still be a hold, which also saves Woodpecker's log.
             } else if is_awaited || keys.cleanup_paused_at(path).is_some() {
+                if let Some(note) = standstill::note(&state, root, now) {
+                    write(core, note).await?;
+                }
                 if reading.is_over(core, &state).await? {
                     return Ok(());
                 }
@@ -174,14 +196,18 @@ impl Guard {
             Cause::Loss => self.losses(core, state, crate::names::key(root, "")).await.pop(),
             Cause::Outdated => {
                 let missed = missed::of(state, root).filter(|it| !it.is_outrun(state));
-                missed.max_by_key(|it| it.since_ms).map(|it| self.missed(core, state, &it))
+                missed
+                    .max_by_key(|it| (!it.is_of_files(), it.since_ms))
+                    .map(|it| self.missed(core, state, &it))
             }
+            Cause::Unchecked => Some(self.unchecked(state.keys(), Some(root))),
         };
-        let Some(Finding { text, remedy }) = found else {
-            return Status::unavailable("this member is stopping");
-        };
-        refusal(core, format!("Quorate holds this start. {text}: {remedy}"))
+        found.map_or_else(|| Status::unavailable("this member is stopping"), |it| held(core, &it))
     }
+}
+
+fn held(core: &Core, Finding { text, remedy }: &Finding) -> Status {
+    refusal(core, format!("Quorate holds this start. {text}: {remedy}"))
 }
 
 /// Milvus and Woodpecker create these keys only by a compare, unlike a person who repairs. Every

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use coordinator::Core;
+use coordinator::door::Door;
 use coordinator::verdict::check::{Check, Loads};
 use coordinator::verdict::findings::Verdict;
 use coordinator::view::View;
@@ -36,8 +37,9 @@ impl Check for Guard {
             self.judge_holds(core, state, verdict).await;
             self.judge_consent(state, now, verdict);
             for root in state.keys().milvus_roots().take(ROOTS_MAX) {
-                judge_pause(state, root, verdict);
+                judge_pause(state, root, self.has_compared_files(state, root), verdict);
             }
+            self.judge_storage(state, verdict);
         }
         judge_processes(state, now, Some(core), verdict).await;
         Loads::Ours
@@ -61,6 +63,10 @@ impl Guard {
     }
 
     pub(super) fn missed(&self, core: &Core, state: &State, missed: &Missed<'_>) -> Finding {
+        if missed.is_of_files() {
+            let restore = self.backups.restore(core).of("BACKUP");
+            return advice::older_than_files(state, missed, self.milvus_storage(), &restore);
+        }
         advice::missed(state, missed, &self.backups.restore_timeline(core, missed.timeline))
     }
 
@@ -68,7 +74,12 @@ impl Guard {
         for Finding { text, remedy } in self.losses(core, state, Vec::new()).await {
             verdict.add(Reason::SegmentsLost, || (text, remedy));
         }
-        for missed in missed::all(state).take(ROOTS_MAX) {
+        self.judge_reserve(state.keys(), verdict);
+        // A timeline that has the writes gives the better remedy.
+        let is_told = |it: &Missed<'_>| {
+            !it.is_of_files() || missed::of(state, it.root).all(|it| it.is_of_files())
+        };
+        for missed in missed::all(state).take(ROOTS_MAX).filter(is_told) {
             verdict.add(Reason::KeysOutdated, || {
                 let Finding { text, remedy } = self.missed(core, state, &missed);
                 (text, remedy)
@@ -111,7 +122,7 @@ impl Guard {
     }
 }
 
-fn judge_pause(state: &State, root: &[u8], verdict: &mut Verdict) {
+fn judge_pause(state: &State, root: &[u8], has_seen_files: bool, verdict: &mut Verdict) {
     let (keys, path) = (state.keys(), root_path(root));
     let switch = || format!("{}config/dataCoord.enableGarbageCollection", shown(path));
     if let Some(paused_at) = keys.cleanup_paused_at(path) {
@@ -135,17 +146,27 @@ fn judge_pause(state: &State, root: &[u8], verdict: &mut Verdict) {
             (text, remedy)
         });
     } else if waiting::paused_at(keys, path).is_some() {
+        let (unseen, remedy) = match has_seen_files {
+            true => (
+                "the continuous backup has not been seen",
+                "make `backup.to` answer, as the finding about the backup says",
+            ),
+            false => (
+                "Milvus' files have not been compared with its keys",
+                "wait for the listing of `milvus.storage`, or mend what the finding about it says",
+            ),
+        };
         let text = format!(
-            "the continuous backup has not been seen since this group started, so its disks may be \
-             old ones; until then {} tells Milvus to start with garbage collection off",
+            "{unseen} since this group started, so its disks may be old ones; until then {} tells \
+             Milvus to start with garbage collection off",
             switch()
         );
-        let remedy = "make `backup.to` answer, as the finding about the backup says; the pause \
-            then ends by itself";
+        let remedy = format!("{remedy}; the pause then ends by itself");
         verdict.add(Reason::CleanupOff, || (text, remedy));
     } else if waiting::needs_restart(keys, root) {
         let text = format!(
-            "Milvus {} started before the continuous backup answered, and collects no garbage",
+            "Milvus {} started before the continuous backup or its storage had answered, and \
+             collects no garbage",
             shown(root)
         );
         let remedy = "restart its active coordinator when it suits you; nothing is lost meanwhile";
@@ -198,8 +219,8 @@ fn judge_silence(
              processes still run, they are waiting on dead connections, for up to 15 minutes",
             ago.as_secs()
         );
-        let remedy = "restart that Milvus; docs/kubernetes.md#a-node-loses-power has the settings \
-            that prevent this";
+        let remedy = "restart that Milvus; docs/kubernetes-milvus.md has the settings that \
+            prevent this";
         verdict.add(Reason::ConnectionStuck, || (text, remedy));
     }
 }

@@ -4,8 +4,10 @@
 
 mod admission;
 mod coordinators;
+mod files;
 mod findings;
 mod readers;
+mod reserve;
 mod upkeep;
 
 use std::fmt::Debug;
@@ -27,7 +29,9 @@ use tokio::time::Instant;
 use tonic::Status;
 use tracing::warn;
 
+pub use self::files::{Look, Storage};
 pub use self::readers::settings_of;
+pub use self::reserve::fit_reserve;
 use crate::advice::Restore;
 use crate::missed::Ahead;
 use crate::monitor::{self, Revoking};
@@ -84,6 +88,8 @@ pub trait Port: Sync {
 pub struct Guard {
     config: Config,
     backups: Arc<dyn Backups>,
+    /// None: this member has no `milvus.storage`.
+    files: Option<files::Files>,
     /// The last that was seen. A new leader has to look again, but the disks of a running member
     /// have not become older.
     seen: Mutex<Option<Vec<Ahead>>>,
@@ -97,9 +103,14 @@ pub struct Guard {
 
 impl Guard {
     #[must_use]
-    pub fn new(config: Config, backups: Arc<dyn Backups>) -> Self {
+    pub fn new(
+        config: Config,
+        backups: Arc<dyn Backups>,
+        storage: Option<Arc<dyn Storage>>,
+    ) -> Self {
+        let files = storage.map(files::Files::new);
         let (seen, waiting_since, refused, readers, connections) = Default::default();
-        Self { config, backups, seen, waiting_since, refused, readers, connections }
+        Self { config, backups, files, seen, waiting_since, refused, readers, connections }
     }
 
     fn needs_consent(&self, keys: &Keys) -> bool {
@@ -109,9 +120,21 @@ impl Guard {
 
 #[tonic::async_trait]
 impl Door for Guard {
-    async fn answer(&self, _: &Forwarded<'_>, call: &Call) -> Option<Reply> {
-        let Call::ConfigRead(asked) = call else { return None };
-        Some(Ok((0, Answer::ConfigRead(self.readers.answer(asked)))))
+    async fn answer(&self, forwarded: &Forwarded<'_>, call: &Call) -> Option<Reply> {
+        Some(Ok(match call {
+            Call::ConfigRead(asked) => (0, Answer::ConfigRead(self.readers.answer(asked))),
+            Call::FilesCompared(root) => {
+                let views = &forwarded.core.views;
+                let is_compared = self.has_compared_files(&views.now().state, root);
+                // The member must have what was recorded before it relies on that.
+                (views.now().index, Answer::FilesCompared(is_compared))
+            }
+            _ => return None,
+        }))
+    }
+
+    fn milvus_storage(&self) -> Option<String> {
+        self.files.as_ref().map(|it| it.storage.location())
     }
 
     fn duty(&self, core: &Arc<Core>, term: &Arc<LeaderTerm>) -> Option<BoxFuture<'static, ()>> {

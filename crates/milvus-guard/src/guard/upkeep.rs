@@ -1,5 +1,5 @@
 //! Carries what the continuous backup shows into the keys: records the writes that the group lacks,
-//! and ends the pause of a Milvus that had started before the backup answered.
+//! and ends the pause of a Milvus that had started before the backup or the storage answered.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tracing::warn;
 
 use super::{Guard, Sight, write};
 use crate::missed::{self, Ahead};
-use crate::{ROOTS_MAX, deleted_pause, waiting};
+use crate::{ROOTS_MAX, deleted_pause, standstill, waiting};
 
 const EVERY: Duration = Duration::from_millis(250);
 const AFTER_FAILURE: Duration = Duration::from_secs(2);
@@ -21,6 +21,10 @@ const AFTER_FAILURE: Duration = Duration::from_secs(2);
 impl Guard {
     /// Never returns. It runs on every member, since a follower uploads if its leader cannot.
     pub async fn keep_up(self: Arc<Self>, core: Arc<Core>) {
+        tokio::join!(self.compare_files(&core), self.keep_records(&core));
+    }
+
+    async fn keep_records(&self, core: &Core) {
         let mut told = String::new();
         loop {
             let ahead = match self.backups.own_sight() {
@@ -28,16 +32,16 @@ impl Guard {
                 Some(Sight::NoBackup) if core.leading().is_some() => Some(Vec::new()),
                 Some(Sight::NoBackup | Sight::Unseen) => None,
                 None => {
-                    self.follow_leader(&core).await;
+                    self.follow_leader(core).await;
                     None
                 }
             };
-            let Some(request) = ahead.and_then(|it| next_write(&core.views.now().state, &it))
+            let Some(request) = ahead.and_then(|it| next_write(self, &core.views.now().state, &it))
             else {
                 sleep(EVERY).await;
                 continue;
             };
-            if let Err(error) = write(&core, request).await {
+            if let Err(error) = write(core, request).await {
                 if told != error.message() {
                     error.message().clone_into(&mut told);
                     warn!(error = told, "cannot record how Milvus' keys compare with the backup");
@@ -58,7 +62,7 @@ impl Guard {
 }
 
 /// All records come first: a pause may end only once each doubt has its own.
-fn next_write(state: &State, ahead: &[Ahead]) -> Option<TxnRequest> {
+fn next_write(guard: &Guard, state: &State, ahead: &[Ahead]) -> Option<TxnRequest> {
     let keys = state.keys();
     if keys.is_importing() || keys.has_alarm(AlarmKind::Corrupt) {
         return None;
@@ -68,6 +72,12 @@ fn next_write(state: &State, ahead: &[Ahead]) -> Option<TxnRequest> {
     roots(has_records)
         .find_map(|root| missed::record(state, ahead, root))
         .or_else(|| roots(true).find_map(|root| deleted_pause::renewal(keys, root)))
-        .or_else(|| roots(waiting::may_exist(keys)).find_map(|root| waiting::lift(keys, root)))
+        .or_else(|| {
+            let compared = |root: &&[u8]| guard.has_compared_files(state, root);
+            roots(waiting::may_exist(keys))
+                .filter(compared)
+                .find_map(|root| waiting::lift(keys, root))
+        })
+        .or_else(|| standstill::forget(keys))
         .or_else(|| missed::forget_earlier(state))
 }

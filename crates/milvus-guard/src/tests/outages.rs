@@ -151,6 +151,58 @@ fn a_failover_is_one_incident_from_the_disconnect_until_the_standby_is_active() 
 }
 
 #[test]
+fn the_loss_of_an_owner_lasts_until_its_channels_are_open_on_a_living_node() {
+    type Move = fn(&mut Play, u64, u64);
+    let physical: Move = |play, node, state| {
+        play.put(PHYSICAL, [nested(2, number(1, node)), number(3, state)].concat());
+    };
+    let watch: Move = |play, node, state| {
+        play.put(&format!("channelwatch/{node}/dml_0_77v0"), number(3, state));
+        (1..node).for_each(|old| play.delete(&format!("channelwatch/{old}/dml_0_77v0")));
+    };
+    // The diary begins with `session/id`, so it lacks this assignment, as after an import.
+    let mut imported = Play::streaming();
+    imported.root = "i/meta";
+    imported.assign(1, 3);
+    imported.put("session/id", "9");
+    imported.register("mixcoord", 211, "");
+    imported.register("streamingnode-15", 215, "");
+    for (mut play, role, lease, assign) in [
+        (Play::streaming(), "streamingnode", 15, physical),
+        (imported, "streamingnode", 215, physical),
+        (Play::healthy(), "datanode", 1, watch),
+    ] {
+        [20, 21].into_iter().for_each(|id| play.register(&format!("{role}-{id}"), id, ""));
+        let first = |play: &Play| {
+            let all = play.milvus().incidents();
+            assert_eq!(all, play.milvus().checkup().overview.incidents);
+            let is_first = |it: &_| format!("{it:?}").contains(&format!("at h:{lease}\""));
+            all.into_iter().find(|it| it.roles == [role] && is_first(it)).unwrap()
+        };
+        let is_open = |play: &mut Play, step: &str| {
+            play.now += 20 * MINUTE;
+            let it = first(play);
+            assert!(it.until_ms.is_none() && it.reported, "{role} {step}: {it:?}");
+            assert!(it.effect.contains("its channels") && it.next.contains("1 channel"), "{it:?}");
+        };
+        play.kill(lease);
+        play.silence(lease, 30_000);
+        is_open(&mut play, "has ended");
+        assign(&mut play, 20, 2);
+        is_open(&mut play, "has a successor that has not opened it");
+        play.kill(20);
+        is_open(&mut play, "has lost that one too");
+        assign(&mut play, 21, 2);
+        let opened_ms = play.now + 1;
+        assign(&mut play, 21, 3);
+        play.now += MINUTE;
+        assert_eq!(first(&play).until_ms, Some(opened_ms), "{role}");
+        play.kill(21);
+        assert_eq!(first(&play).until_ms, Some(opened_ms), "a later loss is another incident");
+    }
+}
+
+#[test]
 fn a_standby_alone_serves_nothing() {
     let mut play = Play::streaming();
     play.stop(11);

@@ -139,7 +139,7 @@ impl Host for Alone {
 
     async fn submit(&self, commands: Vec<Command>) -> Result<Vec<Outcome>, Unavailable> {
         let take = |left: usize| left.checked_sub(1);
-        let taken = self.entries_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+        let taken = self.entries_left.try_update(Ordering::Relaxed, Ordering::Relaxed, take);
         taken.map(|_| self.apply(commands)).map_err(|_| Unavailable("deposed".to_owned()))
     }
 

@@ -65,6 +65,9 @@ export const isWaiting = () => [...wanted].some((entry) => !entry.data && !entry
 export const loginDemand = () =>
   [...entries.values()].find((it) => it.error?.status === 401)?.error;
 
+/** It is not asked again, since every refused call is audited. */
+export const FORBIDDEN = 403;
+
 export const forgetAll = () => entries.clear();
 
 /** Runs a drawing, then fetches what it asked for. @type {(draw: () => void) => void} */
@@ -89,6 +92,6 @@ const refresh = async (entry) => {
   const { data, error, ageMs } = await call(entry.method, entry.body, entry.at, entry.stop.signal);
   entry.error = error;
   if (error?.status !== UNREACHABLE) Object.assign(entry, { data, madeMs: Date.now() - ageMs });
-  if (error?.status !== 403) entry.dueMs = dueMs;
+  if (error?.status !== FORBIDDEN) entry.dueMs = dueMs;
   redraw();
 };

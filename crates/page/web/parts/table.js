@@ -37,12 +37,17 @@ export const table = (rows, key, columns) => {
   );
 };
 
+/** These links are below the list, whose next page begins above. @type {(event: Event) => void} */
+const toTop = ({ target }) => {
+  if (target instanceof HTMLAnchorElement) target.closest(".part, .card")?.scrollIntoView();
+};
+
 /** The parameter `name` holds the page token. @type {(name: string, next: string) => Child} */
 export const pager = (name, next) =>
   (next || param(name)) &&
   h(
     "p.note.row",
-    {},
+    { onclick: toTop },
     param(name) && h("a.button", { key: "first", href: here({ [name]: "" }) }, "First page"),
     next && h("a.button", { href: here({ [name]: next }) }, "Next page"),
   );

@@ -3,7 +3,7 @@
 import { contact, presentStatus } from "../core/contact.js";
 import { h } from "../core/dom.js";
 import { time } from "../core/format.js";
-import { shownMs } from "../core/moment.js";
+import { isGroupOutage, shownMs, timeline } from "../core/moment.js";
 import { atRevision, digits, to } from "../core/route.js";
 import { link, prose } from "../parts/blocks.js";
 
@@ -29,12 +29,22 @@ export const contactBanner = () => {
     ],
     "not ready": ["Not ready.", `${member} is not serving yet. What you see may be out of date.`],
   }[contact()];
-  return text && h("p.banner.error", { role: "alert" }, h("strong", {}, title), " ", prose(text));
+  const remedy = contact() === "no quorum" && [
+    " ",
+    link(to("overview", { at: "", t: "" }), "See what to do"),
+  ];
+  return (
+    text && h("p.banner.error", { role: "alert" }, h("strong", {}, title), " ", prose(text), remedy)
+  );
 };
 
 /** @type {() => Child} */
 export const pastBanner = () => {
   const [at, ms] = [digits("at"), shownMs()];
+  const isInOutage = timeline().data?.marks.some(
+    (it) =>
+      isGroupOutage(it) && Number(it.at_ms) <= Number(ms) && Number(ms) <= Number(it.until_ms),
+  );
   return (
     at &&
     h(
@@ -46,6 +56,7 @@ export const pastBanner = () => {
         h("strong", {}, "You are looking at the past: "),
         ms && `${time(ms)} UTC, `,
         `revision ${at}`,
+        isInOutage && ". There was no quorum then.",
       ),
       link(to("timeline", { from: at, at: "", t: "" }), "What changed since?"),
       link(atRevision(""), "Back to live"),

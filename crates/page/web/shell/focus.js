@@ -6,16 +6,18 @@ let open = null;
 let opener = null;
 
 export const followDetails = () => {
-  const now = document.querySelector(".detail, .login input");
+  const now = document.querySelector(".detail, .compared, .login input");
   if (now === open) return;
   if (now && document.activeElement !== document.body) opener = document.activeElement;
   open = now;
   // Details also come and go while somebody moves the time line.
   if (document.activeElement?.closest("header")) return;
+  // A search may close them.
+  if (!now && document.activeElement instanceof HTMLInputElement) return;
   const target = now ?? opener;
   if (!(target instanceof HTMLElement)) return;
   target.focus({ preventScroll: true });
-  (target.firstElementChild ?? target).scrollIntoView({ block: "nearest" });
+  (target.querySelector(".detail-head, .card-head") ?? target).scrollIntoView({ block: "nearest" });
 };
 
 /** @type {(event: KeyboardEvent) => void} */

@@ -22,6 +22,19 @@ const submit = (event) => {
 export const login = ({ message, takesToken }) =>
   takesToken && isPrivate() ? form(message) : noLogin(message);
 
+/** The member answers, but shows this caller nothing. @param {string} message */
+export const notAllowed = (message) =>
+  h(
+    "div.card.login",
+    {},
+    h("h1", {}, "Not allowed"),
+    h("p", { role: "alert" }, "The member says: ", prose(message)),
+    h("p.muted", {}, "The page does not ask again by itself, since each refusal is recorded."),
+    token() &&
+      h("button.button.primary", { onclick: () => switchToken("") }, "Log in with another token"),
+    h("button.button", { onclick: () => switchToken(token()) }, "Try again"),
+  );
+
 /** @param {string} message */
 const noLogin = (message) =>
   h(

@@ -37,7 +37,8 @@ const resolve = (name) => {
       message: `\`${name}\` takes a revision, an age like \`10m\`, or \`2026-03-01T14:30:00Z\``,
     });
   const { data, error } = askOnce("FindMoment", request);
-  if (data?.moment) location.replace(here({ [name]: data.moment.revision }));
+  const time = name === "at" && { t: data?.asked_ms ?? "" };
+  if (data?.moment) location.replace(here({ [name]: data.moment.revision, ...time }));
   return error ? refused(name, error) : headline("plain", "Finding that moment…", "");
 };
 

@@ -2,7 +2,7 @@
 
 import { entered, h } from "../core/dom.js";
 import { share, time } from "../core/format.js";
-import { isLater, moment, shownMs, timeline } from "../core/moment.js";
+import { atMark, isLater, moment, shownMs, timeline } from "../core/moment.js";
 import { atRevision, digits, here } from "../core/route.js";
 import { isPast, redraw } from "../core/store.js";
 import { icon } from "../parts/blocks.js";
@@ -87,7 +87,7 @@ const track = (line) => {
           class: mark.severity,
           "--x": x(mark.at_ms),
           title: `${time(mark.at_ms)} ${mark.text}`,
-          onclick: () => location.assign(atRevision(mark.revision)),
+          onclick: () => location.assign(atMark(mark)),
         }),
       ),
     ),

@@ -2,8 +2,8 @@
 
 import { entered, h } from "../core/dom.js";
 import { capital, count, plural, readable, time } from "../core/format.js";
-import { timeline } from "../core/moment.js";
-import { atRevision, digits, here, param } from "../core/route.js";
+import { atMark, timeline } from "../core/moment.js";
+import { digits, here, param } from "../core/route.js";
 import { askNow, askOnce, isPast } from "../core/store.js";
 import { badge, card, headline, link, note, part, prose, rest, when } from "../parts/blocks.js";
 
@@ -28,11 +28,7 @@ export const event = (mark, action) =>
   h(
     "div.event",
     { key: mark.revision, "aria-current": mark.revision === digits("at") },
-    h(
-      "span.when",
-      {},
-      isKept(mark) ? link(atRevision(mark.revision), time(mark.at_ms)) : time(mark.at_ms),
-    ),
+    h("span.when", {}, isKept(mark) ? link(atMark(mark), time(mark.at_ms)) : time(mark.at_ms)),
     h("span.dot", { class: mark.severity, role: "img", "aria-label": mark.severity }),
     h(
       "div.grow",
@@ -55,10 +51,12 @@ export const event = (mark, action) =>
     action,
   );
 
-/** @type {(mark: v1.TimelineMark) => Child} */
+/** From just before it, so that its own changes show. @type {(mark: v1.TimelineMark) => Child} */
 const compareLink = (mark) => {
-  if (mark.revision === digits("from")) return badge("info", "Compared");
-  return isKept(mark) && h("a.action", { href: here({ from: mark.revision }) }, "Compare");
+  const isOldest = mark.revision === timeline().data?.oldest?.revision;
+  const from = String(BigInt(mark.revision) - (isOldest ? 0n : 1n));
+  if (from === digits("from")) return badge("info", "Compared");
+  return isKept(mark) && h("a.action", { href: here({ from }) }, "Compare");
 };
 
 /** @type {(line: v1.GetTimelineResponse) => Child} */
@@ -115,7 +113,7 @@ const comparison = () => {
       "What changed",
       "",
       note(
-        "Choose Compare beside an event to see what has changed since. " +
+        "Choose Compare beside an event to see what has changed with it and since. " +
           "Then drag the timeline, or click a time, to set the second moment.",
       ),
     );
@@ -150,13 +148,14 @@ const comparison = () => {
 const eventCount = (line) => plural(line.marks.length + Number(line.marks_left_out), "event");
 
 export const history = () => {
-  const changes = comparison();
+  const from = digits("from");
+  const changes = h("div", { key: from, class: from && "compared", tabindex: -1 }, comparison());
   return when(timeline(), (line) => [
     headline(
       "info",
       `${eventCount(line)} since ${time(line.from_ms)} UTC`,
       line.oldest && `Every view can go back as far as ${named(line.oldest)}.`,
     ),
-    h("div.halves", { class: digits("from") && "comparing" }, events(line), changes),
+    h("div.halves", {}, events(line), changes),
   ]);
 };

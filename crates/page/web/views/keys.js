@@ -38,6 +38,7 @@ const folder = (prefix) => to("keys", { prefix, all: prefix ? "" : "1", sort: pa
 const search = (event) => {
   event.preventDefault();
   location.assign(folder(entered(event)));
+  if (event.target instanceof HTMLFormElement) event.target.reset();
 };
 
 /** @type {(prefix: string) => Child} */
@@ -57,8 +58,7 @@ const toolbar = (prefix) => {
       { onsubmit: search },
       h("input", {
         type: "search",
-        key: prefix,
-        placeholder: "Go to a prefix",
+        placeholder: "Go to a prefix or key",
         "aria-label": "Prefix",
         autocapitalize: "off",
       }),
@@ -91,6 +91,16 @@ const rowLink = (row, prefix) => {
   );
 };
 
+/** The list has only keys that exist. @type {(key: string) => Child} */
+const deletedKey = (key) =>
+  ask("DescribeKey", { read, key: keyBytes(key) }).data?.versions[0]?.deleted &&
+  h(
+    "p.note",
+    {},
+    link(here({ key }), mono(shortened(visible(key)))),
+    " was deleted, and its history is kept.",
+  );
+
 /** It opens in the folder of the only Milvus. @type {(roots: string[]) => Child} */
 const browser = ([root, another]) => {
   const home = root && !another && !param("all") ? `${keyText(root)}/` : "";
@@ -116,6 +126,7 @@ const browser = ([root, another]) => {
     ),
     toolbar(prefix),
     when(answer, (data) => [
+      prefix && (data.keys === "0" || !prefix.endsWith("/")) && deletedKey(prefix),
       table(data.rows, (it) => it.path, {
         Name: (it) => rowLink(it, prefix),
         ">Keys": (it) => count(it.keys),
@@ -123,7 +134,7 @@ const browser = ([root, another]) => {
       }),
       note(
         data.keys === "0"
-          ? "There are no keys here."
+          ? "There are no keys here now."
           : `${plural(data.keys, "key")}, ${bytes(data.bytes)} in all, as the quota counts them.`,
       ),
       by_size

@@ -2,7 +2,7 @@
 
 import { h } from "../core/dom.js";
 import { bytes, count, duration, plural, share, time, variant } from "../core/format.js";
-import { isLater, shownMs, timeline } from "../core/moment.js";
+import { health, isLater, shownMs, timeline } from "../core/moment.js";
 import { digits, to } from "../core/route.js";
 import { ask, askNow, askOnce, isOld, isPast, read } from "../core/store.js";
 import {
@@ -63,8 +63,7 @@ const finding = (it) =>
   );
 
 const leadership = () => {
-  if (isPast())
-    return "As far as the stored state tells: quorum, members and disks are not judged.";
+  if (isPast()) return "As far as the history tells: members and disks are not judged.";
   const header = ask("GetStatus", { read }).data?.header;
   if (!header) return "";
   const leader = header.leader === "0" ? "No leader is known" : `Member ${header.leader} leads`;
@@ -72,7 +71,7 @@ const leadership = () => {
 };
 
 const verdict = () => {
-  const answer = ask("ListFindings");
+  const answer = health();
   if (answer.error || isOld(answer))
     return headline(
       "plain",
@@ -92,7 +91,7 @@ const verdict = () => {
 };
 
 const findingList = () => {
-  const answer = ask("ListFindings");
+  const answer = health();
   // The line under the headline says what the note `past` says.
   const findings = answer.data?.findings.filter((it) => it.reason !== "past") ?? [];
   const rows = [...Map.groupBy(findings, (it) => it.reason).values()].map((alike) => [
@@ -154,7 +153,7 @@ const milvusFigures = () => {
 };
 
 const figures = () => {
-  const backup = ask("ListFindings").data?.backup;
+  const backup = health().data?.backup;
   const space = ask("DescribeKeySpace", { read }).data;
   return when(ask("GetStatus", { read }), (it) =>
     h(

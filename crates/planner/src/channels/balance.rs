@@ -8,6 +8,7 @@ use state::State;
 use state::decision::Move;
 use state::epoch::Timestamp;
 use state::ids::{ChannelName, CollectionId};
+use state::node::{NodeStatus, Role};
 use state::overrides::switch::Checker;
 use state::settings::Setting;
 
@@ -18,6 +19,9 @@ use crate::channels::report::{Report, Stage, Why};
 use crate::channels::spread::{Pick, Rest, Spread};
 use crate::channels::targets::Targets;
 use crate::view::View;
+
+/// Channels beyond a quarter above the mean.
+const LOPSIDED_BY: u64 = 32;
 
 /// Moves channels from the fullest candidates to the emptiest, at most `room` of them. `earlier`
 /// moves were chosen before in the same plan: while anything moves, nothing is evened out.
@@ -40,6 +44,10 @@ pub(crate) fn balance(
         return Vec::new();
     }
     let mut spread = Spread::new(view, targets.len());
+    // The restart has just moved them all.
+    if is_lopsided(view.state) {
+        spread.rest_ms = 0;
+    }
     let moves = match policy {
         None => even_out(&mut spread, targets, room, report),
         Some(policy) => {
@@ -206,13 +214,31 @@ fn waits(state: &State) -> Waits {
     if busy > 0 {
         return Waits::Busy { channels: busy };
     }
+    if is_lopsided(state) {
+        return Waits::Until(state.last_activity());
+    }
     let silent = state.last_activity().plus_ms(policy.balance_silent_ms);
     let spaced = state.balanced_at().map(|at| at.plus_ms(policy.balance_interval_ms));
     Waits::Until(spaced.map_or(silent, |spaced| spaced.max(silent)))
 }
 
+/// After a rolling restart the first worker to return has all channels, and rounds that are minutes
+/// apart would take hours. A named policy keeps its own pace.
+fn is_lopsided(state: &State) -> bool {
+    let up = state.nodes().filter(|it| {
+        it.status == NodeStatus::Up
+            && it.registration.role == Role::Data
+            && !state.is_frozen(&it.registration.name)
+    });
+    let counts = Vec::from_iter(up.map(|it| u64::from(state.counts_of(it.node).watched)));
+    let mean = counts.iter().sum::<u64>().checked_div(counts.len().try_into().unwrap_or(u64::MAX));
+    let most = mean.map_or(u64::MAX, |it| it.saturating_add(it / 4).saturating_add(LOPSIDED_BY));
+    counts.iter().any(|it| *it > most)
+        && Balance::from_name(state.setting(Setting::ChannelBalancePolicy)).is_none()
+}
+
 /// The earliest log time at which evening out load may be worth a plan; none while it is switched
-/// off, operations are running, or no channel is watched. O(1).
+/// off, operations are running, or no channel is watched. It visits only the nodes.
 #[must_use]
 pub fn balance_due(state: &State) -> Option<Timestamp> {
     match waits(state) {

@@ -226,6 +226,10 @@ fn why_not(view: &View<'_>, channel: &alloc::sync::Arc<Channel>) -> Why {
     if buffered && channel.former_owners.len() >= limits::FORMER_OWNERS_MAX {
         return Why::FormerOwners;
     }
+    if let Some(suspect) = view.state.channel_suspect(&channel.spec.name).filter(|_| buffered) {
+        let admitted = super::trials::Trials::new(view, &targets).admit(channel, suspect, &targets);
+        return admitted.err().unwrap_or(Why::Trial { until: None });
+    }
     match Excluded::of(channel, &targets, now) {
         None => Why::CoolingDown { until: targets.cooled_at(channel, now).unwrap_or(now) },
         Some(_) if buffered => Why::Deferred { moves_max: limits::MOVES_MAX },

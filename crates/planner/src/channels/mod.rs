@@ -15,6 +15,7 @@ mod repair;
 mod report;
 mod spread;
 pub(crate) mod targets;
+mod trials;
 
 use alloc::vec::Vec;
 

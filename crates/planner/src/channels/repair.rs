@@ -16,6 +16,7 @@ use crate::channels::level::level;
 use crate::channels::pchannel::{Pchannels, RowId};
 use crate::channels::report::{Choice, Report, Stage, Why};
 use crate::channels::targets::{Excluded, Position, Targets};
+use crate::channels::trials::{Trials, has_survivor, shunned};
 use crate::view::View;
 
 /// A channel that gets an owner in this plan.
@@ -73,7 +74,7 @@ fn collect<'a>(
     let total = usize::try_from(view.state.counts().buffered).unwrap_or(usize::MAX);
     let mut items = super::list_for(total, moves_max);
     let now = view.time();
-    let mut seen = 0_u64;
+    let (mut seen, mut trials, mut survivor) = (0_u64, None, None);
     for channel in view.state.buffered().filter_map(|name| view.state.channel(name)) {
         if items.len() >= moves_max {
             let left = u64::from(view.state.counts().buffered).saturating_sub(seen);
@@ -99,9 +100,24 @@ fn collect<'a>(
             (None, true) => Cause::GivenBack,
             (None, false) => Cause::Unassigned,
         };
-        let row = pchannels.row_of(channel);
-        let (at, fixed) = (planned, planned.is_some());
-        items.push(Item { channel, excluded: excluded.positions, cause, at, fixed, row });
+        let trial = view.state.channel_suspect(&channel.spec.name).map(|suspect| {
+            trials
+                .get_or_insert_with(|| Trials::new(view, targets))
+                .admit(channel, suspect, targets)
+        });
+        let at = match trial.transpose() {
+            Ok(trial) => trial.or(planned),
+            Err(why) => {
+                report.waits(Stage::Repair, &channel.spec.name, why);
+                continue;
+            }
+        };
+        let (row, fixed) = (pchannels.row_of(channel), at.is_some());
+        let shunned = shunned(view, targets, channel);
+        let shuns =
+            !shunned.is_empty() && *survivor.get_or_insert_with(|| has_survivor(view, targets));
+        let excluded = if shuns { shunned } else { excluded.positions };
+        items.push(Item { channel, excluded, cause, at, fixed, row });
     }
     items
 }

@@ -44,6 +44,16 @@ pub enum Why {
     },
     /// Too many former owners of the channel wait for clean-up.
     FormerOwners,
+    /// Writers died soon after they got it, and every candidate is trying other suspects.
+    Trial {
+        /// The first of those trials ends; none: they begin with this plan.
+        until: Option<Timestamp>,
+    },
+    /// A writer died during its trial.
+    Quarantined {
+        /// It is tried again from then on.
+        until: Timestamp,
+    },
     /// The decision is full.
     Deferred {
         /// Moves in one decision.
@@ -133,7 +143,9 @@ impl Why {
             Self::Settling { until }
             | Self::CoolingDown { until }
             | Self::Quiet { until }
+            | Self::Quarantined { until }
             | Self::MovedLately { until } => Some(*until),
+            Self::Trial { until } => *until,
             Self::NoNode
             | Self::FormerOwners
             | Self::Deferred { .. }
@@ -157,6 +169,8 @@ impl Why {
             Self::FormerOwners => {
                 "a cleaner cleans up after its former owners, or the last cleaner is deregistered"
             }
+            Self::Trial { .. } => "a data node survives its trial, or another one registers",
+            Self::Quarantined { .. } => "the pause ends, or its collection is retried",
             Self::Deferred { .. } => "the decision is applied; the next one takes more",
             Self::MovesInFlight { .. } => {
                 "a channel on the move arrives, or balance_moves_max is raised"
@@ -253,6 +267,12 @@ impl fmt::Display for Why {
             Self::NoNode => f.write_str("no data node can take a channel"),
             Self::CoolingDown { until } => write!(f, "every candidate cools down, until {until}"),
             Self::FormerOwners => f.write_str("too many former owners wait for clean-up"),
+            Self::Trial { .. } => {
+                f.write_str("writers died soon after they got it, so it waits for a trial")
+            }
+            Self::Quarantined { until } => {
+                write!(f, "a writer died during its trial, so it is held back until {until}")
+            }
             Self::Deferred { moves_max } => write!(f, "the decision is full at {moves_max} moves"),
             Self::NoTarget => f.write_str("no other data node can take its channels"),
             Self::MovesInFlight { max } => write!(f, "at most {max} channels move at a time"),

@@ -35,6 +35,8 @@ pub(crate) struct Spread<'a> {
     /// Channels of each candidate that were not looked at yet, in name order. Most candidates give
     /// one or none of their many, so they are not collected.
     unseen: Vec<Option<Channels<'a>>>,
+    /// For how long a channel stays after it was placed.
+    pub(crate) rest_ms: u64,
     /// When the first of the channels that were moved too lately may be moved again.
     pub(crate) movable_at: Option<Timestamp>,
     /// When the first of the candidates that cool down for a channel may have it again.
@@ -46,6 +48,7 @@ impl<'a> Spread<'a> {
         Self {
             view: *view,
             unseen: (0..candidates).map(|_| None).collect(),
+            rest_ms: view.state.policy().min_move_interval_ms,
             movable_at: None,
             cooled_at: None,
         }
@@ -113,8 +116,7 @@ impl<'a> Spread<'a> {
 
     /// Whether the channel was not moved lately; remembers when the first of the others will be.
     fn rested(&mut self, channel: &Channel) -> bool {
-        let rest_ms = self.view.state.policy().min_move_interval_ms;
-        let free_at = channel.placed_at.plus_ms(rest_ms);
+        let free_at = channel.placed_at.plus_ms(self.rest_ms);
         if free_at <= self.view.time() {
             return true;
         }

@@ -16,10 +16,10 @@ use state::loads::replica::Replica;
 use state::node::Role;
 use state::overrides::switch::Checker;
 
-use super::even_out::standing::{Standing, stand};
+use super::balance::even_out::standing::{Standing, stand};
 use super::remedy::{after_failure, nodes_to_join};
 use super::report::QueryWhy;
-use super::tenants::Small;
+use super::unit::Small;
 use crate::view::View;
 
 /// One node, seen from an item: the terms of the score, and why it may not have the item.

@@ -19,11 +19,11 @@ use state::loads::replica::{Replica, ReplicaPhase};
 use state::node::{NodeStatus, Role};
 use state::overrides::switch::Checker;
 
+use super::needs::{returning, unplaced};
 use super::refused::{Refused, candidates};
 use super::remedy::{after_failure, group_to_join, nodes_to_join};
 use super::report::QueryWhy;
 use super::stalls::explain_suspect;
-use super::{returns, segments};
 
 /// Items looked at for their candidates: one that nobody may get tells of all like it.
 const ITEMS_LOOKED_AT: usize = 16;
@@ -110,7 +110,7 @@ fn quarantined(state: &State, load: &Load, replica: &Replica, _: Timestamp) -> O
 }
 
 fn restarting(state: &State, _: &Load, replica: &Replica, _: Timestamp) -> Option<LoadWait> {
-    let why = returns::restart(state, replica.replica, None)?;
+    let why = returning::restart(state, replica.replica, None)?;
     Some(LoadWait::new(
         WaitCause::Restart,
         format!("{}: {why}", replica.replica),
@@ -120,8 +120,8 @@ fn restarting(state: &State, _: &Load, replica: &Replica, _: Timestamp) -> Optio
 
 /// Why an item gets no node although one could have it.
 pub(super) fn withheld(state: &State, key: ItemKey) -> Option<LoadWait> {
-    let index = || segments::awaits_index(state, key).then_some(QueryWhy::IndexBuilding);
-    let Some(why) = returns::restart(state, key.replica, Some(key.item)).or_else(index) else {
+    let index = || unplaced::awaits_index(state, key).then_some(QueryWhy::IndexBuilding);
+    let Some(why) = returning::restart(state, key.replica, Some(key.item)).or_else(index) else {
         let wait = explain_suspect(state, key)?;
         // Before its first trial, it may also wait for what any item can wait for.
         let replica = state.replica(key.replica).filter(|_| wait.cause == WaitCause::Trial);

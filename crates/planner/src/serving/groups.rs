@@ -13,8 +13,8 @@ use state::loads::Load;
 use state::settings::Setting;
 
 use super::group_recovery::{Group, Groups};
+use super::needs::returning;
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
-use super::returns;
 use crate::view::View;
 
 /// Nodes that change their group in one plan.
@@ -32,8 +32,9 @@ pub(super) fn groups(view: &View<'_>, report: &mut QueryReport) -> Vec<Step> {
     if incoming.is_empty() && configs.len() < 2 {
         return Vec::new();
     }
-    let back =
-        |&node| Some(Step::JoinGroup { node, from: None, to: returns::former_group(state, node)? });
+    let back = |&node| {
+        Some(Step::JoinGroup { node, from: None, to: returning::former_group(state, node)? })
+    };
     let mut steps = Vec::from_iter(incoming.iter().filter_map(back));
     if !steps.is_empty() {
         return steps;

@@ -12,8 +12,8 @@ use state::items::{Item, ItemKey};
 use state::loads::replica::{Members, Replica};
 use state::settings::Setting;
 
+use super::needs::trial::held_until;
 use super::report::QueryWhy;
-use super::trials::held_until;
 
 /// Nodes that may get items of this kind of the replica.
 pub(super) fn candidates(state: &State, replica: &Replica, item: Item) -> Vec<NodeId> {

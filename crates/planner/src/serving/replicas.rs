@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use state::State;
-use state::ids::{GroupName, NodeId, ReplicaId};
+use state::ids::{CollectionId, GroupName, NodeId, ReplicaId};
 use state::items::decision::Step;
 use state::loads::Load;
 use state::loads::replica::{Members as Stored, Replica, ReplicaPhase};
@@ -15,8 +15,9 @@ use state::node::{NodeStatus, Role};
 use state::settings::Setting;
 
 use super::members::{self, Members, Plan, Pool};
+use super::needs::returning::{self, Expecting};
 use super::report::{QueryReport, QueryStage, QueryWaiting, QueryWhy};
-use super::returns::{self, Expecting};
+use super::unit::affinity;
 use super::unsettled::{self, Unsettled};
 use super::zones;
 use crate::view::View;
@@ -47,7 +48,7 @@ pub(super) struct Sharing<'a> {
 impl<'a> Sharing<'a> {
     pub(super) fn of(view: &View<'a>) -> Self {
         let state = view.state;
-        Self { state, pool: streaming_pool(state), expecting: returns::expecting(view) }
+        Self { state, pool: streaming_pool(state), expecting: returning::expecting(view) }
     }
 
     /// Whether there is nothing to do or to report for it, however much time passes.
@@ -148,7 +149,9 @@ fn share(state: &State, replicas: &[&Arc<Replica>], report: &mut QueryReport) ->
         members::pools(&members, &nodes, |of, nodes| zones::divide(state, of, nodes, bytes));
     let Ok(pools) = pools else { return steps };
     let mut plans = members::plan_pools(&members, &pools);
-    deal_by_room(state, &pools, &mut plans);
+    if let Some(replica) = replicas.first() {
+        deal_by_room(state, replica.collection, &pools, &mut plans);
+    }
     let mut changed: Vec<(bool, Step)> = Vec::new();
     for (held, plan) in held.iter().zip(&plans) {
         tell_short(held.replica, plan, report);
@@ -165,12 +168,19 @@ fn share(state: &State, replicas: &[&Arc<Replica>], report: &mut QueryReport) ->
 }
 
 /// Which of the new nodes goes to which replica: in turns, those with most room first. By their ids
-/// alone one replica got all that were full, and waited beside empty ones.
-fn deal_by_room(state: &State, pools: &[Pool], plans: &mut [Plan]) {
+/// alone one replica got all that were full, and waited beside empty ones. For a marked collection,
+/// the first are those of its homes on which room has been made for it.
+fn deal_by_room(state: &State, collection: CollectionId, pools: &[Pool], plans: &mut [Plan]) {
+    let room = |node: &NodeId| match state.is_on_demand(collection) {
+        true => {
+            let free = state.soon_free_bytes(*node).unwrap_or(u64::MAX);
+            (free.min(state.replica_bytes(collection)), affinity(state, collection, None, *node))
+        }
+        false => (state.free_bytes(*node).unwrap_or(u64::MAX), 0),
+    };
     for pool in pools {
         let mut plans =
             Vec::from_iter(plans.iter_mut().filter(|it| pool.replicas.contains(&it.replica)));
-        let room = |node: &NodeId| state.free_bytes(*node).unwrap_or(u64::MAX);
         let mut fresh: Vec<NodeId> = plans.iter().flat_map(|plan| plan.fresh.clone()).collect();
         let least = fresh.iter().map(room).min();
         if plans.len() < 2 || fresh.iter().map(room).max() == least {

@@ -124,6 +124,8 @@ pub enum QueryWhy {
     Busy,
     /// Every node still has to release an older copy.
     Leaving,
+    /// Memory is kept for it, which nodes have yet to release.
+    Releasing,
     /// Nobody leads the shard yet.
     NoLeader {
         /// Which shard.
@@ -214,6 +216,7 @@ impl QueryWhy {
             self,
             Self::Busy
                 | Self::Leaving
+                | Self::Releasing
                 | Self::CoolingDown { .. }
                 | Self::Exhausted { .. }
                 | Self::Deferred
@@ -267,7 +270,7 @@ pub struct QueryReport {
     /// Lines that are not listed.
     pub omitted: u64,
     wake_at: Option<Timestamp>,
-    in_stage: (Option<QueryStage>, usize),
+    listed: BTreeMap<QueryStage, usize>,
     /// Of each replica the first item that gets a node soon.
     soon: BTreeMap<ReplicaId, QueryWaiting>,
 }
@@ -275,21 +278,12 @@ pub struct QueryReport {
 impl QueryReport {
     pub(super) fn new(revision: Revision, at: Timestamp) -> Self {
         let (waiting, omitted, soon) = (Vec::new(), 0, BTreeMap::new());
-        Self { revision, at, waiting, omitted, wake_at: None, in_stage: (None, 0), soon }
+        Self { revision, at, waiting, omitted, wake_at: None, listed: BTreeMap::new(), soon }
     }
 
     /// Items without a place that get one soon, one of each replica.
     pub(super) fn soon(&self) -> impl Iterator<Item = &QueryWaiting> {
         self.soon.values()
-    }
-
-    /// Whether anything but the balance waits for memory.
-    #[must_use]
-    pub fn lacks_room(&self) -> bool {
-        let lacks = |it: &QueryWaiting| {
-            it.stage != QueryStage::Balance && matches!(it.why, QueryWhy::NoRoom { .. })
-        };
-        self.waiting.iter().any(lacks)
     }
 
     /// When a cool-down that something waits for ends.
@@ -327,14 +321,12 @@ impl QueryReport {
             last.count = last.count.saturating_add(waiting.count);
             return;
         }
-        if self.in_stage.0 != Some(waiting.stage) {
-            self.in_stage = (Some(waiting.stage), 0);
-        }
-        if self.in_stage.1 >= LISTED_MAX {
+        let listed = self.listed.entry(waiting.stage).or_default();
+        if *listed >= LISTED_MAX {
             self.omitted = self.omitted.saturating_add(1);
             return;
         }
-        self.in_stage.1 = self.in_stage.1.saturating_add(1);
+        *listed = listed.saturating_add(1);
         self.waiting.push(waiting);
     }
 }
@@ -353,7 +345,7 @@ impl fmt::Display for QueryWhy {
             Self::NoNode { group } => write!(f, "no node of resource group {group} may get it"),
             Self::NotThere { node, why } => write!(f, "{node} may not get it: {why}"),
             Self::NoRoom { needed, largest } => {
-                write!(f, "it needs {needed} bytes, and no node has more than {largest} free")
+                write!(f, "it needs {needed} bytes, and no node has more than {largest} bytes free")
             }
             Self::CoolingDown { until } => {
                 write!(f, "every node with room failed to load it; the next try is at {until}")
@@ -369,6 +361,7 @@ impl fmt::Display for QueryWhy {
             }
             Self::Busy => f.write_str("every node loads as much as it may at a time"),
             Self::Leaving => f.write_str("every node still has to release an older copy"),
+            Self::Releasing => f.write_str("it gets memory that nodes are still releasing"),
             Self::NoLeader { shard } => write!(f, "{shard} has no leader yet"),
             Self::NotKnown { shard, leader } => {
                 write!(f, "{leader}, the leader of {shard}, has not acknowledged its latest view")
@@ -414,6 +407,9 @@ impl fmt::Display for QueryWhy {
 impl fmt::Display for QueryWaiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.stage.name())?;
+        if (self.collection, self.replica, self.node, self.item) == (None, None, None, None) {
+            return write!(f, "{}", self.why);
+        }
         if let Some(collection) = self.collection {
             write!(f, "{collection} ")?;
         }

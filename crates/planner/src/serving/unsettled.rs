@@ -11,8 +11,9 @@ use state::loads::Load;
 use state::loads::replica::Replica;
 use state::serving::LoadTables;
 
-use super::tenants::Small;
-use super::{drain, replicas};
+use super::needs::drain;
+use super::replicas;
+use super::unit::Small;
 use crate::view::View;
 
 /// A cache that spares a plan the collections at rest. It never changes what is decided.

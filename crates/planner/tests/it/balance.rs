@@ -65,6 +65,17 @@ fn counts_end_at_most_one_apart_with_the_fewest_moves() {
 }
 
 #[test]
+fn a_worker_that_has_nearly_everything_gives_without_a_pause() {
+    let mut fixture = quiet(&[200, 0]);
+    fixture.policy("min_move_interval_ms", "600000");
+    while let plan = fixture.plan()
+        && fixture.carry_out(&plan).is_empty()
+        && (fixture.answer_all() || plan.decision.is_some())
+    {}
+    assert_eq!(loads(&fixture), [152, 48]);
+}
+
+#[test]
 fn among_equally_full_nodes_the_higher_id_gives() {
     assert_eq!(quiet(&[3, 3, 1]).shown(), "n2-c0:2->3");
     assert_eq!(quiet(&[4, 1, 0]).shown(), "n1-c0:1->3 n1-c1:1->2");

@@ -15,4 +15,5 @@ mod rules;
 mod scale;
 mod scenarios;
 mod serving;
+mod suspects;
 mod waking;

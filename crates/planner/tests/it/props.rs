@@ -142,8 +142,12 @@ fn build(acts: &[Act]) -> Fixture {
     fixture
 }
 
-/// No chosen channel could go to a node with at least two channels less.
+/// No chosen channel could go to a node with at least two channels less, unless one of them has to
+/// keep away from the workers that died with it.
 fn assert_even(fixture: &Fixture, plan: &Plan) {
+    if moves(plan).iter().any(|it| !fixture.state.channel_deaths(&it.channel).is_empty()) {
+        return;
+    }
     let candidates: Vec<_> = live(fixture);
     for chosen in moves(plan) {
         let Action::Assign { to } = chosen.action else { continue };
@@ -214,12 +218,17 @@ proptest! {
         let mut fixture = build(&acts);
         fixture.register("w9", Role::Data);
         fixture.later(200_000);
-        let rounds = fixture.state.channel_count() + 8;
+        let rounds = 2 * fixture.state.channel_count() + 8;
         let mut quiet = false;
         for _ in 0..rounds {
             let plan = fixture.plan();
             fixture.carry_out(&plan);
             quiet = !fixture.answer_all() && plan.decision.is_none();
+            // Suspects wait for their trials.
+            let waits = quiet && fixture.state.counts().buffered > 0;
+            if let Some(at) = plan.wake_at.filter(|_| waits) {
+                (fixture.now, quiet) = (at, false);
+            }
             if quiet {
                 break;
             }

@@ -7,7 +7,10 @@ pub struct Asked {
     /// The `Principal` whose rights apply has to check, if any.
     #[prost(bytes = "bytes", tag = "18")]
     pub principal: ::prost::bytes::Bytes,
-    #[prost(oneof = "asked::Call", tags = "1, 2, 3, 4, 5, 6, 7, 9, 11, 12, 13, 14, 15, 16, 17")]
+    #[prost(
+        oneof = "asked::Call",
+        tags = "1, 2, 3, 4, 5, 6, 7, 9, 11, 12, 13, 14, 15, 16, 17, 19"
+    )]
     pub call: ::core::option::Option<asked::Call>,
 }
 /// Nested message and enum types in `Asked`.
@@ -48,6 +51,9 @@ pub mod asked {
         /// A `FirstLogin`.
         #[prost(bytes, tag = "17")]
         FirstLogin(::prost::bytes::Bytes),
+        /// From level 10 on: a meta root. Have its keys been compared with Milvus' files?
+        #[prost(bytes, tag = "19")]
+        FilesCompared(::prost::bytes::Bytes),
     }
 }
 /// Calls for the audit.
@@ -74,7 +80,7 @@ pub struct Answered {
     /// The member has applied the log up to here before it answers its client.
     #[prost(uint64, tag = "1")]
     pub index: u64,
-    #[prost(oneof = "answered::Answer", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
+    #[prost(oneof = "answered::Answer", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
     pub answer: ::core::option::Option<answered::Answer>,
 }
 /// Nested message and enum types in `Answered`.
@@ -108,6 +114,8 @@ pub mod answered {
         /// Whether there has just been such a read.
         #[prost(bool, tag = "14")]
         ConfigRead(bool),
+        #[prost(bool, tag = "15")]
+        FilesCompared(bool),
     }
 }
 /// Where a command stands in the log. Its answer is large, and the member that asks gets the same by
@@ -196,7 +204,7 @@ pub struct Refused {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ToMember {
-    #[prost(oneof = "to_member::Call", tags = "1, 2, 3")]
+    #[prost(oneof = "to_member::Call", tags = "1, 2, 3, 4")]
     pub call: ::core::option::Option<to_member::Call>,
 }
 /// Nested message and enum types in `ToMember`.
@@ -209,11 +217,14 @@ pub mod to_member {
         Recall(super::Recall),
         #[prost(message, tag = "3")]
         RollCall(super::RollCall),
+        /// From level 10 on.
+        #[prost(message, tag = "4")]
+        TellGap(super::TellGap),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FromMember {
-    #[prost(oneof = "from_member::Answer", tags = "1, 2, 3")]
+    #[prost(oneof = "from_member::Answer", tags = "1, 2, 3, 4")]
     pub answer: ::core::option::Option<from_member::Answer>,
 }
 /// Nested message and enum types in `FromMember`.
@@ -226,6 +237,8 @@ pub mod from_member {
         Recalled(super::Recalled),
         #[prost(message, tag = "3")]
         Roll(super::Roll),
+        #[prost(message, tag = "4")]
+        Gap(super::Gap),
     }
 }
 /// Builds on what this leader said before, up to `from`; 0: on nothing, all leases are named.
@@ -298,6 +311,17 @@ pub struct Roll {
     /// The IP addresses that these connections came from.
     #[prost(map = "int64, string", tag = "5")]
     pub addresses: ::std::collections::HashMap<i64, ::prost::alloc::string::String>,
+}
+/// Asks when a member was last without a leader for some seconds.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TellGap {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Gap {
+    /// Unset: it does not know. A member that has had no such time gives 0 for both.
+    #[prost(uint64, optional, tag = "1")]
+    pub began_ago_ms: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "2")]
+    pub ended_ago_ms: u64,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -508,7 +508,8 @@ pub mod admin_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -765,7 +766,8 @@ pub mod admin_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AdminServiceServer.
@@ -1406,7 +1408,8 @@ pub struct Register {
     #[prost(map = "string, string", tag = "5")]
     pub labels:
         ::std::collections::HashMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
-    /// Chosen anew for every session (process start, and after self-fencing), kept over retries; 1 to 64 bytes.
+    /// Chosen anew for every session (process start, and after self-fencing), kept over retries; 1 to 64 bytes. Best is
+    /// PROCESS#NUMBER: 32 random hex digits that the process keeps, and a decimal number that rises with each of its sessions.
     #[prost(string, tag = "6")]
     pub incarnation: ::prost::alloc::string::String,
     /// What still runs; must be empty for a new session.
@@ -2293,7 +2296,8 @@ pub mod node_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -2531,7 +2535,8 @@ pub mod node_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with NodeServiceServer.
@@ -3544,7 +3549,8 @@ pub mod channel_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -3886,7 +3892,8 @@ pub mod channel_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ChannelServiceServer.
@@ -5028,6 +5035,11 @@ pub struct ListCollectionsRequest {
     pub page_size: u32,
     #[prost(string, tag = "3")]
     pub page_token: ::prost::alloc::string::String,
+    /// If either is set, only the collections with this name or alias in any database, and those with these ids (at most 1,000).
+    #[prost(string, tag = "4")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, repeated, tag = "5")]
+    pub collection_ids: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListCollectionsResponse {
@@ -5257,7 +5269,7 @@ pub struct LoadOnDemandResponse {
     pub lacks_room: bool,
 }
 /// Ids of collections without a mark are passed over. At most 20,000 in each list.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReportUseRequest {
     /// Those of which a search has begun to ask the nodes since the last report.
     #[prost(uint64, repeated, tag = "1")]
@@ -5265,6 +5277,10 @@ pub struct ReportUseRequest {
     /// Others of which such a search was under way since the last report.
     #[prost(uint64, repeated, tag = "2")]
     pub in_use: ::prost::alloc::vec::Vec<u64>,
+    /// For any of both, the time that its searches took which have ended since the last report, added up. A collection whose
+    /// searches keep its nodes busy gets more replicas.
+    #[prost(map = "uint64, uint64", tag = "3")]
+    pub search_micros: ::std::collections::HashMap<u64, u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportUseResponse {}
@@ -5826,7 +5842,8 @@ pub mod collection_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -6430,7 +6447,8 @@ pub mod collection_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with CollectionServiceServer.
@@ -8268,6 +8286,9 @@ pub struct ListTasksResponse {
     pub tasks: ::prost::alloc::vec::Vec<ItemState>,
     #[prost(uint64, tag = "3")]
     pub total: u64,
+    /// Items that wait for a node, as for one with room. They are no tasks yet.
+    #[prost(uint64, tag = "4")]
+    pub unplaced: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetMetricsRequest {
@@ -8306,6 +8327,9 @@ pub struct CheckHealthResponse {
 pub struct ListFindingsRequest {
     #[prost(message, optional, tag = "1")]
     pub read: ::core::option::Option<ReadOptions>,
+    /// With `quorate-at`: the time that is meant. An outage makes no revision, so only a time can lie inside it.
+    #[prost(uint64, tag = "2")]
+    pub at_ms: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListFindingsResponse {
@@ -8654,7 +8678,8 @@ pub mod placement_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -9050,7 +9075,8 @@ pub mod placement_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with PlacementServiceServer.
@@ -10019,6 +10045,39 @@ pub struct ListKeysRequest {
     pub after: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScanKeysRequest {
+    #[prost(message, optional, tag = "1")]
+    pub read: ::core::option::Option<ReadOptions>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub prefix: ::prost::bytes::Bytes,
+    /// Only this key and greater ones.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub from: ::prost::bytes::Bytes,
+    /// At most 10,000, which 0 stands for. A page also ends at 2 MiB.
+    #[prost(uint32, tag = "4")]
+    pub page_size: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ScanKeysResponse {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    /// Ascending.
+    #[prost(message, repeated, tag = "2")]
+    pub pairs: ::prost::alloc::vec::Vec<scan_keys_response::Pair>,
+    #[prost(bool, tag = "3")]
+    pub more: bool,
+}
+/// Nested message and enum types in `ScanKeysResponse`.
+pub mod scan_keys_response {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Pair {
+        #[prost(bytes = "bytes", tag = "1")]
+        pub key: ::prost::bytes::Bytes,
+        #[prost(bytes = "bytes", tag = "2")]
+        pub value: ::prost::bytes::Bytes,
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyRow {
     /// With the prefix. That of a folder ends with a slash.
     #[prost(bytes = "bytes", tag = "1")]
@@ -10161,7 +10220,8 @@ pub mod browse_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -10275,6 +10335,20 @@ pub mod browse_service_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.BrowseService", "DescribeKey"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
+        /// A page of keys with their values. The values of credentials are left empty.
+        pub async fn scan_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ScanKeysRequest>,
+        ) -> std::result::Result<tonic::Response<super::ScanKeysResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.BrowseService/ScanKeys");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.BrowseService", "ScanKeys"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
         /// Of the member that answers, for up to six hours since its start. Needs no quorum.
         pub async fn get_rates(
             &mut self,
@@ -10315,7 +10389,8 @@ pub mod browse_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with BrowseServiceServer.
@@ -10331,6 +10406,11 @@ pub mod browse_service_server {
             &self,
             request: tonic::Request<super::DescribeKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::DescribeKeyResponse>, tonic::Status>;
+        /// A page of keys with their values. The values of credentials are left empty.
+        async fn scan_keys(
+            &self,
+            request: tonic::Request<super::ScanKeysRequest>,
+        ) -> std::result::Result<tonic::Response<super::ScanKeysResponse>, tonic::Status>;
         /// Of the member that answers, for up to six hours since its start. Needs no quorum.
         async fn get_rates(
             &self,
@@ -10481,6 +10561,45 @@ pub mod browse_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DescribeKeySvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.BrowseService/ScanKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct ScanKeysSvc<T: BrowseService>(pub Arc<T>);
+                    impl<T: BrowseService> tonic::server::UnaryService<super::ScanKeysRequest> for ScanKeysSvc<T> {
+                        type Response = super::ScanKeysResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ScanKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BrowseService>::scan_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ScanKeysSvc(inner);
                         let (method, codec) = crate::erased::serve(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -10761,7 +10880,8 @@ pub mod event_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -10887,7 +11007,8 @@ pub mod event_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with EventServiceServer.
@@ -11193,7 +11314,8 @@ pub mod garbage_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -11341,7 +11463,8 @@ pub mod garbage_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with GarbageServiceServer.
@@ -11681,7 +11804,8 @@ pub struct TimelineMark {
     /// How many more of the same sort followed within seconds, and have no mark of their own.
     #[prost(uint64, tag = "8")]
     pub more: u64,
-    /// The loss of a Milvus process is a span from `at_ms` to this time, which is the present while it is ongoing.
+    /// An outage of the group, of the kind `leader`, and the loss of a Milvus process are spans from `at_ms` to this time,
+    /// which is the present while they are ongoing.
     #[prost(uint64, optional, tag = "9")]
     pub until_ms: ::core::option::Option<u64>,
     #[prost(bool, tag = "10")]
@@ -11712,6 +11836,9 @@ pub mod find_moment_request {
 pub struct FindMomentResponse {
     #[prost(message, optional, tag = "1")]
     pub moment: ::core::option::Option<Moment>,
+    /// The time that was asked for; 0: a revision was.
+    #[prost(uint64, tag = "2")]
+    pub asked_ms: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CompareMomentsRequest {
@@ -11767,7 +11894,8 @@ pub mod history_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -11914,7 +12042,8 @@ pub mod history_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with HistoryServiceServer.
@@ -12233,6 +12362,9 @@ pub struct DescribeKeySpaceResponse {
     /// What the state takes of that beside keys and leases. Absent: only keys count, as at level 9.
     #[prost(uint64, optional, tag = "21")]
     pub other_bytes: ::core::option::Option<u64>,
+    /// `milvus.storage` of the member that answers; empty: it is not set.
+    #[prost(string, tag = "22")]
+    pub milvus_storage: ::prost::alloc::string::String,
 }
 /// A setting of Milvus' garbage collection that a restore has switched off.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12358,9 +12490,46 @@ pub struct AcceptLossRequest {
     #[prost(message, optional, tag = "1")]
     pub write: ::core::option::Option<WriteOptions>,
     /// Only for the Milvus whose meta root and a slash begin so. It must not name several that have
-    /// lost keys, or lack writes of the backup.
+    /// lost keys, lack writes of the backup, or wait for a check of Woodpecker's files.
     #[prost(bytes = "bytes", tag = "2")]
     pub prefix: ::prost::bytes::Bytes,
+}
+/// The segments of one log that have a folder.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WoodpeckerFolders {
+    #[prost(uint64, tag = "1")]
+    pub log_id: u64,
+    #[prost(uint64, repeated, tag = "2")]
+    pub segments: ::prost::alloc::vec::Vec<u64>,
+    /// Further ones, whose local file was closed without a message.
+    #[prost(uint64, repeated, tag = "3")]
+    pub closed_empty: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReserveSegmentsRequest {
+    /// The root path or meta root of the Milvus; needed if there are several.
+    #[prost(string, tag = "1")]
+    pub root: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub logs: ::prost::alloc::vec::Vec<WoodpeckerFolders>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReserveSegmentsResponse {
+    /// How many logs were fitted.
+    #[prost(uint64, tag = "1")]
+    pub logs: u64,
+    /// The channels whose logs are not among the folders, and were left as they are.
+    #[prost(string, repeated, tag = "2")]
+    pub unseen: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "3")]
+    pub reserved: u64,
+    #[prost(uint64, tag = "4")]
+    pub released: u64,
+    #[prost(uint64, tag = "5")]
+    pub closed: u64,
+    /// Milvus may be running, so only empty segments were closed.
+    #[prost(bool, tag = "6")]
+    pub has_sessions: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UndoScope {
@@ -12605,7 +12774,8 @@ pub mod key_space_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -12815,6 +12985,24 @@ pub mod key_space_service_client {
                 .insert(GrpcMethod::new("quorate.v1.KeySpaceService", "AcceptLoss"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
+        /// Fits the segments that a restore has reserved for Woodpecker to those that it has files of.
+        /// It takes several writes, and can be repeated.
+        pub async fn reserve_segments(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReserveSegmentsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReserveSegmentsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path =
+                http::uri::PathAndQuery::from_static("/quorate.v1.KeySpaceService/ReserveSegments");
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.KeySpaceService", "ReserveSegments"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
         /// Fails if OpenWithAccounts would refuse these; changes nothing.
         pub async fn check_etcd_accounts(
             &mut self,
@@ -12859,7 +13047,8 @@ pub mod key_space_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with KeySpaceServiceServer.
@@ -12904,6 +13093,12 @@ pub mod key_space_service_server {
             &self,
             request: tonic::Request<super::AcceptLossRequest>,
         ) -> std::result::Result<tonic::Response<super::KeySpaceChanged>, tonic::Status>;
+        /// Fits the segments that a restore has reserved for Woodpecker to those that it has files of.
+        /// It takes several writes, and can be repeated.
+        async fn reserve_segments(
+            &self,
+            request: tonic::Request<super::ReserveSegmentsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReserveSegmentsResponse>, tonic::Status>;
         /// Fails if OpenWithAccounts would refuse these; changes nothing.
         async fn check_etcd_accounts(
             &self,
@@ -13314,6 +13509,48 @@ pub mod key_space_service_server {
                     };
                     Box::pin(fut)
                 }
+                "/quorate.v1.KeySpaceService/ReserveSegments" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReserveSegmentsSvc<T: KeySpaceService>(pub Arc<T>);
+                    impl<T: KeySpaceService>
+                        tonic::server::UnaryService<super::ReserveSegmentsRequest>
+                        for ReserveSegmentsSvc<T>
+                    {
+                        type Response = super::ReserveSegmentsResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReserveSegmentsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as KeySpaceService>::reserve_segments(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReserveSegmentsSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/quorate.v1.KeySpaceService/CheckEtcdAccounts" => {
                     #[allow(non_camel_case_types)]
                     struct CheckEtcdAccountsSvc<T: KeySpaceService>(pub Arc<T>);
@@ -13598,7 +13835,8 @@ pub mod maintenance_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -13825,7 +14063,8 @@ pub mod maintenance_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with MaintenanceServiceServer.
@@ -14380,7 +14619,8 @@ pub struct MilvusIncident {
     /// Its last sign of life.
     #[prost(uint64, tag = "4")]
     pub from_ms: u64,
-    /// When its sessions were gone and each of its roles had an active process. Unset: not yet.
+    /// When its sessions were gone, each of its roles had an active process, and each of its channels was open on another.
+    /// Unset: not yet.
     #[prost(uint64, optional, tag = "5")]
     pub until_ms: ::core::option::Option<u64>,
     /// Sentences: what was seen, what fails meanwhile (empty: nothing), and what happens next or how it ended.
@@ -14565,6 +14805,9 @@ pub struct ListMilvusCollectionsRequest {
     pub page_size: u32,
     #[prost(string, tag = "4")]
     pub page_token: ::prost::alloc::string::String,
+    /// NAME in any database, DATABASE/NAME or an id; empty: all. The totals are always those of all.
+    #[prost(string, tag = "5")]
+    pub collection: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListMilvusCollectionsResponse {
@@ -14724,7 +14967,8 @@ pub mod milvus_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -14908,7 +15152,8 @@ pub mod milvus_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with MilvusServiceServer.
@@ -15426,7 +15671,8 @@ pub mod resource_group_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -15643,7 +15889,8 @@ pub mod resource_group_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ResourceGroupServiceServer.
@@ -16245,7 +16492,8 @@ pub mod user_service_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::http::Uri;
     use tonic::codegen::*;
@@ -16406,7 +16654,8 @@ pub mod user_service_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
+        clippy::double_must_use
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with UserServiceServer.

@@ -45,7 +45,9 @@ pub(crate) struct Engine<D: Duties> {
     pub(crate) born_at: Instant,
     pub(crate) ttl: Duration,
     pub(crate) leader_term: u64,
-    incarnation: String,
+    /// With the number, it tells the group that a new session is not of another process.
+    process: String,
+    session_number: u64,
     pub(crate) group_identity: GroupIdentity,
 
     pub(crate) dialer: Dialer,
@@ -94,7 +96,8 @@ impl<D: Duties> Engine<D> {
             born_at: now,
             ttl: Duration::ZERO,
             leader_term: 0,
-            incarnation: incarnation()?,
+            process: random16()?.iter().map(|byte| format!("{byte:02x}")).collect(),
+            session_number: 1,
             group_identity: GroupIdentity::default(),
             dialer: Dialer::new(&options.endpoints, options.calls.pause_min),
             dial: None,
@@ -210,7 +213,7 @@ impl<D: Duties> Engine<D> {
         self.end_session(cause).await;
         // Only a leader that commits can answer a new registration: its term is the one to trust.
         self.leader_term = 0;
-        self.incarnation = incarnation()?;
+        self.session_number += 1;
         self.group_identity.session_ended();
         self.dialer.session_ended(self.now().duration_since(self.born_at) < self.ttl);
         Ok(())
@@ -281,7 +284,7 @@ impl<D: Duties> Engine<D> {
             role: self.options.role.into(),
             version: self.options.version.clone(),
             labels: self.options.labels.clone().into_iter().collect(),
-            incarnation: self.incarnation.clone(),
+            incarnation: format!("{}#{}", self.process, self.session_number),
             level: PROTOCOL_LEVEL,
             ..Register::default()
         };
@@ -407,10 +410,6 @@ impl<D: Duties> Drop for Engine<D> {
     fn drop(&mut self) {
         self.guard.close();
     }
-}
-
-fn incarnation() -> Result<String, Error> {
-    Ok(random16()?.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
 async fn until(clock: &Clock, at: Option<Instant>) {

@@ -47,6 +47,14 @@ impl ProposeHandle {
         admitted.inspect_err(|_| replica.meters.proposals_refused.add(1))
     }
 
+    /// What one delete may allocate on every member; none: no limit is known. The changes of two
+    /// deletes are in memory at once, and a follower reports the first only later. A full member
+    /// must be able to shrink, for which it borrows from its reserve.
+    #[must_use]
+    pub fn free_for_deletes(&self) -> Option<u64> {
+        Some(self.0.headroom()? / 2 + self.0.budget().limit().unwrap_or(0) / 64)
+    }
+
     /// Proposes one body and waits until it was applied here.
     ///
     /// # Errors

@@ -41,6 +41,8 @@ impl Layout {
 pub(crate) const JOINED: &str = "joined";
 /// Tells this directory from others that have had the same member's number; missing: 0.
 pub(crate) const INCARNATION: &str = "incarnation";
+/// Empty. It is there once this directory has learned that its group has replaced it.
+pub(crate) const REPLACED: &str = "replaced";
 const TITLE: &str = "quorate data directory";
 
 /// What the FORMAT file says.
@@ -161,6 +163,11 @@ impl DataDir {
         self.incarnation.load(Ordering::Relaxed)
     }
 
+    /// See [`REPLACED`].
+    pub(crate) fn is_replaced(&self) -> bool {
+        self.cluster().is_some() && self.path.join(REPLACED).exists()
+    }
+
     /// See [`JOINED`]; none for a founder that has never lost an entry.
     pub(crate) fn joined_at(&self) -> Result<Option<Position>, StartError> {
         // Without a group, the file is of an admission that broke off.
@@ -191,7 +198,8 @@ impl DataDir {
             }
             Some(_) => {}
             None => {
-                [JOINED, INCARNATION].iter().try_for_each(|it| set_file(&self.path, it, None))?
+                let left = [JOINED, INCARNATION, REPLACED];
+                left.iter().try_for_each(|it| set_file(&self.path, it, None))?;
             }
         }
         // A request that was held up must not undo a later one.

@@ -36,8 +36,15 @@ const DRAFT: &str = "recovery.tmp";
 const SWAP: &str = "recovery";
 const NEW: &str = "new";
 /// What a new group does not go on with, beside the files that it has its own of.
-const LEFT_BEHIND: [&str; 6] =
-    ["log", "verdicts", "events", data_dir::JOINED, data_dir::INCARNATION, fence::FILE];
+const LEFT_BEHIND: [&str; 7] = [
+    "log",
+    "verdicts",
+    "events",
+    data_dir::JOINED,
+    data_dir::INCARNATION,
+    data_dir::REPLACED,
+    fence::FILE,
+];
 
 /// The locked directory of a stopped member.
 pub struct Survivor {
@@ -97,6 +104,11 @@ impl Survivor {
     /// Its group, if the directory still says that.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.dir.cluster()
+    }
+
+    /// Whether it has learned that its group went on with a newer directory of this member.
+    pub fn is_old_volume(&self) -> bool {
+        self.dir.is_replaced()
     }
 
     /// Whether it voted, as far as it knows.

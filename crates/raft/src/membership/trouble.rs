@@ -9,6 +9,7 @@ use parking_lot::MutexGuard;
 use proto::raft::v1::PeerHeader;
 use tokio::time::Instant;
 
+use crate::log::data_dir;
 use crate::member::{ClusterId, Member};
 use crate::membership::bootstrap::is_advertised;
 use crate::replica::Replica;
@@ -163,6 +164,19 @@ impl Replica {
         }
     }
 
+    /// Stores it first: after a restart, those who know it may be down.
+    pub(crate) async fn note_superseded(&self) {
+        let dir = Arc::clone(&self.dir);
+        let store = move || match dir.is_replaced() {
+            true => Ok(()),
+            false => data_dir::set_file(dir.path(), data_dir::REPLACED, Some(&[])),
+        };
+        if let Ok(Err(error)) = net::host::spawn_blocking(store).await {
+            tracing::warn!(%error, "cannot note in this directory that it was replaced");
+        }
+        self.note_trouble(Some(Trouble::Superseded { member: self.me.member }));
+    }
+
     pub(crate) fn note_trouble(&self, trouble: Option<Trouble>) {
         let mut seen = self.seen_trouble();
         if self.removed.is_cancelled() {
@@ -187,7 +201,10 @@ pub(crate) async fn watch(replica: Arc<Replica>) {
         loop {
             // One that is joining goes through the members of the past.
             if replica.dir.cluster().is_some() && replica.election.lost_entries.is_none() {
-                replica.note_trouble(find(&replica).await);
+                match find(&replica).await {
+                    Some(Trouble::Superseded { .. }) => replica.note_superseded().await,
+                    other => replica.note_trouble(other),
+                }
             }
             tokio::time::sleep(LOOK).await;
         }

@@ -108,9 +108,7 @@ impl Machine for Counter {
         let mut numbers = Vec::new();
         while let Some((kind, bytes)) = sections.section()? {
             match kind {
-                1 => numbers.extend(
-                    bytes.chunks_exact(8).map(|b| u64::from_le_bytes(b.try_into().unwrap())),
-                ),
+                1 => numbers.extend(bytes.as_chunks().0.iter().copied().map(u64::from_le_bytes)),
                 2 => self.padding = bytes,
                 _ => return Err(RestoreError::Refused("unknown section".into())),
             }

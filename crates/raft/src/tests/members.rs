@@ -43,7 +43,7 @@ fn name(
     let listener = group.block(1, |_| TcpListener::bind("127.0.0.1:0")).unwrap();
     let address = listener.local_addr().unwrap().to_string();
     group.node(1).running.as_ref().unwrap().0.spawn(async move {
-        for count in 0.. {
+        for count in 0..=usize::MAX {
             let (mut near, _) = listener.accept().await.unwrap();
             let (to, most) = *now.borrow();
             if count < most

@@ -11,4 +11,5 @@ mod revocable_stream;
 pub(crate) mod service;
 mod spare;
 pub(crate) mod tls_report;
+mod unanswered;
 pub(crate) mod wire;

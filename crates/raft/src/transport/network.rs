@@ -93,7 +93,8 @@ impl Link {
         }
     }
 
-    /// Where the member is now: openraft keeps its links when addresses change.
+    /// Where the member is by the newest membership. After a change of addresses openraft replaces
+    /// this link, which until then must not reopen a connection to the old one.
     fn target(&self) -> Member {
         self.status.member(self.to.member).unwrap_or_else(|| self.to.clone())
     }

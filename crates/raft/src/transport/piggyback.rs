@@ -1,7 +1,7 @@
 //! Lets the news of a commit travel with the next entry. Sent by itself, it doubles the messages of
 //! a busy group. A follower whose own clients wait for it gets it at once. Used by `network.rs`.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -36,22 +36,6 @@ pub(crate) fn response(replica: &Replica, result: &AppendResult) -> AppendRespon
     let headroom_bytes = budget.headroom().filter(|_| level.load(Relaxed) >= *headroom_level);
     let record = wire::encode_append_result(result);
     AppendResponse { record, is_watched, log_samples, headroom_bytes }
-}
-
-/// For each append of a stream that has no result yet, whether it is only the news of a commit.
-/// Its answer would repeat the one before it, and wake the leader for nothing.
-#[derive(Default)]
-pub(crate) struct Unanswered(Mutex<VecDeque<bool>>);
-
-impl Unanswered {
-    pub(crate) fn push(&self, is_news: bool) {
-        self.0.lock().push_back(is_news);
-    }
-
-    /// Whether the leader expects the next result.
-    pub(crate) fn is_expected(&self, is_accepted: bool) -> bool {
-        self.0.lock().pop_front() != Some(true) || !is_accepted
-    }
 }
 
 /// When each follower last asked the leader for a read or a write, or said that it is watched.

@@ -24,6 +24,7 @@ use crate::membership::trouble::Trouble;
 use crate::replica::Replica;
 use crate::snapshot::receive;
 use crate::status::Leadership;
+use crate::transport::unanswered::Unanswered;
 use crate::transport::{exchange, piggyback, wire};
 use crate::types::{AppendRequest, Raft};
 use net::host;
@@ -108,9 +109,9 @@ impl pb::raft_service_server::RaftService for Service {
         let first = inbound.message().await?.ok_or_else(|| Status::invalid_argument("empty"))?;
         let from = self.check(first.header)?;
         self.replica.peers.link(from).received_bytes += first.record.len();
-        let unanswered = Arc::new(piggyback::Unanswered::default());
+        let unanswered = Arc::new(Unanswered::new(self.replica.options.budget.buffer_bytes() / 4));
         let noted = Arc::clone(&unanswered);
-        noted.push(false);
+        noted.push(false, first.record.len()).await;
         let first = wire::decode_append(&first.record).map_err(bad)?;
         let heard = Arc::clone(&self.replica);
         let raft = self.raft()?;
@@ -120,10 +121,18 @@ impl pb::raft_service_server::RaftService for Service {
         let faults = self.replica.peers.faults.clone();
         let me = self.replica.me.member;
         let peers = Arc::clone(&self.replica.peers);
+        let inbound = inbound.then(move |message| {
+            let noted = Arc::clone(&noted);
+            async move {
+                if let Ok(message) = &message {
+                    noted.push(message.is_news, message.record.len()).await;
+                }
+                message
+            }
+        });
         let requests = stream::once(async { first })
             .chain(inbound.scan(breaking, move |breaking, message| {
                 peers.link(from).received_bytes += message.as_ref().map_or(0, |it| it.record.len());
-                noted.push(message.as_ref().is_ok_and(|it| it.is_news));
                 let request = peers.refuse_if_fenced().and_then(|()| read_append(message));
                 ready(match request {
                     Ok(request) => Some(request),
@@ -317,7 +326,7 @@ impl pb::raft_service_server::RaftService for Service {
             && self.replica.has_data().await
             && self.check_header(&header).is_err_and(|refusal| refusal.message() == OLD_VOLUME)
         {
-            self.replica.note_trouble(Some(Trouble::Superseded { member: header.to_member }));
+            self.replica.note_superseded().await;
         }
         if message.removed && self.replica.has_data().await {
             self.check(Some(header.clone()))?;

@@ -39,6 +39,8 @@ struct Loss {
     member: u64,
     /// False: it was a learner or had been removed, and the group never waited for it.
     voter: bool,
+    /// Its group has replaced it by a newer directory, and has gone on writing without it.
+    old_volume: bool,
     /// The others may have acknowledged later entries without it.
     #[serde(flatten)]
     reach: Reach,
@@ -115,6 +117,12 @@ pub async fn recover(
     if !shown.loss.voter {
         output.note("warning: this member had no vote or was removed, so it may be far behind");
     }
+    if shown.loss.old_volume {
+        output.note(
+            "warning: this is an old volume, which its group has replaced. It lacks every write \
+             since then, so use it only if all newer volumes and backups are lost",
+        );
+    }
     if !options.is_confirmed && !request.is_dry_run {
         let reason = "nothing was changed: if the lost members cannot come back, repeat with --yes";
         return Err(Failure::new(Code::Conflict, reason));
@@ -157,6 +165,7 @@ impl Recovery {
         let loss = Loss {
             member: survivor.me.member,
             voter: survivor.is_voter(),
+            old_volume: survivor.is_old_volume(),
             reach: Reach::from(&survivor.beginning),
             entries_unconfirmed: survivor.beginning.entries_unconfirmed,
             members_lost: others.filter(|other| !members_running.contains(other)).collect(),

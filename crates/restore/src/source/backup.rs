@@ -6,8 +6,8 @@ use std::path::Path;
 
 use console::{Code, Failure};
 use coordinator::ancestry;
-use coordinator::clock::wall_ms;
 use coordinator::replay::{Held, Past, seed};
+use milvus_guard::reserve::Later;
 use raft::offline::{
     LogBody, LogReport, OpenSnapshot, inspect_log, is_data_dir, list_snapshots, open_snapshot,
     read_snapshot, replay,
@@ -23,6 +23,7 @@ use state::{Context, State, level};
 use super::file::Error;
 use crate::contents::{Contents, Reach};
 use crate::known::Position;
+use crate::storage::Evidence;
 
 /// In place of the id of a group, when neither the FORMAT file nor a snapshot is left to say it.
 pub(crate) const UNKNOWN_GROUP: &str = "unknown";
@@ -36,6 +37,8 @@ pub struct Backup {
     pub(crate) successor: Option<Successor>,
     /// Of its group, as far as the source knows them.
     pub(crate) members: Vec<Member>,
+    /// Woodpecker's keys, if the state has none left.
+    pub(crate) kept_logs: Option<Later>,
     pub(super) index: Option<u64>,
     pub(super) state: State,
     cluster_id: String,
@@ -123,9 +126,13 @@ impl Backup {
         Self { reach, successor, index, ancestors, ..Self::new(cluster_id, state) }
     }
 
-    /// For one of which only the users and the position matter.
+    /// For one of which only the users, Woodpecker's logs and the position matter.
     pub(crate) fn without_keys(self) -> Self {
-        Self { state: self.state.without_keys(), ..self }
+        Self {
+            kept_logs: Some(Later::of(self.state.keys())),
+            state: self.state.without_keys(),
+            ..self
+        }
     }
 
     /// The end of a source, beside this earlier state of it; none: it cannot be read.
@@ -168,6 +175,10 @@ impl Backup {
         Some(Revision(first.saturating_sub(1)))
     }
 
+    pub(crate) fn fitted(self, evidence: &Evidence) -> Self {
+        Self { state: evidence.apply(self.state), ..self }
+    }
+
     /// What is wrong with this state for Milvus, as far as a `later` one shows.
     pub(crate) fn warnings(&self, later: Option<&Self>) -> Vec<String> {
         let keys = self.state.keys();
@@ -183,7 +194,6 @@ impl Backup {
                  compacted since may not load, and one that it dropped is dropped again"
             ));
         }
-        warnings.extend(milvus_guard::woodpecker::advice(keys, self.state.now().0, wall_ms()));
         warnings
     }
 
@@ -220,7 +230,17 @@ impl Backup {
     fn new(cluster_id: String, state: State) -> Self {
         let (members, ancestors) = (Vec::new(), Vec::new());
         let (reach, successor, index, written_ms) = (None, None, None, None);
-        Self { reach, successor, members, index, state, cluster_id, ancestors, written_ms }
+        Self {
+            kept_logs: None,
+            reach,
+            successor,
+            members,
+            index,
+            state,
+            cluster_id,
+            ancestors,
+            written_ms,
+        }
     }
 
     fn of_directory(dir: &Path, at: Option<u64>) -> Result<Self, Error> {

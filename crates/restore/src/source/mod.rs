@@ -22,6 +22,7 @@ use crate::generation::Record;
 use crate::known::{Known, families, newest};
 use crate::listing::{Listing, is_blank};
 use crate::plan::{Kind, Wanted};
+use crate::storage::Evidence;
 
 /// A state, and what its source says beside it.
 pub(crate) struct Read {
@@ -36,6 +37,7 @@ pub(crate) struct Read {
     pub(crate) beside: Vec<Listing>,
     pub(crate) etcd_losses: Vec<String>,
     pub(crate) notes: Vec<String>,
+    pub(crate) evidence: Evidence,
 }
 
 /// Whether this is a directory in which no source can be recognised.
@@ -77,6 +79,18 @@ pub async fn newest_file(dir: &Path) -> Result<PathBuf, Failure> {
     file.map(|file| PathBuf::from(&file.source)).ok_or_else(|| {
         Failure::new(Code::NotFound, format!("{} has no backup file", dir.display()))
     })
+}
+
+/// The newest state of any source, and the backups that lie beside it.
+///
+/// # Errors
+/// When it cannot be read.
+pub async fn newest_state(
+    source: PathBuf,
+    timeline: Option<String>,
+) -> Result<(Backup, Vec<Listing>), Failure> {
+    let read = read(&Request { source, timeline, ..Request::default() }).await?;
+    Ok((read.backup, read.beside))
 }
 
 pub(crate) async fn read(request: &Request) -> Result<Read, Failure> {
@@ -133,6 +147,7 @@ impl Read {
             beside: Vec::new(),
             etcd_losses: Vec::new(),
             notes: Vec::new(),
+            evidence: Evidence::default(),
         }
     }
 

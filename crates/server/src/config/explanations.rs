@@ -33,7 +33,7 @@ const MEMBER: Section<Entry> = Section {
         key(
             "auto_rejoin",
             "If this member starts on an empty directory while its group still counts it, the \
-             leader [replaces it](rejoin.md) without a command.",
+             leader [replaces it](members.md#rejoin-after-a-lost-volume) without a command.",
             "Turn it on wherever a lost volume is replaced by an empty one, as on Kubernetes. \
              Leave it off if a person should first find out why the data is gone.",
         ),
@@ -55,7 +55,9 @@ const MEMBER: Section<Entry> = Section {
             "client_listen",
             "The address at which the command line, workers and other clients of Quorate's own \
              API connect.",
-            "Change it when clients run on other machines, or when several members share one.",
+            "Change it when clients run on other machines, or when several members share one. Here \
+             and for the other ports, `[::]:PORT` is every address of both IPv4 and IPv6, also on \
+             a system without IPv6; `0.0.0.0:PORT` is IPv4 alone.",
         ),
         key(
             "peer_listen",
@@ -178,12 +180,20 @@ const MILVUS: Section<Entry> = Section {
             "Turn it off only for a group whose Milvus are thrown away, as in tests.",
         ),
         key(
+            "milvus.storage",
+            "Where Milvus has its files: `s3://BUCKET/ROOTPATH?endpoint=URL` with its \
+             `minio.bucketName` and `minio.rootPath`, or the directory `localStorage.path`. \
+             Quorate only lists and reads there, with the same [credentials](backup-stores.md) as \
+             for a backup.",
+            "Set it on every member, so that \
+             [the guards see the files](milvus-verify.md#in-the-guards).",
+        ),
+        key(
             "milvus.revoke_dead_processes",
             "Ends the session of a Milvus process as soon as the leader can prove that it has \
              exited, so that Milvus does not wait for its lease to expire.",
             "Turn it on for every member, for [faster failover](milvus-dead-nodes.md). Leave it \
-             off behind a service mesh: a restart of the sidecar looks like an exit, and the \
-             living process would lose its session.",
+             off [behind a service mesh](milvus-dead-nodes.md#behind-a-service-mesh).",
         ),
         key(
             "milvus.revoke_dead_nodes",
@@ -223,8 +233,8 @@ const MILVUS: Section<Entry> = Section {
 
 const BACKUP: Section<Entry> = Section {
     title: "Backup",
-    introduction: "These control the [continuous backup](continuous-backup.md). Give all members \
-        the same values.",
+    introduction: "These control the [continuous backup](backup.md#the-continuous-backup). Give \
+        all members the same values.",
     entries: &[
         key(
             "backup.to",

@@ -86,6 +86,7 @@ pub const KEYS: &[Key] = &[
         "false",
         "end a dead process' leases at once",
     ),
+    optional("milvus.storage", Kind::Path, "directory or s3://BUCKET/PREFIX of Milvus' files"),
     optional("backup.to", Kind::Path, "directory or s3://BUCKET/PREFIX of the continuous backup"),
     key("backup.interval_ms", MS, "750", "least time between two uploads of the log"),
     key("backup.keep_hours", HOURS, "72", "how far back the continuous backup reaches"),

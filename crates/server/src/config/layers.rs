@@ -245,7 +245,7 @@ fn objection(key: &Key, value: &str) -> Option<String> {
     }
     let allowed = match key.name {
         "data_dir" => input::directory(value).err(),
-        super::backup::TO => value.parse::<backup::Location>().err(),
+        super::backup::TO | super::backup::STORAGE => value.parse::<backup::Location>().err(),
         // A file that is named so is missing, and this says why.
         _ if key.kind == Kind::Path && value.starts_with("~/") => input::directory(value).err(),
         _ => None,
@@ -255,7 +255,9 @@ fn objection(key: &Key, value: &str) -> Option<String> {
 
 /// What is allowed, if the value is wrong in a way that may put a secret into the message.
 fn refusal_of_secret(key: &Key, value: &str) -> Option<&'static str> {
-    if key.name == super::backup::TO && backup::Location::is_url(value) {
+    if [super::backup::TO, super::backup::STORAGE].contains(&key.name)
+        && backup::Location::is_url(value)
+    {
         return input::trim(value).trim_matches(['"', '\'']).parse::<backup::Location>().err();
     }
     if key.name == "data_dir" && value.contains('@') {

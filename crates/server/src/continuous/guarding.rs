@@ -1,9 +1,7 @@
 //! The continuous backup as evidence for the guard of Milvus' files, and the restore that it
 //! prints.
 
-use std::path::absolute;
-
-use backup::{Fork, Location};
+use backup::Fork;
 use coordinator::Core;
 use coordinator::verdict::quoted;
 use milvus_guard::advice::Restore;
@@ -12,7 +10,7 @@ use milvus_guard::{Backups, Sight};
 
 use super::Continuous;
 
-const WITHOUT_HELM: &str = "docs/kubernetes.md says under \"Repair without Helm\"";
+const WITHOUT_HELM: &str = "docs/kubernetes-without-helm.md says under \"Repair without Helm\"";
 
 #[tonic::async_trait]
 impl Backups for Continuous {
@@ -57,14 +55,8 @@ impl Backups for Continuous {
                 |command| format!("run {command}, which shows the plan and how to confirm it"),
             );
         }
-        let location = match &self.config.to {
-            // The command is run from another directory.
-            Some(Location::Directory(dir)) => {
-                absolute(dir).as_ref().unwrap_or(dir).display().to_string()
-            }
-            Some(bucket) => bucket.to_string(),
-            None => "LOCATION".into(),
-        };
+        let location = self.config.to.as_ref();
+        let location = location.map_or("LOCATION".into(), |it| it.absolute().to_string());
         self.restore(core).of(&format!("{} --timeline {}", quoted(&location), quoted(timeline)))
     }
 }

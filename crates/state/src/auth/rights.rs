@@ -211,24 +211,32 @@ impl Rights<'_> {
     }
 }
 
-pub(crate) fn checked(tx: &mut Tx<'_>, Checked { by, returned, command }: &Checked) -> Handled {
-    let rights = tx.state().rights(by)?;
-    let is_allowed = match command {
-        KeysCommand::Transact(transaction) => rights.may_transact(transaction, returned),
-        KeysCommand::Revoke { lease } => rights.may_use_lease(*lease),
-        KeysCommand::Grant { .. } => true,
-        KeysCommand::Compact { .. } => rights.includes(UserRole::Worker),
-        KeysCommand::SetAlarm { .. } => rights.is_root,
-        KeysCommand::LeasesObserved { .. }
-        | KeysCommand::ExpireLeases { .. }
-        | KeysCommand::Hold { .. }
-        | KeysCommand::GiveUp { .. }
-        | KeysCommand::Import(_)
-        | KeysCommand::AllowNewMilvusAt { .. }
-        | KeysCommand::AllowNewMilvus { .. }
-        | KeysCommand::MilvusObserved { .. }
-        | KeysCommand::Undo { .. }
-        | KeysCommand::AcceptLoss { .. } => false,
-    };
-    if is_allowed { keys::handle(tx, command) } else { Err(AuthRejection::Denied.into()) }
+pub(crate) fn checked(tx: &mut Tx<'_>, checked: &Checked) -> Handled {
+    checked.authorize(tx.state())?;
+    keys::handle(tx, &checked.command)
+}
+
+impl Checked {
+    pub(crate) fn authorize(&self, state: &State) -> Result<(), AuthRejection> {
+        let Self { by, returned, command } = self;
+        let rights = state.rights(by)?;
+        let is_allowed = match command {
+            KeysCommand::Transact(transaction) => rights.may_transact(transaction, returned),
+            KeysCommand::Revoke { lease } => rights.may_use_lease(*lease),
+            KeysCommand::Grant { .. } => true,
+            KeysCommand::Compact { .. } => rights.includes(UserRole::Worker),
+            KeysCommand::SetAlarm { .. } => rights.is_root,
+            KeysCommand::LeasesObserved { .. }
+            | KeysCommand::ExpireLeases { .. }
+            | KeysCommand::Hold { .. }
+            | KeysCommand::GiveUp { .. }
+            | KeysCommand::Import(_)
+            | KeysCommand::AllowNewMilvusAt { .. }
+            | KeysCommand::AllowNewMilvus { .. }
+            | KeysCommand::MilvusObserved { .. }
+            | KeysCommand::Undo { .. }
+            | KeysCommand::AcceptLoss { .. } => false,
+        };
+        is_allowed.then_some(()).ok_or(AuthRejection::Denied)
+    }
 }

@@ -101,19 +101,23 @@ macro_rules! made_from_revision {
 
 made_from_revision!(
     /// Epoch of a session: the revision that registered it.
-    NodeEpoch, "e"
+    NodeEpoch,
+    "e"
 );
 made_from_revision!(
     /// Epoch of an assignment: the revision of the decision that placed it last.
-    AssignmentEpoch, "a"
+    AssignmentEpoch,
+    "a"
 );
 made_from_revision!(
     /// Term of a channel: the revision of the command that last changed its owner.
-    ChannelTerm, "t"
+    ChannelTerm,
+    "t"
 );
 made_from_revision!(
     /// Number of a directive: the revision of the command that created it.
-    Op, "op"
+    Op,
+    "op"
 );
 
 /// A Raft term.

@@ -27,27 +27,33 @@ macro_rules! number_id {
 
 number_id!(
     /// One session of a worker; new for each session and never reused.
-    NodeId, "n"
+    NodeId,
+    "n"
 );
 number_id!(
     /// A collection of the catalogue that a channel belongs to. Supplied by the caller.
-    CollectionId, "collection "
+    CollectionId,
+    "collection "
 );
 number_id!(
     /// A partition of a collection. Supplied by the caller; unique within its collection.
-    PartitionId, "partition "
+    PartitionId,
+    "partition "
 );
 number_id!(
     /// A sealed or growing segment. Supplied by the caller; unique within its collection.
-    SegmentId, "segment "
+    SegmentId,
+    "segment "
 );
 number_id!(
     /// One copy of a loaded collection; from a counter in the state, never reused (F5).
-    ReplicaId, "r"
+    ReplicaId,
+    "r"
 );
 number_id!(
     /// A member of the coordinator group.
-    MemberId, "m"
+    MemberId,
+    "m"
 );
 
 /// Why a text is not a name.
@@ -126,23 +132,38 @@ macro_rules! text_id {
 
 text_id!(
     /// Name of a virtual channel; bytewise ordered.
-    ChannelName, "channel", 1, limits::CHANNEL_NAME_BYTES_MAX
+    ChannelName,
+    "channel",
+    1,
+    limits::CHANNEL_NAME_BYTES_MAX
 );
 text_id!(
     /// Stable unique name of a worker; freeze and labels hang on it.
-    NodeName, "name", 1, limits::NODE_NAME_BYTES_MAX
+    NodeName,
+    "name",
+    1,
+    limits::NODE_NAME_BYTES_MAX
 );
 text_id!(
     /// Name of a resource group; bytewise ordered.
-    GroupName, "resource_group", 1, limits::GROUP_NAME_BYTES_MAX
+    GroupName,
+    "resource_group",
+    1,
+    limits::GROUP_NAME_BYTES_MAX
 );
 text_id!(
     /// Name of somebody who may call the group.
-    UserName, "user", 1, limits::USER_NAME_BYTES_MAX
+    UserName,
+    "user",
+    1,
+    limits::USER_NAME_BYTES_MAX
 );
 text_id!(
     /// Name of a role of etcd's access control.
-    RoleName, "role", 1, limits::ROLE_NAME_BYTES_MAX
+    RoleName,
+    "role",
+    1,
+    limits::ROLE_NAME_BYTES_MAX
 );
 
 impl Borrow<str> for RoleName {
@@ -153,16 +174,25 @@ impl Borrow<str> for RoleName {
 
 text_id!(
     /// Where a worker is reached.
-    Address, "address", 1, limits::ADDRESS_BYTES_MAX
+    Address,
+    "address",
+    1,
+    limits::ADDRESS_BYTES_MAX
 );
 text_id!(
-    /// Opaque text a worker chooses anew for each session.
-    Incarnation, "incarnation", 1, limits::INCARNATION_BYTES_MAX
+    /// Text that a worker chooses anew for each session.
+    Incarnation,
+    "incarnation",
+    1,
+    limits::INCARNATION_BYTES_MAX
 );
 text_id!(
     /// A short free text: label, version, schema reference, physical channel, reason, actor. May be
     /// empty.
-    Text, "text", 0, limits::TEXT_BYTES_MAX
+    Text,
+    "text",
+    0,
+    limits::TEXT_BYTES_MAX
 );
 
 /// Place of a channel in the list of its collection: what segments and assignments name it by.

@@ -9,4 +9,5 @@ pub(crate) mod effect;
 pub(crate) mod index;
 pub(crate) mod place;
 pub(crate) mod release;
+pub(crate) mod suspects;
 pub(crate) mod watch;

@@ -7,7 +7,6 @@ use super::{Removed, trims};
 use crate::catalog::SegmentKey;
 use crate::epoch::Timestamp;
 use crate::ids::{CollectionId, SegmentId};
-use crate::limits;
 use crate::loads::settle::emit;
 use crate::outcome::Rejection;
 use crate::serving::event::QueryEvent;
@@ -15,6 +14,7 @@ use crate::serving::tables::{GARBAGE_AGED_AT, GARBAGE_HORIZON, GARBAGE_RESTORED_
 use crate::settings::Setting;
 use crate::state::State;
 use crate::tx::{ALREADY, Handled, Tx, Verdict};
+use crate::{level, limits};
 
 /// The horizon moves in steps of this part of the retention, within these bounds in milliseconds.
 const STEPS: u64 = 64;
@@ -34,6 +34,17 @@ impl State {
     #[must_use]
     pub fn garbage_horizon(&self) -> Option<Timestamp> {
         self.last_garbage_horizon().filter(|_| self.collects_garbage())
+    }
+
+    /// Whether it may be a copy that was restored for a trial. To that, all files that the real
+    /// group has written since are orphans, and what it has
+    /// deleted and used again is still garbage.
+    #[must_use]
+    pub fn garbage_awaits_consent(&self) -> bool {
+        self.level() >= level::GARBAGE_CONSENT
+            && self.number(Setting::GarbageGeneration) != u64::from(self.revision().generation())
+            && self.collects_garbage()
+            && self.has_garbage()
     }
 
     /// How far that has ever got, also if the setting is off by now.
@@ -81,6 +92,7 @@ impl State {
         let segment = counts.unneeded.range((from, first)..).next().map(|(at, _)| *at);
         let mark = counts.marks.range(from..).next().map(|(at, _)| *at);
         let ages = segment.into_iter().chain(mark).min().map(|at| self.garbage_listed_at(at));
+        let ages = ages.filter(|_| !self.garbage_awaits_consent());
         let behind = counts.behind.get_min().map(|(at, _)| at.plus_ms(retention_ms / MARKS));
         let step_ms = (retention_ms / STEPS).clamp(STEP_MS.0, STEP_MS.1);
         let rested = self.garbage_time(GARBAGE_AGED_AT).unwrap_or_default().plus_ms(step_ms);
@@ -109,7 +121,7 @@ pub(crate) fn age(tx: &mut Tx<'_>) -> Handled {
     let retention_ms = state.garbage_retention_ms();
     let restored = state.garbage_time(GARBAGE_RESTORED_AT).unwrap_or_default();
     let reached = now.0.checked_sub(retention_ms).map(Timestamp).filter(|at| restored <= *at);
-    let horizon = reached.max(state.garbage_horizon());
+    let horizon = reached.filter(|_| !state.garbage_awaits_consent()).max(state.garbage_horizon());
     let behind = state.query().counts.behind.iter();
     let due = behind.take_while(|(at, _)| at.plus_ms(retention_ms / MARKS) <= now);
     let due = due.take(limits::WATCH_CHANNELS_MAX);

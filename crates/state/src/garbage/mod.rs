@@ -77,7 +77,8 @@ impl State {
     ) -> impl Iterator<Item = (Timestamp, SegmentKey)> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let unneeded = self.query().counts.unneeded.range((from, Bound::Unbounded));
-        unneeded.copied().take_while(|(at, _)| self.has_aged(*at))
+        let is_held = self.garbage_awaits_consent();
+        unneeded.copied().take_while(move |(at, _)| !is_held && self.has_aged(*at))
     }
 }
 

@@ -49,8 +49,9 @@ impl State {
         after: Option<ChannelName>,
     ) -> impl Iterator<Item = (&ChannelName, CollectionId, Option<&Mark>)> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        self.query().trims.range((from, Bound::Unbounded)).map(|(channel, trim)| {
-            let aged = trim.marks.iter().rfind(|mark| self.has_aged(mark.unneeded_at));
+        let is_held = self.garbage_awaits_consent();
+        self.query().trims.range((from, Bound::Unbounded)).map(move |(channel, trim)| {
+            let aged = trim.marks.iter().rfind(|mark| !is_held && self.has_aged(mark.unneeded_at));
             // Its name was free while the setting was off for a moment.
             let is_free = |mark: &&Mark| mark.position.is_some() || self.channel(channel).is_none();
             (channel, trim.collection, aged.filter(is_free))

@@ -14,7 +14,7 @@ use crate::epoch::{AssignmentEpoch, Revision, Timestamp};
 use crate::ids::{CollectionId, NodeId, NodeName, SegmentId, Shard, Text};
 use crate::legacy;
 use crate::loads::settle::emit;
-use crate::node::{DownCause, Node, NodeStatus};
+use crate::node::{DownCause, Node, NodeStatus, Role};
 use crate::outcome::Refusal;
 use crate::serving::Writer;
 use crate::serving::event::QueryEvent;
@@ -26,6 +26,9 @@ use crate::tx::{ALREADY, Handled, Tx, Verdict};
 /// The label that marks a query node of Milvus.
 pub const MILVUS_LABEL: &str = "milvus";
 const DEATHS_KEPT: usize = 4;
+/// Every trial of a broken item costs a node, so the pauses grow fast.
+const PAUSE_GROWTH: u64 = 8;
+const PAUSE_MS_MAX: u64 = 6 * 3_600_000;
 
 /// An item in all replicas of its collection: they load the same file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -51,7 +54,7 @@ pub struct Death {
     pub zone: Text,
     pub at: Timestamp,
     pub cause: DownCause,
-    /// How many items it was loading.
+    /// How many items it was loading, or against how many data channels the death is held.
     pub loads: u32,
 }
 
@@ -108,8 +111,16 @@ impl State {
         self.query().suspects.get(&item).filter(|suspect| self.holds_against(suspect))
     }
 
-    fn holds_against(&self, suspect: &Suspect) -> bool {
+    pub(crate) fn holds_against(&self, suspect: &Suspect) -> bool {
         suspect.status != SuspectStatus::Excused && self.setting(Setting::Quarantine) != "off"
+    }
+
+    /// How long the pause after so many failed trials is.
+    #[must_use]
+    pub fn quarantine_pause_ms(&self, failed_trials: u32) -> u64 {
+        let first = self.number(Setting::QuarantinePauseMs);
+        let growth = PAUSE_GROWTH.saturating_pow(failed_trials.saturating_sub(1));
+        first.saturating_mul(growth).min(PAUSE_MS_MAX.max(first))
     }
 
     /// The item in each replica of its collection.
@@ -210,6 +221,10 @@ impl crate::serving::Serving {
 pub(crate) fn accuse(tx: &mut Tx<'_>, node: NodeId, cause: DownCause) {
     let state = tx.state();
     let Some(session) = state.node(node).filter(|it| is_evidence(state, it, cause)) else { return };
+    if session.registration.role == Role::Data {
+        let session = Node::clone(session);
+        return crate::channels::suspects::accuse(tx, &session, cause);
+    }
     let held = state.node_items(node).filter(|it| it.loading > 0);
     let loading = held.into_iter().flat_map(|it| it.items.keys()).filter_map(|&key| {
         let item = state.item(key).filter(|it| it.place.loading() == Some(node))?;
@@ -222,14 +237,20 @@ pub(crate) fn accuse(tx: &mut Tx<'_>, node: NodeId, cause: DownCause) {
     if items.is_empty() {
         return;
     }
-    let death = Death {
-        worker: session.registration.name.clone(),
-        zone: Text::cut(state.zone_of(node)),
-        at: tx.now(),
-        cause,
-        loads: u32::try_from(items.len()).unwrap_or(u32::MAX),
-    };
+    let death = Death::of(tx, session, cause, items.len());
     emit(tx, QueryEvent::ItemsSuspected { death: Arc::new(death), items });
+}
+
+impl Death {
+    pub(crate) fn of(tx: &Tx<'_>, node: &Node, cause: DownCause, loads: usize) -> Self {
+        Self {
+            worker: node.registration.name.clone(),
+            zone: Text::cut(tx.state().zone_of(node.node)),
+            at: tx.now(),
+            cause,
+            loads: u32::try_from(loads).unwrap_or(u32::MAX),
+        }
+    }
 }
 
 fn is_evidence(state: &State, node: &Node, cause: DownCause) -> bool {
@@ -276,7 +297,7 @@ pub(crate) fn retry(tx: &mut Tx<'_>, collection: CollectionId) -> Handled {
     let now = tx.now();
     let paused = tx.state().suspects_of(collection).filter(|(_, it)| it.is_paused(now));
     let items = Vec::from_iter(paused.map(|(item, _)| *item));
-    if items.is_empty() {
+    if !crate::channels::suspects::retry(tx, collection) && items.is_empty() {
         return ALREADY;
     }
     items.into_iter().for_each(|item| emit(tx, QueryEvent::QuarantineLifted { item }));
@@ -284,7 +305,18 @@ pub(crate) fn retry(tx: &mut Tx<'_>, collection: CollectionId) -> Handled {
 }
 
 impl Suspect {
-    fn is_paused(&self, now: Timestamp) -> bool {
+    pub(crate) const fn new(since: Revision) -> Self {
+        let status = SuspectStatus::Suspected;
+        Self { status, since, failed_trials: 0, was_excused: false, deaths: Vec::new() }
+    }
+
+    pub(crate) fn after(mut self, death: &Death) -> Self {
+        self.deaths.push(death.clone());
+        self.deaths.drain(..self.deaths.len().saturating_sub(DEATHS_KEPT));
+        self
+    }
+
+    pub(crate) fn is_paused(&self, now: Timestamp) -> bool {
         match self.status {
             SuspectStatus::Quarantined { until } => now < until,
             SuspectStatus::FailedTrial => true,
@@ -302,21 +334,13 @@ impl Writer<'_> {
                     Suspect { status, since, ..old }
                 }
                 Some(old) => old,
-                None => Suspect {
-                    status,
-                    since,
-                    failed_trials: 0,
-                    was_excused: false,
-                    deaths: Vec::new(),
-                },
+                None => Suspect::new(since),
             };
             if *was_trial {
                 suspect.status = SuspectStatus::FailedTrial;
                 suspect.failed_trials = suspect.failed_trials.saturating_add(1);
             }
-            suspect.deaths.push(death.clone());
-            suspect.deaths.drain(..suspect.deaths.len().saturating_sub(DEATHS_KEPT));
-            self.query.put_suspect(self.sum, item, Arc::new(suspect));
+            self.query.put_suspect(self.sum, item, Arc::new(suspect.after(death)));
         }
     }
 

@@ -45,6 +45,7 @@ pub(crate) use history::INDEXED_BYTES;
 pub(crate) use invariants::OF_KEYS;
 pub use milvus::diary_writer::Observation;
 pub use range::{Found, Scan};
+pub use repack::Repack;
 pub(crate) use retention::Retention;
 pub(crate) use stored::Records;
 pub use tables::{Keys, Leases, size};

@@ -2,6 +2,7 @@
 
 use super::command::KeyRange;
 use super::reject::KeysRejection;
+use super::tables::Keys;
 use crate::growth::{Growth, kept_for_sessions};
 use crate::settings::Setting;
 use crate::state::State;
@@ -74,19 +75,29 @@ pub(super) fn within<T>(
     )
 }
 
-/// Refuses deletes whose changes would not fit into memory beside the keys, which stay in the
-/// history until the next write.
-pub(super) fn check_deletes(state: &State, ranges: &[&KeyRange]) -> Result<(), KeysRejection> {
-    let Some(mut free) = ranges.first().and_then(|_| state.free_for_deletes()) else {
-        return Ok(());
+/// Refuses deletes whose changes would take more than so many bytes beside the keys, which stay in
+/// the history until the next write.
+pub(super) fn check_deletes(
+    keys: &Keys,
+    ranges: &[&KeyRange],
+    free: u64,
+) -> Result<(), KeysRejection> {
+    let first_beyond = |bytes: u64| {
+        let mut left = Some(bytes);
+        let found = ranges.iter().flat_map(|range| keys.of_range(range));
+        // A key with a lease has paid for its delete.
+        found.filter(|(_, entry)| entry.lease().is_none()).enumerate().find(|(_, (key, _))| {
+            left = left.and_then(|it| it.checked_sub(weight::of_delete(key)));
+            left.is_none()
+        })
     };
-    let keys = ranges.iter().flat_map(|range| state.keys().of_range(range));
-    // A key with a lease has paid for its delete.
-    for (fitting, (key, _)) in keys.filter(|(_, entry)| entry.lease().is_none()).enumerate() {
-        let left = free.checked_sub(weight::of_delete(key));
-        free = left.ok_or_else(|| KeysRejection::DeleteTooLarge { fitting, end: key.clone() })?;
+    // The part that is named still has to fit when its delete arrives.
+    match first_beyond(free).and_then(|_| first_beyond((free / 4).saturating_mul(3))) {
+        Some((fitting, (end, _))) => {
+            Err(KeysRejection::DeleteTooLarge { fitting, end: end.clone() })
+        }
+        None => Ok(()),
     }
-    Ok(())
 }
 
 fn fits_quota(before: &State, after: &State, adds_keys: bool, quota: u64) -> bool {

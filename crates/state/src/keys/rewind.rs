@@ -63,7 +63,8 @@ impl Keys {
         let KeysCommand::Transact(transaction) = command else { return 0 };
         let deletes = transaction.operations().filter_map(|operation| {
             let Operation::Delete { keys } = operation else { return None };
-            Some(u64::try_from(self.count(keys)).ok()?.saturating_mul(weight::of_delete(&[])))
+            let count = if keys.is_one() { 1 } else { self.count(keys) };
+            Some(u64::try_from(count).ok()?.saturating_mul(weight::of_delete(&[])))
         });
         deletes.fold(0, u64::saturating_add)
     }

@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::answer::{Answer, KeysAnswer, Pair, TransactionAnswer};
-use super::command::{KeyRange, Operation, Put, PutLease, RangeQuery, Transaction};
+use super::command::{KeyRange, KeysCommand, Operation, Put, PutLease, RangeQuery, Transaction};
 use super::compare::Survey;
 use super::events::KeysEvent;
 use super::milvus::diary_writer;
@@ -14,22 +14,21 @@ use super::quota;
 use super::record::{ChangeId, LeaseId};
 use super::reject::KeysRejection;
 use super::tables::{Keys, size};
+use crate::command::Command;
 use crate::event::Event;
 use crate::legacy;
 use crate::octets::Octets;
 use crate::outcome::Facts;
+use crate::state::State;
 use crate::tx::{Handled, Tx, Verdict};
 
 pub(super) fn transact(tx: &mut Tx<'_>, transaction: &Transaction) -> Handled {
     transaction.check_form(tx.state())?;
     let keys = tx.state().keys();
-    let taken = alloc::vec![false; transaction.parts.len()];
-    let survey = Survey::new(keys, transaction);
-    let (reads, deletes) = (Vec::new(), Vec::new());
-    let mut plan = Plan { keys, survey, transaction, taken, reads, deletes, written: 0 };
-    plan.add(0)?;
-    let Plan { taken, reads, deletes, written, .. } = { plan };
-    quota::check_deletes(tx.state(), &deletes)?;
+    let Plan { taken, reads, deletes, written, .. } = Plan::of(keys, transaction)?;
+    if let Some(free) = deletes.first().and_then(|_| tx.state().free_for_deletes()) {
+        quota::check_deletes(keys, &deletes, free)?;
+    }
     for query in &reads {
         keys.check_range(query)?;
         if query.revision < keys.compacted().0.min(0)
@@ -55,6 +54,25 @@ pub(super) fn transact(tx: &mut Tx<'_>, transaction: &Transaction) -> Handled {
     Ok(Verdict::DoneKeys(answer))
 }
 
+impl State {
+    /// For a leader, which knows how much memory is really free.
+    ///
+    /// # Errors
+    /// When the deletes of this command would allocate more. If apply refuses it for another
+    /// reason, that is left to apply: the error names a key.
+    pub fn check_deletes(&self, command: &Command, free: u64) -> Result<(), KeysRejection> {
+        let command = match command {
+            Command::Keys(command) => command,
+            Command::Checked(checked) if checked.authorize(self).is_ok() => &checked.command,
+            _ => return Ok(()),
+        };
+        let KeysCommand::Transact(transaction) = command else { return Ok(()) };
+        let plan = transaction.check_form(self).ok().map(|()| Plan::of(self.keys(), transaction));
+        let Some(Ok(plan)) = plan else { return Ok(()) };
+        quota::check_deletes(self.keys(), &plan.deletes, free)
+    }
+}
+
 /// Names the first change of the next write.
 pub(super) fn next_change(keys: &Keys) -> ChangeId {
     ChangeId { revision: keys.revision().next(), order: 0 }
@@ -73,7 +91,15 @@ struct Plan<'a> {
     written: u64,
 }
 
-impl Plan<'_> {
+impl<'a> Plan<'a> {
+    fn of(keys: &'a Keys, transaction: &'a Transaction) -> Result<Self, KeysRejection> {
+        let taken = alloc::vec![false; transaction.parts.len()];
+        let survey = Survey::new(keys, transaction);
+        let (reads, deletes) = (Vec::new(), Vec::new());
+        let mut plan = Self { keys, survey, transaction, taken, reads, deletes, written: 0 };
+        plan.add(0).map(|()| plan)
+    }
+
     fn add(&mut self, place: usize) -> Result<(), KeysRejection> {
         if let Some((taken, part)) =
             self.taken.get_mut(place).zip(self.transaction.parts.get(place))

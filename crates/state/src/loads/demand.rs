@@ -9,16 +9,17 @@ use serde::{Deserialize, Serialize};
 
 use super::replica::Priority;
 use super::settle::emit;
-use super::{LoadRequest, request, wanted};
+use super::wanted::{self, Wanted};
+use super::{LoadRequest, request, scale};
 use crate::epoch::Timestamp;
 use crate::ids::{CollectionId, GroupName, Text};
-use crate::limits;
 use crate::outcome::{Rejection, limit_len};
 use crate::serving::Writer;
 use crate::serving::event::QueryEvent;
 use crate::serving::reject::{QueryRejection, parameter};
 use crate::state::State;
 use crate::tx::{ALREADY, Handled, Tx, Verdict};
+use crate::{level, limits};
 
 /// What can have a mark. That of a collection overrides that of its database.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -34,6 +35,23 @@ pub enum ReleaseCause {
     RoomFor(CollectionId),
     /// The setting `on_demand_release_after_ms`.
     Idle,
+    /// As `RoomFor`, although it was searched repeatedly of late: the group is short of memory.
+    Displaced(CollectionId),
+    /// It has more than its share of the group, and this other collection needs some.
+    OverShare(CollectionId),
+}
+
+/// Why the leader changes the number of replicas.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ScaleCause {
+    /// Its searches would keep so many busy.
+    Hot,
+    /// They no longer do.
+    Cooled,
+    /// This other collection needs the memory of one that was added.
+    RoomFor(CollectionId),
+    /// Nodes have come or gone, and each replica needs one of its own.
+    Nodes,
 }
 
 /// What the leader has decided about a marked collection.
@@ -43,6 +61,8 @@ pub enum Decision {
     Load { caller: Text },
     /// It is released, and had not been searched for this long.
     Release { cause: ReleaseCause, idle_ms: u64 },
+    /// It stays loaded, with so many replicas in this resource group.
+    Scale { group: GroupName, replicas: u32, cause: ScaleCause },
 }
 
 /// The last decision about a collection, unless it was loaded or released otherwise since.
@@ -61,6 +81,20 @@ pub enum DemandCommand {
     Decide { collection: CollectionId, decision: Decision },
     /// These were searched repeatedly while they were loaded, which a new leader has to know.
     NoteHot { collections: Vec<CollectionId> },
+}
+
+impl DemandCommand {
+    /// The lowest level at which every member decodes it.
+    pub(crate) const fn needs_level(&self) -> u32 {
+        let Self::Decide { decision, .. } = self else { return level::ON_DEMAND };
+        match decision {
+            Decision::Load { .. }
+            | Decision::Release { cause: ReleaseCause::RoomFor(_) | ReleaseCause::Idle, .. } => {
+                level::ON_DEMAND
+            }
+            Decision::Release { .. } | Decision::Scale { .. } => level::SCALING,
+        }
+    }
 }
 
 pub(crate) fn handle(tx: &mut Tx<'_>, command: &DemandCommand) -> Handled {
@@ -88,7 +122,15 @@ fn mark(tx: &mut Tx<'_>, what: &Marked, on_demand: Option<bool>) -> Handled {
         let count = tx.state().on_demand_databases().count().saturating_add(1);
         limit_len("marked databases", count, limits::MARKED_DATABASES_MAX)?;
     }
+    let scaled = if on_demand == Some(true) { Vec::new() } else { scale::scaled(tx.state()) };
     emit(tx, QueryEvent::OnDemandSet { what: what.clone(), on_demand });
+    // Without the mark, nobody would take added replicas away again.
+    for (load, usual) in scaled {
+        if !tx.state().is_on_demand(load.collection) {
+            // Fewer replicas in the same groups are never refused.
+            let _ = super::update::reload(tx, &load, &usual, false);
+        }
+    }
     Ok(Verdict::Done)
 }
 
@@ -99,15 +141,44 @@ fn decide(tx: &mut Tx<'_>, collection: CollectionId, decision: &Decision) -> Han
         return Err(parameter("collection", collection, "it is not loaded on demand"));
     }
     match (decision, state.load(collection).is_some()) {
-        (Decision::Load { .. }, true) | (Decision::Release { .. }, false) => return ALREADY,
-        (Decision::Load { .. }, false) => request::load(tx, &by_default(collection))?,
-        (Decision::Release { .. }, true) => request::release(tx, collection, &[])?,
+        (Decision::Load { .. }, true)
+        | (Decision::Release { .. } | Decision::Scale { .. }, false) => return ALREADY,
+        (Decision::Load { .. }, false) => {
+            request::load_with(tx, &by_default(collection), |it| it.replicas_on_demand(collection))?
+        }
+        (Decision::Scale { group, replicas, .. }, true) => {
+            match scale::scale(tx, collection, group, *replicas)? {
+                Verdict::Done => Verdict::Done,
+                unchanged => return Ok(unchanged),
+            }
+        }
+        (Decision::Release { .. }, true) => release(tx, collection)?,
     };
     emit(tx, QueryEvent::DemandDecided { collection, decision: decision.clone() });
     Ok(Verdict::Done)
 }
 
-fn by_default(collection: CollectionId) -> LoadRequest {
+fn release(tx: &mut Tx<'_>, collection: CollectionId) -> Handled {
+    let state = tx.state();
+    let replicas =
+        || state.staying_replicas(collection).filter(|_| state.level() >= level::SCALING);
+    let never_served = state.load(collection).is_some_and(|it| it.current.is_none());
+    let trouble = replicas().filter(|_| never_served).find_map(|it| state.trouble_of(it.replica));
+    // A node that has run out of memory gets some back. One that does not answer is left out still.
+    let relieved =
+        Vec::from_iter(replicas().flat_map(|it| state.holders(it.replica)).filter(|node| {
+            state.exhausted_until(*node).is_some_and(|it| it > tx.now())
+                && !state.is_unanswered(*node)
+        }));
+    let verdict = request::release(tx, collection, &[])?;
+    for node in relieved {
+        emit(tx, QueryEvent::NodeExhausted { node, until: tx.now() });
+    }
+    trouble.into_iter().for_each(|reason| emit(tx, QueryEvent::LoadFailed { collection, reason }));
+    Ok(verdict)
+}
+
+pub(super) fn by_default(collection: CollectionId) -> LoadRequest {
     let (partitions, groups, fields) = (Vec::new(), Vec::new(), Vec::new());
     LoadRequest {
         collection,
@@ -186,6 +257,25 @@ impl State {
         self.query().decided.get(&collection).map(AsRef::as_ref)
     }
 
+    /// The same of all collections, ascending.
+    pub fn demand_decisions(&self) -> impl Iterator<Item = (CollectionId, &Decided)> {
+        self.query().decided.iter().map(|(collection, it)| (*collection, it.as_ref()))
+    }
+
+    /// The replicas that a load on demand gets in each resource group: the default, but no more
+    /// than there are nodes, so that a collection is served while one of them restarts.
+    ///
+    /// # Errors
+    /// Why its defaults cannot be followed.
+    pub fn replicas_on_demand(&self, collection: CollectionId) -> Result<Wanted, Rejection> {
+        let mut wanted = wanted::of_load(self, &by_default(collection), None)?;
+        for (group, count) in wanted.iter_mut().filter(|_| self.level() >= level::SCALING) {
+            let nodes = u32::try_from(self.accepted_in(group).len()).unwrap_or(u32::MAX);
+            *count = nodes.clamp(1, (*count).max(1));
+        }
+        Ok(wanted)
+    }
+
     /// Whether it was searched repeatedly since it was loaded.
     #[must_use]
     pub fn is_hot(&self, collection: CollectionId) -> bool {
@@ -198,7 +288,8 @@ impl State {
         self.query().counts.promised.get(group).copied().unwrap_or_default()
     }
 
-    /// The memory that a collection has in each resource group, or would get on demand.
+    /// The memory that a collection needs in each resource group, without replicas that were
+    /// added for its load.
     ///
     /// # Errors
     /// Why its defaults cannot be followed.
@@ -215,7 +306,10 @@ impl State {
                 (replicas, sizes.fold(0, u64::saturating_add))
             }
         };
-        let each = |(group, count): (GroupName, u32)| (group, bytes.saturating_mul(count.into()));
+        let each = |(group, count): (GroupName, u32)| {
+            let count = count.saturating_sub(self.extra_replicas(collection, &group));
+            (group, bytes.saturating_mul(count.into()))
+        };
         Ok(replicas.into_iter().map(each).collect())
     }
 }
@@ -236,8 +330,24 @@ impl fmt::Display for Decision {
             Self::Release { cause: ReleaseCause::Idle, idle_ms } => {
                 write!(f, "released after {idle_ms} ms without a search")
             }
-            Self::Release { cause: ReleaseCause::RoomFor(other), idle_ms } => {
+            Self::Release {
+                cause: ReleaseCause::RoomFor(other) | ReleaseCause::Displaced(other),
+                idle_ms,
+            } => {
                 write!(f, "released to make room for {other}, after {idle_ms} ms without a search")
+            }
+            Self::Release { cause: ReleaseCause::OverShare(other), .. } => {
+                write!(f, "released to make room for {other}, as it had most of its resource group")
+            }
+            Self::Scale { group, replicas, cause } => {
+                let noun = if *replicas == 1 { "replica" } else { "replicas" };
+                write!(f, "set to {replicas} {noun} in {group}, ")?;
+                match cause {
+                    ScaleCause::Hot => f.write_str("because its searches keep that many busy"),
+                    ScaleCause::Cooled => f.write_str("because it is searched less"),
+                    ScaleCause::RoomFor(other) => write!(f, "to make room for {other}"),
+                    ScaleCause::Nodes => f.write_str("because the number of nodes has changed"),
+                }
             }
         }
     }

@@ -8,6 +8,7 @@ pub mod replica;
 pub(crate) mod request;
 mod reshape;
 mod room;
+mod scale;
 pub mod served;
 pub(crate) mod settle;
 pub mod timeout;

@@ -17,9 +17,21 @@ use crate::loads::{Load, LoadRequest, LoadStatus};
 use crate::outcome::{Rejection, limit_len};
 use crate::serving::event::QueryEvent;
 use crate::serving::reject::{QueryRejection, WHILE_LOADED, parameter};
+use crate::state::State;
 use crate::tx::{ALREADY, Handled, Tx, Verdict};
 
 pub(crate) fn load(tx: &mut Tx<'_>, request: &LoadRequest) -> Handled {
+    load_with(tx, request, |state| {
+        wanted::of_load(state, request, state.load(request.collection).map(AsRef::as_ref))
+    })
+}
+
+/// `replicas` says how many there are to be, and where.
+pub(super) fn load_with(
+    tx: &mut Tx<'_>,
+    request: &LoadRequest,
+    replicas: impl FnOnce(&State) -> Result<Wanted, Rejection>,
+) -> Handled {
     limit_len("partitions", request.partitions.len(), limits::PARTITIONS_MAX)?;
     limit_len("fields", request.fields.len(), limits::FIELDS_MAX)?;
     limit_len("resource groups", request.groups.len(), limits::REPLICAS_MAX)?;
@@ -38,7 +50,7 @@ pub(crate) fn load(tx: &mut Tx<'_>, request: &LoadRequest) -> Handled {
         }
     }
     let old = state.load(collection).cloned();
-    let wanted = wanted::of_load(state, request, old.as_deref())?;
+    let wanted = replicas(state)?;
     let new = requested(tx, request, old.as_deref(), total(&wanted));
     if let Some(old) = &old {
         check_fields(old, &request.fields)?;

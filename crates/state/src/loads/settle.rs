@@ -11,6 +11,7 @@ use crate::ids::{CollectionId, NodeId, PartitionId, ReplicaId, Shard};
 use crate::items::ItemKey;
 use crate::items::counts::range_of;
 use crate::level;
+use crate::loads::demand::Decision;
 use crate::loads::replica::{Replica, ReplicaPhase};
 use crate::loads::{Load, LoadStatus, Target};
 use crate::serving::event::QueryEvent;
@@ -116,7 +117,8 @@ fn joined(state: &State, collection: CollectionId) -> Vec<ReplicaId> {
 ///    first replica has both targets, a promotion takes nothing from them.
 /// 4. As long as readers can read, one replica must have both targets: it goes on serving target 1
 ///    until its shard leaders know target 2.
-/// 5. Before anything was ever served, all replicas of the load have to be ready.
+/// 5. Before anything was ever served, all replicas of the load have to be ready. If a search has
+///    caused the load, it waits for the first one only.
 fn is_promotable(state: &State, collection: CollectionId) -> bool {
     let Some(load) = state.load(collection).filter(|load| load.next.is_some()) else {
         return false;
@@ -135,7 +137,12 @@ fn is_promotable(state: &State, collection: CollectionId) -> bool {
     };
     let served = kept().any(|replica| replica.phase == ReplicaPhase::Serving);
     let must_be_ready = if served { ReplicaPhase::Serving } else { ReplicaPhase::Joining };
-    if kept().any(|replica| replica.phase == must_be_ready && holds_up(replica)) {
+    let is_awaited = load.current.is_none()
+        && state.level() >= level::SCALING
+        && state
+            .demand_decision(collection)
+            .is_some_and(|it| matches!(it.decision, Decision::Load { .. }));
+    if !is_awaited && kept().any(|replica| replica.phase == must_be_ready && holds_up(replica)) {
         return false;
     }
     let readable = replicas.iter().any(|replica| state.serves_current(replica));

@@ -49,14 +49,14 @@ pub(crate) fn update_load(tx: &mut Tx<'_>, update: &LoadUpdate) -> Handled {
     if tx.is_empty() { ALREADY } else { Ok(Verdict::Done) }
 }
 
-fn reload(
+pub(super) fn reload(
     tx: &mut Tx<'_>,
     old: &Load,
     wanted: &Wanted,
     user_specified: bool,
-) -> Result<(), Rejection> {
+) -> Handled {
     let new = Load { replica_number: total(wanted), user_specified, ..old.clone() };
-    apply_load(tx, Some(old), new, wanted, Priority::Low).map(|_| ())
+    apply_load(tx, Some(old), new, wanted, Priority::Low)
 }
 
 /// The group-wide number of replicas or groups changed, from what is `before`: every load follows

@@ -142,6 +142,7 @@ fn hand_over(tx: &mut Tx<'_>, command: &Command) -> Handled {
         Command::Keys(command) => keys::handle(tx, command),
         Command::Access(command) => access::handle(tx, command),
         Command::Checked(checked) => crate::auth::checked(tx, checked),
+        Command::RecordOutage { from, until } => session::outage(tx, *from, *until),
         Command::NodeExited { node } => session::exited(tx, *node),
     }
 }

@@ -148,6 +148,8 @@ pub enum Command {
     NodeExited { node: NodeRef },
     /// About the key space, for a caller who may not have the rights; level 8.
     Checked(Box<Checked>),
+    /// A majority of the members was without a leader in this span of log time; level 10.
+    RecordOutage { from: Timestamp, until: Timestamp },
 }
 
 /// The request id of a client and when it was made.

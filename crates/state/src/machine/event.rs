@@ -160,6 +160,8 @@ pub enum Event {
     Keys(KeysEvent),
     /// Something happened to a user, or was tried.
     Access(AccessEvent),
+    /// The group had no quorum in this span of log time. Only the history keeps that.
+    OutageEnded { from: Timestamp, until: Timestamp },
 }
 
 /// The events of one accepted command, with what caused them.

@@ -148,6 +148,7 @@ fn growth_of(command: &Command) -> Option<Growth> {
         | Command::DeregisterCleaner { .. }
         | Command::Balance(_)
         | Command::Access(_)
+        | Command::RecordOutage { .. }
         | Command::NodeExited { .. } => None,
     }
 }

@@ -74,6 +74,8 @@ pub const ROOT_CONSENT: u32 = 10;
 pub const MILVUS_PARTS: u32 = 10;
 /// Members tell the leader of each start of a Milvus process, not only of its reads.
 pub const MILVUS_STARTS: u32 = 10;
+/// Followers ask their leader whether it has compared Milvus' keys with its files.
+pub const MILVUS_FILES: u32 = 10;
 /// Followers tell their leader how much memory they have left.
 pub const HEADROOM: u32 = 10;
 /// From here on the record of a trial always goes with its node.
@@ -82,6 +84,17 @@ pub(crate) const TRIALS_END: u32 = 10;
 pub const WHOLE_STATE: u32 = 10;
 /// From here on a put cannot bring back a segment that a writer has removed, or a dropped channel.
 pub(crate) const RETIRED: u32 = 10;
+/// The replicas of a collection on demand follow its searches and the number of nodes, and the
+/// memory of one that is released counts as free.
+pub const SCALING: u32 = 10;
+/// From here on the death of a writer counts against the data channels that it has just got.
+pub(crate) const SUSPECT_CHANNELS: u32 = 10;
+/// From here on members tell when they last had no leader, and outages are recorded.
+pub const OUTAGES: u32 = 10;
+/// From here on a late registration cannot end a newer session of the same process.
+pub(crate) const ORDERED_SESSIONS: u32 = 10;
+/// From here on a restored group lists no garbage before somebody consents.
+pub(crate) const GARBAGE_CONSENT: u32 = 10;
 
 /// The highest level this program knows.
 pub const KNOWN: u32 = 10;
@@ -112,6 +125,9 @@ pub(crate) fn set_level(tx: &mut Tx<'_>, level: u32) -> Handled {
         return Err(Rejection::Level { named: level, allowed });
     }
     tx.emit(Event::LevelRaised { level });
+    if present < SCALING && level >= SCALING {
+        crate::loads::settle::settle_all(tx);
+    }
     Ok(Verdict::Done)
 }
 

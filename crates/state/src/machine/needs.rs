@@ -74,6 +74,7 @@ impl Command {
             Self::Access(command) => command.needs_level(),
             Self::Checked(_) => ("etcd's access control", level::ETCD_AUTH),
             Self::NodeExited { .. } => ("the exit of a worker", level::EXITS),
+            Self::RecordOutage { .. } => ("the record of an outage", level::OUTAGES),
         }
     }
 }
@@ -138,7 +139,7 @@ fn of_query(command: &QueryCommand) -> Need {
             return ("this change of a collection", level::COLLECTION_EDITS);
         }
         QueryCommand::RetryQuarantined { .. } => return QUARANTINE,
-        QueryCommand::OnDemand(_) => return ("loading on demand", level::ON_DEMAND),
+        QueryCommand::OnDemand(it) => return ("loading on demand", it.needs_level()),
         QueryCommand::Arrange(it) if it.steps.iter().any(is_about_a_suspect) => return QUARANTINE,
         QueryCommand::ConfirmGarbage { .. }
         | QueryCommand::ReportStored { .. }

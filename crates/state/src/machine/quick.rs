@@ -87,6 +87,7 @@ impl Work<'_> {
             | Command::Query(_)
             | Command::Balance(_)
             | Command::Access(_)
+            | Command::RecordOutage { .. }
             | Command::NodeExited { .. } => false,
         }
     }

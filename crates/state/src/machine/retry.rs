@@ -20,6 +20,7 @@ pub(crate) fn applies(request: &Request) -> Option<Retry> {
         | Command::MarkDropped { claim: None, .. }
         | Command::DeregisterCleaner { .. }
         | Command::Access(_)
+        | Command::RecordOutage { .. }
         | Command::Keys(
             KeysCommand::Undo { step: UndoStep::Commit(_), .. } | KeysCommand::AcceptLoss { .. },
         )

@@ -65,9 +65,12 @@ impl State {
         self.node_items(node).map_or(0, |items| items.bytes)
     }
 
-    /// Memory that a node uses beside its items, in bytes.
+    /// Memory that a node uses beside its items, in bytes. Where collections come and go on demand,
+    /// what its allocator has kept of released ones is taken to serve the next.
     #[must_use]
     pub fn overhead_bytes(&self, node: NodeId) -> u64 {
-        self.usage(node).map_or(0, Usage::overhead)
+        let is_reused = self.has_demand_marks() && self.level() >= crate::level::SCALING;
+        let retained = is_reused.then(|| self.trend(node)).flatten().map_or(0, |it| it.retained);
+        self.usage(node).map_or(0, Usage::overhead).saturating_sub(retained)
     }
 }

@@ -16,7 +16,7 @@ use crate::ids::{
 };
 use crate::items::decision::ItemAction;
 use crate::items::reservation::Reservation;
-use crate::items::suspects::{CollectionItem, Death};
+use crate::items::suspects::{CollectionItem, Death, SuspectStatus};
 use crate::items::{FailureKind, ItemKey, ShardKey};
 use crate::loads::demand::{Decision, Marked};
 use crate::loads::replica::{Members, Replica};
@@ -207,6 +207,10 @@ pub enum QueryEvent {
     SegmentIdsRetired { of: CollectionId, segments: Vec<SegmentId> },
     /// These have rows of a collection that is being dropped, so no other may have them.
     ChannelNamesRetired { of: CollectionId, channels: Vec<ChannelName> },
+    /// The owner of these data channels died soon after it got them.
+    ChannelsSuspected { death: Arc<Death>, channels: Vec<ChannelName>, status: SuspectStatus },
+    /// These data channels may be tried again at once.
+    ChannelsRetried { channels: Vec<ChannelName> },
 }
 
 /// What was found unneeded of a channel.
@@ -270,6 +274,8 @@ impl QueryEvent {
             Self::CollectionsHot { .. } => "CollectionsHot",
             Self::SegmentIdsRetired { .. } => "SegmentIdsRetired",
             Self::ChannelNamesRetired { .. } => "ChannelNamesRetired",
+            Self::ChannelsSuspected { .. } => "ChannelsSuspected",
+            Self::ChannelsRetried { .. } => "ChannelsRetried",
         }
     }
 
@@ -307,7 +313,9 @@ impl QueryEvent {
             }
             Self::CollectionsHot { collections } => many(collections.len(), 8),
             Self::SegmentIdsRetired { segments, .. } => many(segments.len(), 8),
-            Self::ChannelNamesRetired { channels, .. } => many(channels.len(), 64),
+            Self::ChannelNamesRetired { channels, .. }
+            | Self::ChannelsSuspected { channels, .. }
+            | Self::ChannelsRetried { channels } => many(channels.len(), 64),
             _ => 256,
         }
     }

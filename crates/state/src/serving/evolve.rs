@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 
 use crate::digest::Sum;
 use crate::epoch::{Revision, Timestamp};
-use crate::ids::{CollectionId, NodeId, ReplicaId, Text};
+use crate::ids::{CollectionId, GroupName, NodeId, ReplicaId, Text};
 use crate::items::capacity::Capacity;
 use crate::limits;
 use crate::loads::replica::{Replica, ReplicaPhase};
@@ -33,9 +33,7 @@ impl Writer<'_> {
                 self.query.put_group(self.sum, name, Arc::clone(config));
             }
             QueryEvent::GroupDropped { name } => self.query.take_group(self.sum, name),
-            QueryEvent::NodeJoinedGroup { node, group } => {
-                self.query.put_membership(self.sum, node, group.clone());
-            }
+            QueryEvent::NodeJoinedGroup { node, group } => self.joined_group(*node, group),
             QueryEvent::NodeLeftGroup { node, .. } => self.left_group(*node),
             QueryEvent::LoadChanged { load } => self.load_changed(load),
             QueryEvent::ReplicaPut { replica } => self.replica_put(replica),
@@ -60,9 +58,7 @@ impl Writer<'_> {
             QueryEvent::ItemFailed { .. } => self.failed(event),
             QueryEvent::ItemsLost { node, .. } => self.lost(*node),
             QueryEvent::ViewAcked { shard, revision } => self.view_acked(*shard, *revision),
-            QueryEvent::NodeExhausted { node, until } => {
-                self.query.put_exhausted(self.sum, node, *until);
-            }
+            QueryEvent::NodeExhausted { node, until } => self.exhausted(*node, *until),
             QueryEvent::CapacityChanged { node, bytes, cpus } => self.resized(*node, *bytes, *cpus),
             QueryEvent::SwitchSet { checker, active, reason } => {
                 self.switch_set(checker, *active, reason);
@@ -94,6 +90,10 @@ impl Writer<'_> {
             QueryEvent::CollectionsHot { collections } => self.collections_hot(collections),
             QueryEvent::SegmentIdsRetired { of, segments } => self.ids_retired(*of, segments),
             QueryEvent::ChannelNamesRetired { of, channels } => self.names_retired(*of, channels),
+            QueryEvent::ChannelsSuspected { death, channels, status } => {
+                self.channels_suspected(death, channels, *status);
+            }
+            QueryEvent::ChannelsRetried { channels } => self.channels_retried(channels),
         }
     }
 
@@ -112,6 +112,14 @@ impl Writer<'_> {
         }
         self.query.take_failed(self.sum, &load.collection);
         self.query.put_load(self.sum, load.clone());
+    }
+
+    fn joined_group(&mut self, node: NodeId, group: &GroupName) {
+        self.query.put_membership(self.sum, &node, group.clone());
+    }
+
+    fn exhausted(&mut self, node: NodeId, until: Timestamp) {
+        self.query.put_exhausted(self.sum, &node, until);
     }
 
     fn resized(&mut self, node: NodeRef, bytes: u64, cpus: u32) {

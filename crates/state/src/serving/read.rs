@@ -76,6 +76,17 @@ impl State {
         self.query().counts.names.get(&(database.clone(), name.clone())).copied()
     }
 
+    /// Those with this name or alias in any database, at the cost of two lookups for each database.
+    pub fn collections_named(&self, name: &Text) -> impl Iterator<Item = CollectionId> {
+        let names = &self.query().counts.names;
+        let last = names.get_max().map(|((database, _), _)| database);
+        let databases = core::iter::successors(last, |database| {
+            let before = names.range(..((*database).clone(), Text::default())).next_back();
+            before.map(|((database, _), _)| database)
+        });
+        databases.filter_map(|database| self.collection_named(database, name))
+    }
+
     /// The collection and shard of a channel.
     #[must_use]
     pub fn shard_named(&self, channel: &ChannelName) -> Option<(CollectionId, Shard)> {
@@ -240,6 +251,11 @@ impl State {
         self.query().counts.loading.len()
     }
 
+    /// The loads that were given up, and not begun again; ascending.
+    pub fn failed_loads(&self) -> impl Iterator<Item = (CollectionId, &Arc<FailedLoad>)> {
+        self.query().failed.iter().map(|(collection, failed)| (*collection, failed))
+    }
+
     /// Why the last load of a collection was given up.
     #[must_use]
     pub fn failed_load(&self, collection: CollectionId) -> Option<&Arc<FailedLoad>> {
@@ -289,7 +305,9 @@ impl State {
         }
     }
 
-    pub(crate) fn has_sibling(&self, replica: &Replica, node: NodeId) -> bool {
+    /// Whether the node has something of another replica of the same collection.
+    #[must_use]
+    pub fn has_sibling(&self, replica: &Replica, node: NodeId) -> bool {
         let Some(load) = self.load(replica.collection) else { return false };
         let mut others = load.replicas.iter().filter(|other| **other != replica.replica);
         others.any(|other| self.copies(*other, node) > 0)

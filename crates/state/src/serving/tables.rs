@@ -358,6 +358,9 @@ tables! {
     retired_channels: OrdMap<ChannelName, RetiredChannel>, RETIRED_CHANNELS = 59, tag 56,
         planned false, loads None,
         [put_retired_channel, take_retired_channel, count_retired_channel];
+    /// Data channels whose owners died soon after they got them.
+    suspect_channels: OrdMap<ChannelName, Suspect> in Arc, SUSPECT_CHANNELS = 60, tag 57,
+        planned false, loads None, [put_suspect_channel, take_suspect_channel];
 }
 
 impl Serving {

@@ -163,6 +163,14 @@ pub(crate) fn set_policy(tx: &mut Tx<'_>, values: &BTreeMap<Text, Text>) -> Hand
     for (setting, _) in &by_name {
         level::need(tx.state(), setting.name(), setting.entry().level)?;
     }
+    // A later restore must not find its consent given already.
+    let generation = tx.revision().generation();
+    if let Some((setting, value)) = by_name.iter().find(|(it, _)| *it == Setting::GarbageGeneration)
+        && value.as_str().parse().is_ok_and(|it: u16| it > generation)
+    {
+        let allowed = alloc::format!("at most {generation}, the generation of this group");
+        return Err(crate::serving::reject::parameter(setting.name(), value, &allowed));
+    }
     let intended = Intended { state: tx.state(), changed: &by_name };
     if !by_name.is_empty() {
         check_ring(&intended)?;

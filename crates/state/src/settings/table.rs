@@ -230,6 +230,8 @@ settings! {
         GarbageRetentionMs "garbage_retention_ms" = "259200000", number(1_000, 3_660 * DAY),
             GARBAGE, DELETING,
             "How long a file is unneeded before it is listed; as long as your backups reach back.";
+        GarbageGeneration "garbage_generation" = "0", number(0, 65_535), GARBAGE_CONSENT, DELETING,
+            "After a restore, nothing is listed until this is the group's generation.";
         GarbageMax "garbage_max" = "1000000", number(1, 10_000_000), GARBAGE, DELETING,
             "Removed segments that may await confirmation; beyond that, removals are refused.";
 

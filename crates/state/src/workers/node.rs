@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::epoch::{NodeEpoch, Timestamp};
 use crate::ids::{Address, Incarnation, NodeId, NodeName, Text};
 
+/// Of the random part of an incarnation `PROCESS#NUMBER`.
+const PROCESS_DIGITS: usize = 32;
+
 /// What a worker does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Role {
@@ -57,6 +60,31 @@ pub struct Registration {
     pub labels: BTreeMap<Text, Text>,
     /// New for each session, kept over retries.
     pub incarnation: Incarnation,
+}
+
+impl Registration {
+    /// Whether one process made both; none: their incarnations do not tell.
+    #[must_use]
+    pub fn has_process_of(&self, other: &Self) -> Option<bool> {
+        if self.name != other.name || self.address != other.address {
+            return Some(false);
+        }
+        Some(self.numbered()?.0 == other.numbered()?.0)
+    }
+
+    /// Whether the same process has made the other one later.
+    pub(crate) fn precedes(&self, other: &Self) -> bool {
+        self.has_process_of(other) == Some(true) && self.numbered() < other.numbered()
+    }
+
+    /// The process and the number of its session. The form is strict, since workers that do not
+    /// know it may choose any text.
+    fn numbered(&self) -> Option<(&str, u64)> {
+        let (process, number) = self.incarnation.as_str().split_once('#')?;
+        let is_process =
+            process.len() == PROCESS_DIGITS && process.bytes().all(|it| it.is_ascii_hexdigit());
+        is_process.then_some((process, number.parse().ok()?))
+    }
 }
 
 /// One session of one worker.

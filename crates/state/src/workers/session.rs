@@ -5,17 +5,17 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::channel::{Channel, Phase, UnassignCause};
-use crate::epoch::{ChannelTerm, NodeEpoch, Term};
+use crate::epoch::{ChannelTerm, NodeEpoch, Term, Timestamp};
 use crate::event::Event;
 use crate::ids::{ChannelName, MemberId, NodeId};
 use crate::items::{reservation, suspects};
-use crate::limits;
 use crate::loads::settle;
 use crate::node::{DownCause, NodeRef, NodeStatus, Registration};
 use crate::outcome::{Facts, Rejection, limit_len};
 use crate::overrides::pin;
 use crate::state::keep_former;
 use crate::tx::{ALREADY, Handled, Tx, Verdict};
+use crate::{level, limits};
 
 pub(crate) fn leader_start(tx: &mut Tx<'_>, term: Term, member: MemberId) -> Handled {
     let current = tx.state().leader().term;
@@ -30,6 +30,15 @@ pub(crate) fn leader_start(tx: &mut Tx<'_>, term: Term, member: MemberId) -> Han
     Ok(Verdict::Done)
 }
 
+pub(crate) fn outage(tx: &mut Tx<'_>, from: Timestamp, until: Timestamp) -> Handled {
+    let until = until.min(tx.now());
+    if from >= until {
+        return ALREADY;
+    }
+    tx.emit(Event::OutageEnded { from, until });
+    Ok(Verdict::Done)
+}
+
 pub(crate) fn register(tx: &mut Tx<'_>, registration: &Registration) -> Handled {
     limit_len("labels", registration.labels.len(), limits::LABELS_MAX)?;
     let state = tx.state();
@@ -39,6 +48,12 @@ pub(crate) fn register(tx: &mut Tx<'_>, registration: &Registration) -> Handled 
         let old = &node.registration;
         if old.incarnation == registration.incarnation && old.address == registration.address {
             return Ok(Verdict::NoChange(Facts::Session(node.node_ref())));
+        }
+        // 1. A member hangs, and the worker's registration for session 1 waits in its socket.
+        // 2. The worker gives up on that session, and registers for session 2.
+        // 3. The member wakes up. Session 1 would end session 2, and be ended by the next.
+        if state.level() >= level::ORDERED_SESSIONS && registration.precedes(old) {
+            return Err(Rejection::StaleNode { node: node.node_ref() });
         }
     }
     let addressed = index.by_address.get(&registration.address).copied();

@@ -10,6 +10,7 @@ use state::ids::{RoleName, UserName};
 use state::keys::command::{KeyRange, KeysCommand, Operation, Put, PutLease, Transaction};
 use state::keys::import::{ImportCommand, Step};
 use state::keys::record::{KeyRevision, LeaseId};
+use state::keys::reject::KeysRejection;
 use state::outcome::{Outcome, Rejection};
 use state::{State, codec, level};
 
@@ -252,4 +253,24 @@ fn roles_wait_for_their_level_keep_their_bytes_and_come_back_from_a_snapshot() {
     assert_eq!(golden("commands-auth", &fresh), fresh);
     keeps_its_bytes("record-auth", events);
     assert_eq!(keeps_the_snapshot("snapshot-auth", || state.clone()).auth(), state.auth());
+}
+
+#[test]
+fn a_delete_beyond_the_free_memory_names_a_key_only_to_who_may_delete_it() {
+    let mut state = group();
+    for key in (0..100).flat_map(|number| ["a", "b"].map(|it| format!("{it}/{number:02}"))) {
+        let put = KeysCommand::Transact(put(key.as_bytes(), PutLease::None));
+        accept(&mut state, 1, checked(caller("root"), put));
+    }
+    let judge = |keys, free| {
+        let delete = KeysCommand::Transact(Transaction::only(Operation::Delete { keys }));
+        state.check_deletes(&checked(caller("a"), delete), free)
+    };
+    let [own, foreign] = [b"a/", b"b/"].map(|prefix| KeyRange::prefix(prefix));
+    assert_eq!((judge(own.clone(), 100_000), judge(foreign, 10_000)), (Ok(()), Ok(())));
+    let Err(KeysRejection::DeleteTooLarge { fitting: 1.., end }) = judge(own.clone(), 10_000)
+    else {
+        panic!("a hundred keys take more")
+    };
+    assert_eq!(judge(KeyRange { end, ..own }, 8_000), Ok(()), "with less memory by then");
 }

@@ -314,6 +314,7 @@ fn settings(state: &State, dice: &mut Dice) -> Command {
         8 => ("channel_assign_policy", "average"),
         9 => ("channel_assign_policy", "balanced"),
         10 => ("channel_balance_policy", "upside_down"),
+        11 => return Command::RecordOutage { from: Timestamp(1), until: state.now() },
         _ => return Command::Tick,
     };
     let values = BTreeMap::from([(text(value.0), text(value.1))]);

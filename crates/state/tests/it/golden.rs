@@ -77,6 +77,16 @@ fn every_event_keeps_its_bytes() {
     keeps_its_bytes("record-level-2", younger);
 }
 
+#[test]
+fn an_outage_keeps_its_bytes() {
+    let (from, until) = (Timestamp(1_000), Timestamp(41_000));
+    let command = Command::RecordOutage { from, until };
+    let requests = [Request { actor: text("leader:1"), retry: None, command }];
+    let bytes = [codec::encode_batch(&requests)];
+    assert_eq!(golden("command-RecordOutage", &bytes), bytes);
+    keeps_its_bytes("record-outage", Vec::from([Event::OutageEnded { from, until }]));
+}
+
 pub(super) fn keeps_its_bytes(file: &str, events: Vec<Event>) {
     let record = EventRecord {
         revision: Revision(300),

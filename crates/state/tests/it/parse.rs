@@ -8,7 +8,7 @@ use super::build::{channel, text, worker};
 use state::channel::{AckResult, ChannelSpec, PhaseKind};
 use state::command::{Command, NodeAck, OwnerClaim};
 use state::decision::{Action, Basis, Cause, Decision, Guard, Move};
-use state::epoch::{ChannelTerm, NodeEpoch, Op, Revision, Term};
+use state::epoch::{ChannelTerm, NodeEpoch, Op, Revision, Term, Timestamp};
 use state::ids::{Address, CollectionId, Incarnation, MemberId, NodeId};
 use state::node::{NodeRef, Registration, Role};
 
@@ -118,6 +118,10 @@ pub(crate) fn command(line: &str, defaults: &Defaults) -> Command {
         "SetStopping" => Command::SetStopping { node: words.node() },
         "UnsetStopping" => Command::UnsetStopping { node: words.node() },
         "Revoke" => Command::Revoke { node: words.node() },
+        "RecordOutage" => Command::RecordOutage {
+            from: Timestamp(words.number("")),
+            until: Timestamp(words.number("")),
+        },
         "NodeExited" => Command::NodeExited { node: words.node() },
         "ExpireSession" => {
             let node = words.node();

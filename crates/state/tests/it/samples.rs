@@ -123,6 +123,7 @@ pub(super) const fn command_place(command: &Command) -> u8 {
         Command::Access(_) => 27,
         Command::NodeExited { .. } => 28,
         Command::Checked(_) => 29,
+        Command::RecordOutage { .. } => 30,
     }
 }
 
@@ -246,5 +247,6 @@ pub(super) const fn event_place(event: &Event) -> u8 {
         Event::Balance(_) => 29,
         Event::Keys(_) => 30,
         Event::Access(_) => 31,
+        Event::OutageEnded { .. } => 32,
     }
 }

@@ -240,8 +240,9 @@ fn scripts_lead_to_what_stands_in_them() {
         } else if let Some(line) = first_difference(&script, &found) {
             wrong.push(format!("{}: {line}", path.display()));
         }
-        // ReasonGiven, MilvusCollectionDropped and MilvusRowsDropped are for the history alone.
-        if changes.is_some_and(|changes| changes.len() + 3 != changes::event_count()) {
+        // ReasonGiven, MilvusCollectionDropped, MilvusRowsDropped and OutageEnded are for the
+        // history alone.
+        if changes.is_some_and(|changes| changes.len() + 4 != changes::event_count()) {
             wrong.push(format!("{}: not every event changes something", path.display()));
         }
     }
@@ -264,7 +265,7 @@ fn first_difference(script: &str, found: &str) -> Option<String> {
 }
 
 /// Every command accepted, every event, every reason to reject a command or refuse a move.
-const MUST_SHOW: [&str; 81] = [
+const MUST_SHOW: [&str; 83] = [
     "LeaderStart accepted",
     "RegisterSession accepted",
     "SessionsObserved accepted",
@@ -272,6 +273,7 @@ const MUST_SHOW: [&str; 81] = [
     "UnsetStopping accepted",
     "Revoke accepted",
     "NodeExited accepted",
+    "RecordOutage accepted",
     "ExpireSession accepted",
     "WatchChannels accepted",
     "MarkDropped accepted",
@@ -291,6 +293,7 @@ const MUST_SHOW: [&str; 81] = [
     "DeregisterCleaner accepted",
     "Tick no change",
     "LeaderStarted",
+    "OutageEnded",
     "NodeCameUp",
     "NodeBeganStopping",
     "NodeStoppedStopping",

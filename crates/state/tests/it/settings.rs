@@ -11,7 +11,7 @@ use state::settings::{BY_NAME, Policy, Setting, page};
 fn every_setting_takes_its_own_default_and_nothing_absurd() {
     let settings = newest(0).settings();
     let names: BTreeSet<&str> = settings.iter().map(|info| info.name).collect();
-    assert_eq!((names.len(), settings.len()), (85, 85), "each name stands for one setting");
+    assert_eq!((names.len(), settings.len()), (86, 86), "each name stands for one setting");
     for info in settings {
         let with = |value: &str| {
             Policy::default().with(&BTreeMap::from([(Text::cut(info.name), Text::cut(value))]))

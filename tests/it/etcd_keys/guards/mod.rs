@@ -4,6 +4,7 @@
 mod backups;
 mod consents;
 mod deletes;
+mod files;
 mod table;
 
 use tests::members::starting::Process;

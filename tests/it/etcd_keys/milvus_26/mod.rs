@@ -3,6 +3,7 @@
 mod findings;
 mod history;
 mod remedies;
+mod reserve;
 mod secrets;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -42,7 +42,7 @@ impl Play {
         });
     }
 
-    fn take_server_id(&mut self) -> Result<(), String> {
+    pub(super) fn take_server_id(&mut self) -> Result<(), String> {
         let present = self.read(ID).kvs[0].value.clone();
         let compare = vec![pb::Compare {
             key: ID.into(),

@@ -4,7 +4,7 @@ import json
 import random
 import time
 from collections.abc import Callable
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from pymilvus import Collection, CollectionSchema, DataType, FieldSchema, connections, db, utility
 from pymilvus.grpc_gen.milvus_pb2 import DescribeCollectionRequest
@@ -16,7 +16,6 @@ from lab.alive.onlooker import META, Onlooker, Row, same
 from lab.internal import messages
 from lab.meter import Meter
 
-T = TypeVar("T")
 DATABASES, NAMES = ["default", "shop"], ["books", "books_2", "films", "photos", "songs"]
 OPERATIONS = ["create", "create", "insert", "flush", "load", "rename", "drop"]
 KEY_OVERHEAD = 128  # bytes that the quota counts beside a key and its value
@@ -83,7 +82,7 @@ class Contents:
             collection.drop()
         return f"{operation} {database}/{name}"
 
-    def beside_keys(self, ask: Callable[[], T]) -> tuple[T, dict[str, bytes]]:
+    def beside_keys[T](self, ask: Callable[[], T]) -> tuple[T, dict[str, bytes]]:
         """An answer during which Milvus changed no key, and those keys."""
 
         def look() -> tuple[T, dict[str, bytes]] | None:

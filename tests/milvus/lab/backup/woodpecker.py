@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import random
 import re
 import shlex
 import shutil
@@ -11,7 +12,6 @@ import urllib.request
 from collections import defaultdict
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -20,16 +20,19 @@ from harness.backups import One, Three, lose_and_restore
 from harness.checks import Failed, require
 from harness.clock import Clock
 from harness.command_line import Typed
+from harness.etcd_client import Client, rpc
 from harness.etcd_server import save
 from harness.object_store import ADMIN, BUCKET, PORT, Store, listens
-from harness.paths import ETCDCTL, ROOT
+from harness.paths import ETCDCTL
 from harness.processes import Processes, tool
+from harness.remedies import printed
 from harness.waiting import wait_for
 from lab.backup import Case
 from lab.backup.programs import WOODPECKER
 
 LOG, OWN_PORT = "dml_0", 9100
-LOST = "milvus_segments_lost"
+LOST, UNCHECKED = "milvus_segments_lost", "milvus_reserve_unchecked"
+FAR, KILLS = 500, 20
 
 
 class Scene:
@@ -41,6 +44,10 @@ class Scene:
         self.store = Store(processes, data / "minio") if storage == "minio" else None
         self.written = defaultdict[str, list[str]](list)
         self.retention_seconds = 72 * 3600
+        self.storage = self.store.location("") if self.store else str(data)
+
+    def see_store(self) -> None:
+        self.group.variables = self.store.variables if self.store else {}
 
     def start(self, endpoints: str = "") -> None:
         # Milvus' settings, except that segments are short and are looked after every second.
@@ -82,7 +89,9 @@ class Scene:
         return segment
 
     def write_up_to(self, segment: int) -> None:
-        wait_for(f"segment {segment}", 120, lambda: self.write() >= segment)
+        while (last := self.write()) < segment:
+            # Woodpecker would wait 5 s for the owner of this lock, which is itself.
+            (self.data / f"wp/1/{last}/write.lock").unlink(missing_ok=True)
 
     def read(self, log: str = LOG, seconds: int = 120) -> list[str]:
         return list(self.call("read", log, text=self.written[log][-1], seconds=seconds))
@@ -100,11 +109,44 @@ class Scene:
         self.write_up_to(1)
         self.group.order("snapshot", "save", str(self.backup))
 
-    def restore(self, *flags: str) -> Typed:
+    def restore(self, *flags: str, wipes: bool = True) -> Typed:
         self.process.kill()
-        typed = lose_and_restore(self.group, self.backup, *flags)
+        self.see_store()
+        if wipes:
+            typed = lose_and_restore(self.group, self.backup, *flags)
+        else:
+            self.group.stop()
+            typed = self.group.restoring(self.backup, *flags)
+            typed.succeeds()
+            self.group.start()
         self.start()
         return typed
+
+    def restore_exactly(self) -> None:
+        self.restore("--milvus-storage", self.storage).names("Exactly the segments")
+
+    def follow(self, reason: str, begins: str) -> str:
+        """Runs the command that this finding prints."""
+        findings = json.loads(self.group.ask("health", "-o", "json").stdout)["findings"]
+        remedies = [it["remedy"] for it in findings if it["reason"] == reason]
+        require(remedies, f"no {reason} in {findings}")
+        command = printed(remedies[0], begins, STORAGE=shlex.quote(self.storage))
+        return self.group.order(*shlex.split(command)[1:])
+
+    def interrupt(self, closed: int) -> int:
+        """Kills it once it has closed so many segments. Returns how many it did close."""
+        client = Client.connected(self.group.endpoints)
+
+        def revision() -> int:
+            return int(client.keys.Range(rpc.RangeRequest(key=b"?"), timeout=30).header.revision)
+
+        with ThreadPoolExecutor(1) as pool:
+            first, opening = revision(), pool.submit(self.call, "open")
+            while revision() < first + closed and not opening.done():
+                self.process.check()
+            self.process.kill()
+        require("Woodpecker cannot" not in str(opening.exception()), str(opening.exception()))
+        return revision() - first
 
     def objects(self, folder: str) -> list[str]:
         if self.store:
@@ -114,7 +156,8 @@ class Scene:
 
 
 def behind(scene: Scene) -> object:
-    """By three segments, a truncation, a new log and, on MinIO, a compaction. Then once more."""
+    """By three segments, a truncation, a new log and, on MinIO, a compaction. Then once more,
+    in place of a volume that tells which segments are closed, and once with a listing."""
     scene.begin()
     scene.write_up_to(4)
     if scene.store:
@@ -125,30 +168,20 @@ def behind(scene: Scene) -> object:
     scene.restore().names("Woodpecker has 1 log")
     first = scene.goes_on()
     require(scene.call("open", "another") > forgotten, "two logs share a folder")
-    if not scene.store:
-        move_empty_segments_aside(scene)
-    scene.restore().names("remove the empty segments")
-    return {"restored": first, "the same backup again": scene.goes_on()}
-
-
-def move_empty_segments_aside(scene: Scene) -> None:
-    """Woodpecker cannot reopen an empty file that it has closed itself. After a start that failed
-    for that reason, this runs the commands of the manual, with the time of the backup."""
-    scene.restore()
-    try:
-        scene.call("open")
-    except Failed as error:
-        require("invalid footer record" in str(error), str(error))
-    else:
-        raise Failed("Woodpecker needs no help after a second restore: correct the manual")
+    scene.restore("--replace-volume", wipes=False)
+    found = {"restored": first, "the same backup again": scene.goes_on()}
     scene.process.kill()
-    page = (ROOT / "docs/woodpecker.md").read_text()
-    commands = "\n".join(re.findall(r"(?m)^ +\$ (.*)", page))
-    saved = datetime.fromtimestamp(scene.backup.stat().st_mtime, UTC).isoformat()
+    scene.group.stop()
+    shutil.rmtree(scene.data / "group/backups")
+    scene.restore()
     with contextlib.chdir(scene.data):
-        tool("bash", "-ec", commands.replace("2026-03-01T14:30:00Z", saved))
-    empty = [scene.data / it for it in (scene.data / "empty.txt").read_text().split()]
-    require(empty and not any(it.exists() for it in empty), f"these were to be moved: {empty}")
+        if scene.store:
+            objects = scene.store.client.list_objects(BUCKET, recursive=True)
+            Path("listing.txt").write_text("".join(f"{it.object_name}\n" for it in objects))
+        else:
+            tool("sh", "-c", "ls -lRn wp > listing.txt")
+        scene.group.order("milvus", "reserve", "--listing", "listing.txt")
+    return found | {"a third time, with a listing": scene.goes_on()}
 
 
 def play_milvus(scene: Scene) -> Callable[..., str]:
@@ -259,11 +292,62 @@ def other_ways(scene: Scene) -> object:
 
 
 def far_behind(scene: Scene) -> object:
-    """The manual's way to reserve more."""
+    """Two restores of one file, and more, after which the first start is killed. The last does
+    not see the files, and holds Woodpecker until the check."""
+    clock, dice = Clock(scene.data / "clock"), random.Random(1)
+    clock.shift(-24)
+    scene.group.variables = clock.variables
     scene.begin()
-    scene.write_up_to(50)
-    scene.restore("--generation=2")
-    return scene.goes_on()
+    scene.write_up_to(FAR + 1)
+    scene.restore_exactly()
+    began = time.monotonic()
+    scene.call("open")
+    found: dict[str, object] = {"seconds to open": round(time.monotonic() - began, 1)}
+    found["restored"] = scene.goes_on()
+
+    closed = found["segments closed before each kill"] = list[int]()
+    for _ in range(KILLS):
+        scene.restore_exactly()
+        closed.append(scene.interrupt(dice.randrange(FAR)))
+        scene.start()
+        scene.call("open")
+    found["restored again, and killed"] = scene.goes_on()
+
+    scene.group.stop()
+    shutil.rmtree(scene.data / "group/backups")
+    scene.restore().names("cannot start until")
+    try:
+        scene.write()
+    except Failed as error:
+        require("Quorate holds this start" in str(error), str(error))
+    else:
+        raise Failed("Woodpecker has overwritten a segment")
+    scene.process.kill()
+    scene.follow(UNCHECKED, "quorate milvus reserve")
+    scene.start()
+    return found | {"held, and checked": scene.goes_on()}
+
+
+def interrupted(scene: Scene) -> object:
+    """A restore does not see the files, and the first start is killed among the empty segments."""
+    scene.begin()
+    play_milvus(scene)
+    scene.backup = scene.data / "with-milvus.snap"
+    scene.group.order("snapshot", "save", str(scene.backup))
+    scene.write_up_to(3)
+    scene.restore("--generation=16")
+    scene.interrupt(8)
+    scene.start()
+    try:
+        scene.call("open")
+    except Failed as error:
+        require("invalid footer record" in str(error), str(error))
+    else:
+        raise Failed("Woodpecker needs no help after that start: correct the manual")
+    scene.process.kill()
+    said = scene.follow("milvus_start_interrupted", "quorate milvus reserve")
+    scene.start()
+    return [said, scene.goes_on()]
 
 
 def expired(scene: Scene) -> object:
@@ -294,7 +378,8 @@ def aged(scene: Scene) -> object:
         scene.write(log)
     scene.group.order("snapshot", "save", str(scene.backup))
     scene.write_up_to(1)
-    scene.restore().names("none of these folders")
+    scene.restore().names("cannot start until")
+    scene.follow(UNCHECKED, "quorate milvus accept-loss")
     began = time.monotonic()
     with ThreadPoolExecutor(len(logs)) as pool:
         list(pool.map(partial(scene.call, "open"), logs))
@@ -312,9 +397,10 @@ def cases() -> dict[str, Case]:
         return lambda processes, data: play(Scene(processes, data, storage))
 
     both: dict[str, Callable[[Scene], object]] = {"behind": behind, "aged": aged}
+    both["far-behind"] = far_behind
     made = {f"{name}-{it}": on(it, both[name]) for name in both for it in ("files", "minio")}
     # On files Woodpecker waits 5 s at the end of each segment.
-    made |= {"other-ways": on("minio", other_ways), "far-behind": on("minio", far_behind)}
+    made |= {"other-ways": on("minio", other_ways), "interrupted": on("files", interrupted)}
     made["deleted-files"] = on("files", partial(deleted, members=1))
     made["deleted-minio"] = on("minio", partial(deleted, members=3))
     return made | {"truncated": on("minio", truncated), "expired": on("files", expired)}

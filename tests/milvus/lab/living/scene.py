@@ -4,7 +4,6 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TypeVar
 
 from harness.checks import Failed
 from harness.groups import Group, Quorate
@@ -17,8 +16,6 @@ from lab.living.table import TIMEOUT, Table
 from lab.meter import Meter
 from lab.milvus import BRISK, Milvus, Separate
 
-M = TypeVar("M", bound=Milvus)
-
 
 class Scene:
     def __init__(self, group: Group, data: Path, found: dict[str, object]) -> None:
@@ -26,7 +23,7 @@ class Scene:
         self.inside = Inside(group)
         self.made = list[Milvus]()  # a message broker lives only as long as its object
 
-    def milvus(self, kind: type[M], compaction: bool = False, **settings: str) -> M:
+    def milvus[M: Milvus](self, kind: type[M], compaction: bool = False, **settings: str) -> M:
         """Not yet started."""
         made = kind(self.group.processes, self.data / "milvus", self.group)
         made.settings |= BRISK | {"DATACOORD_ENABLECOMPACTION": str(compaction).lower()} | settings

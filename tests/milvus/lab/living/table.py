@@ -86,7 +86,7 @@ class Table:
         """For a wait after a kill: an error is a no, a wrong answer still fails."""
         try:
             self.check(3)
-        except (MilvusException, grpc.RpcError):
+        except MilvusException, grpc.RpcError:
             return False
         return True
 

@@ -32,12 +32,13 @@ def install(options: argparse.Namespace) -> None:
 
 def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
     # Only now: they need packages that are not installed where help is read.
-    from lab.modules import protos, writers
+    from lab.modules import files, protos, writers
 
     cases = dict[str, Case]()
     for seed in options.seeds:
         if options.command == "protos":
             cases |= {f"{it}-seed-{seed}": partial(protos.play, it, seed) for it in PKG_TAGS}
+            cases |= {f"{it}-{seed}": partial(files.play, it, seed) for it in files.DUMPS}
         else:
             cases[f"seed-{seed}"] = partial(writers.play, seed)
     run_each(cases, list(cases), data, found)

@@ -118,6 +118,7 @@ def play(version: str, seed: int, processes: Processes, data: Path) -> object:
     troubles.stuck_broadcast()
     troubles.leftovers()
     seconds = troubles.stuck_channel()
+    group.order("milvus", "new", "--root", "older")
     older = Cluster(encoder, "older/meta", streaming=False)
     listings(onlooker, older)
     return {

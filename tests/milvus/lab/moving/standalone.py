@@ -34,7 +34,7 @@ def survey() -> Survey | None:
                 if utility.load_state(name, [partition], timeout=5).name != "NotLoad":
                     rows = Collection(name).query("id >= 0", [], [partition], timeout=5)
                     found[f"{name}/{partition}"] = sorted(row["id"] for row in rows)
-    except (MilvusException, grpc.RpcError):
+    except MilvusException, grpc.RpcError:
         return None
     require(found, "Milvus has no collections")
     return found

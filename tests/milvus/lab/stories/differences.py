@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from lab.stories.steps import Json
 
 NOT_LOADED, UNKNOWN = 101, 65535
+TOO_LATE = "DEADLINE_EXCEEDED"
 
 # What Milvus' own coordinator does, where ours rightly does what was asked. `rules.beyond` finds
 # these steps. After such a load, its side is released and loaded as ours is, so that later steps
@@ -26,8 +27,10 @@ def differences(ours: list[Json], own: list[Json]) -> Iterator[Json]:
     for one, other in zip(ours, own, strict=False):
         if other.get("beyond") in ALLOWED:
             continue
+        # A read that Milvus' own side has not answered in time has no code to compare with.
+        late = {read for read, it in other.get("refused reads", {}).items() if it == TOO_LATE}
         for part in ("code", "answer", "refused reads"):
-            if compared(one, part) != compared(other, part):
+            if compared(one, part, late) != compared(other, part, late):
                 found, wanted = (shown(record, part) for record in (one, other))
                 yield {
                     "step": one["step"],
@@ -38,12 +41,13 @@ def differences(ours: list[Json], own: list[Json]) -> Iterator[Json]:
                 break
 
 
-def compared(record: Json, part: str) -> object:
+def compared(record: Json, part: str, late: set[str]) -> object:
     """While the proxy remembers the leaders of a released collection, it is the node that refuses
     a read, and the code of `not loaded` gets lost."""
     if part != "refused reads":
         return record.get(part)
-    return {read: NOT_LOADED if it == UNKNOWN else it for read, it in record.get(part, {}).items()}
+    codes = {read: NOT_LOADED if it == UNKNOWN else it for read, it in record.get(part, {}).items()}
+    return {read: None if read in late else it for read, it in codes.items()}
 
 
 def shown(record: Json, part: str) -> str:

@@ -2,13 +2,11 @@
 
 import random
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
 
 from lab.stories.model import DEFAULT_GROUP, DEFAULT_PARTITION, VECTOR, Collection, Model
 from lab.stories.rules import LONGEST_NAME, Verdict, verdict
 from lab.stories.steps import Json, Step, Story
 
-T = TypeVar("T")
 Steps = Iterator[Step]
 
 # The Milvus of PyPI is built without DISKANN.
@@ -55,7 +53,7 @@ class Author:
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability
 
-    def pick(self, among: Iterable[T]) -> T:
+    def pick[T](self, among: Iterable[T]) -> T:
         return self.random.choice(list(among))
 
     def some(self, among: Iterable[str]) -> list[str]:

@@ -35,7 +35,7 @@ class Moment:
     possible: set[Row]
 
     @classmethod
-    def of(cls, model: Model, it: Collection, step: Step) -> "Moment":
+    def of(cls, model: Model, it: Collection, step: Step) -> Moment:
         loaded = it.load.partitions if it.load else set()
         reached = set(it.partitions) if step.kind == "load_and_release" else loaded
         back = {(key, version) for name, key, version in it.deleted if name in reached}

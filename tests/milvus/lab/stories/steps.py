@@ -19,7 +19,7 @@ class Step:
     kind: str
     on: int = 0  # the collection; 0: none
     args: Json = field(default_factory=dict)
-    inner: tuple["Step", ...] = ()  # what runs at the same time
+    inner: tuple[Step, ...] = ()  # what runs at the same time
 
     @classmethod
     def parse(cls, data: Json) -> Self:

@@ -58,6 +58,7 @@ pub(super) fn policy(balance: bool) -> Command {
         ("cooldown_base_ms", 200),
         ("cooldown_max_ms", 2_000),
         ("settle_ms", 300),
+        ("quarantine_pause_ms", 100),
         ("balance_moves_max", 3),
         ("balance_silent_ms", 500),
         ("balance_interval_ms", 500),

@@ -37,13 +37,14 @@ const FAULTS: [&str; 24] = [
 ];
 
 /// What the simulated people and workers bring about on the query side.
-const TRANSITIONS: [&str; 47] = [
+const TRANSITIONS: [&str; 48] = [
     "CapacityChanged",
     "CatalogChanged",
     "CollectionLoaded",
     "CollectionReleased",
     "CollectionsHot",
     "DemandDecided: load",
+    "DemandDecided: other replicas",
     "DemandDecided: release for room",
     "DemandDecided: release when idle",
     "GarbageAged",
@@ -159,10 +160,8 @@ pub(super) fn count(event: &QueryEvent, seen: &mut Coverage) {
             let case = if some { "NextTargetSet: some" } else { "NextTargetSet: none" };
             seen.hit(Kind::Transition, case);
         }
-        QueryEvent::SwitchSet { active, .. } => {
-            let case = if *active { "SwitchSet: on" } else { "SwitchSet: off" };
-            seen.hit(Kind::Transition, case);
-        }
+        QueryEvent::SwitchSet { active: true, .. } => seen.hit(Kind::Transition, "SwitchSet: on"),
+        QueryEvent::SwitchSet { active: false, .. } => seen.hit(Kind::Transition, "SwitchSet: off"),
         QueryEvent::DemandDecided { decision, .. } => seen.hit(Kind::Transition, decided(decision)),
         // It needs a rare coincidence: a hand-over that outlasts the deadline of its channel.
         QueryEvent::ItemDeadlineExtended { .. } => seen.hit(Kind::Note, event.kind()),
@@ -191,6 +190,8 @@ pub(super) fn count(event: &QueryEvent, seen: &mut Coverage) {
         | QueryEvent::ItemsStaged { .. }
         | QueryEvent::ItemQuarantined { .. }
         | QueryEvent::ItemExcused { .. }
+        | QueryEvent::ChannelsSuspected { .. }
+        | QueryEvent::ChannelsRetried { .. }
         | QueryEvent::ItemAcquitted { .. }
         | QueryEvent::StreamingSet { .. }
         | QueryEvent::PositionPublished { .. }
@@ -213,10 +214,9 @@ pub(super) fn count(event: &QueryEvent, seen: &mut Coverage) {
 const fn decided(decision: &Decision) -> &'static str {
     match decision {
         Decision::Load { .. } => "DemandDecided: load",
-        Decision::Release { cause: ReleaseCause::RoomFor(_), .. } => {
-            "DemandDecided: release for room"
-        }
         Decision::Release { cause: ReleaseCause::Idle, .. } => "DemandDecided: release when idle",
+        Decision::Release { .. } => "DemandDecided: release for room",
+        Decision::Scale { .. } => "DemandDecided: other replicas",
     }
 }
 

@@ -1,12 +1,10 @@
-//! Loads on demand: searches of marked collections, and the leader's duty that loads and releases
-//! for them by the planner's rounds. What a leader has heard of searches is lost with it.
+//! Loads on demand: searches of marked collections, and what the planner loads, releases and copies
+//! for them. What a leader has heard of searches is lost with it.
 
 use std::collections::BTreeMap;
 
-use coordinator::leader::planning::Planner;
-use coordinator::leader::planning::items::Items;
-use planner::demand::{Round, Use, Uses, being_loaded, residents};
-use planner::{Budget, View};
+use planner::demand::{Demand, Traffic, Use, Uses, Want, being_loaded, residents};
+use planner::{Budget, View, plan_query_for};
 use state::State;
 use state::command::Command;
 use state::epoch::Timestamp;
@@ -23,12 +21,12 @@ use crate::leader;
 /// A search waits this long for its collection.
 const PATIENCE_MS: u64 = 1_500;
 const ROUND_MS: u64 = 200;
-const DECISIONS_MAX: usize = 8;
 
 /// What routers have told one leader.
 #[derive(Debug, Default)]
 pub(super) struct Demands {
     uses: Uses,
+    traffic: Traffic,
     /// The last search of each collection, kept apart from what the planner is given.
     searched: BTreeMap<CollectionId, Timestamp>,
     pub(super) is_in_flight: bool,
@@ -92,27 +90,40 @@ impl Leadership {
     /// Proposes what the planner decides. Returns a release that it must not have decided.
     fn round(&mut self, state: &State, desk: &mut Desk<'_>) -> Option<String> {
         let now = self.stamp(desk.now);
-        let Demands { uses, searched, is_in_flight } = &mut self.own.demands;
+        let Demands { uses, traffic, searched, is_in_flight } = &mut self.own.demands;
         let loading = being_loaded(state);
         for id in residents(state) {
             let heard = uses.entry(id).or_insert_with(|| Use::unheard(state, id, now));
             heard.seen = if loading.contains(&id) { now } else { heard.seen };
         }
-        let view = View { state, term: self.term, now };
-        let mut round = Round::new(&view, uses);
-        if state.lacking().next().is_some() {
-            let budget = Budget { moves_max: desk.moves_max };
-            round.relieve(&Items::plan(&view, &budget, &mut Default::default()).report);
-        }
-        let waiting = searched.iter().filter(|(_, at)| now.since(**at) < PATIENCE_MS);
-        for (id, _) in waiting.filter(|(id, _)| state.load(**id).is_none()) {
-            let _waits_on = round.load(*id, &Text::cut("reader"));
-        }
-        round.release_idle(DECISIONS_MAX);
-        round.note_hot(DECISIONS_MAX);
-        let wrong = round.commands.iter().find(|it| takes_from_readers(state, it, searched, now));
+        let mut recent =
+            Vec::from_iter(searched.iter().filter(|(_, at)| now.since(**at) < PATIENCE_MS));
+        recent.sort_by_key(|(_, at)| **at);
+        // The first collection keeps several searches running.
+        let micros = |id: CollectionId| ROUND_MS * 8_000 / (id.0.max(1) * id.0.max(1));
+        traffic.end_window(
+            state,
+            now,
+            &recent.iter().map(|(id, _)| (**id, micros(**id))).collect(),
+        );
+        let wants = recent.iter().filter(|(id, _)| state.load(**id).is_none());
+        let wants = wants.map(|(id, at)| Want::Search {
+            collection: **id,
+            caller: Text::cut("reader"),
+            since: **at,
+        });
+        let demand =
+            Demand { uses: uses.clone(), wants: wants.collect(), traffic: Some(traffic.clone()) };
+        let (view, budget) =
+            (View { state, term: self.term, now }, Budget { moves_max: desk.moves_max });
+        let decided = if state.has_demand_marks() {
+            plan_query_for(&view, &budget, &demand).demands
+        } else {
+            Vec::new()
+        };
+        let wrong = decided.iter().find(|it| takes_from_readers(state, it, searched, now));
         let wrong = wrong.map(|command| format!("at {now}, after {searched:?}: {command:?}"));
-        let commands = round.commands.into_iter().map(QueryCommand::OnDemand).map(Command::Query);
+        let commands = decided.into_iter().map(QueryCommand::OnDemand).map(Command::Query);
         let commands = Vec::from_iter(commands);
         if !commands.is_empty() {
             *is_in_flight = true;
@@ -122,7 +133,8 @@ impl Leadership {
     }
 }
 
-/// Only for a collection without the mark does one give way that was searched a moment ago.
+/// One that was searched a moment ago gives way only for a collection without the mark, or if it
+/// has more than its share.
 fn takes_from_readers(
     state: &State,
     command: &DemandCommand,
@@ -135,5 +147,11 @@ fn takes_from_readers(
     };
     let min_idle_ms = state.number(Setting::OnDemandMinIdleMs);
     searched.get(collection).is_some_and(|at| now.since(*at) < min_idle_ms)
-        && !matches!(cause, ReleaseCause::RoomFor(needy) if !state.is_on_demand(*needy))
+        && match cause {
+            ReleaseCause::RoomFor(needy) | ReleaseCause::Displaced(needy) => {
+                state.is_on_demand(*needy)
+            }
+            ReleaseCause::OverShare(_) => false,
+            ReleaseCause::Idle => true,
+        }
 }

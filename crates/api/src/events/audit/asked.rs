@@ -53,6 +53,7 @@ pub(crate) fn is_asked(record: &EventRecord) -> bool {
         ) => true,
         Event::Keys(_) => false,
         Event::LeaderStarted { .. }
+        | Event::OutageEnded { .. }
         | Event::NodeCameUp { .. }
         | Event::NodeWentDown {
             cause: DownCause::Expired | DownCause::Replaced | DownCause::Exited,
@@ -94,6 +95,7 @@ fn query(event: &QueryEvent, person: bool) -> bool {
         QueryEvent::GroupPut { .. }
         | QueryEvent::GroupDropped { .. }
         | QueryEvent::QuarantineLifted { .. }
+        | QueryEvent::ChannelsRetried { .. }
         | QueryEvent::OnDemandSet { .. }
         | QueryEvent::SwitchSet { .. } => true,
         QueryEvent::LoadChanged { .. }
@@ -129,6 +131,7 @@ fn query(event: &QueryEvent, person: bool) -> bool {
         | QueryEvent::ItemsSuspected { .. }
         | QueryEvent::ItemQuarantined { .. }
         | QueryEvent::ItemExcused { .. }
+        | QueryEvent::ChannelsSuspected { .. }
         | QueryEvent::ItemAcquitted { .. }
         | QueryEvent::GarbageAged { .. }
         | QueryEvent::GarbageConfirmed { .. }

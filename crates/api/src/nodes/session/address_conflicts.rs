@@ -6,7 +6,7 @@ use coordinator::leader::LeaderTerm;
 use state::access::{AccessCommand, Attempts};
 use state::command::{Command, Request};
 use state::ids::Text;
-use state::node::{DownCause, NodeStatus, Registration};
+use state::node::{NodeStatus, Registration};
 use tonic::Status;
 
 use crate::{ApiContext, status};
@@ -20,8 +20,8 @@ pub(super) async fn check(
     let Registration { name, address, .. } = new;
     let (state, ended) = (api.core.views.now().state, &api.core.history.ended);
     let last = ended.find(|ended| ended.registration.name == *name);
-    let was_displaced = last
-        .is_some_and(|it| it.cause == DownCause::Replaced && it.registration.address == *address);
+    let was_displaced =
+        last.is_some_and(|it| it.is_taken_over() && it.registration.address == *address);
     if !was_displaced || state.node_by_name(name).is_some() {
         return Ok(());
     }

@@ -51,7 +51,9 @@ pub(super) fn end(state: &State, node: NodeRef, restart_within_ms: u64) -> Comma
 fn tell_replaced(api: &ApiContext, outcome: Option<&Outcome>) {
     let Some(Outcome::Accepted(receipt)) = outcome else { return };
     for event in &receipt.record.events {
-        if let Event::NodeWentDown { node, cause: DownCause::Replaced } = event {
+        if let Event::NodeWentDown { node, cause: DownCause::Replaced } = event
+            && api.core.history.ended.find(|it| it.node == node.node && it.is_resumed).is_none()
+        {
             api.replaced.fetch_add(1, Ordering::Relaxed);
             let by = &receipt.record.caused_by;
             warn!(%node, %by, "a session ended: its name or address was registered again");

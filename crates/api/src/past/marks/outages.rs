@@ -1,9 +1,55 @@
-//! The loss of a Milvus process as one mark, from its last sign of life until Milvus had recovered.
+//! The marks that are spans: a time in which the group had no quorum, and the loss of a Milvus
+//! process, from its last sign of life until Milvus had recovered.
 
+use std::collections::VecDeque;
+
+use coordinator::Core;
 use milvus_guard::Milvus;
 use proto::v1::{MilvusIncident, TimelineMark};
 use state::State;
 use state::epoch::Timestamp;
+
+const OUTAGES_MAX: usize = 1_000;
+
+/// Those that the records tell, newest first.
+#[derive(Debug, Default)]
+pub(in crate::past) struct GroupOutages(VecDeque<(Timestamp, Timestamp)>);
+
+impl GroupOutages {
+    /// A leader that lacks the record of its predecessor tells the same outage again.
+    pub(in crate::past) fn note(&mut self, from: Timestamp, until: Timestamp) {
+        match self.0.front_mut().filter(|last| from < last.1) {
+            Some(last) => *last = (last.0.min(from), last.1.max(until)),
+            None => self.0.push_front((from, until)),
+        }
+        self.0.truncate(OUTAGES_MAX);
+    }
+
+    /// Newest first, and still without their revisions. Nothing can be recorded during an outage,
+    /// so the present one is what this member has found itself.
+    pub(in crate::past) fn marks(&self, core: &Core, now_ms: u64) -> Vec<TimelineMark> {
+        let mark = |at_ms, until_ms, ongoing, text| TimelineMark {
+            at_ms,
+            until_ms: Some(until_ms),
+            ongoing,
+            kind: "leader".into(),
+            severity: "error".into(),
+            text,
+            ..TimelineMark::default()
+        };
+        let ongoing = core.contact.lost_for_ms().map(|lost_ms| {
+            let (member, from) = (core.raft.place().member, now_ms.saturating_sub(lost_ms));
+            let text = format!("member {member} has reached no quorum since {}", Timestamp(from));
+            mark(from, now_ms, true, text)
+        });
+        let over = self.0.iter().map(|(from, until)| {
+            let lasted = seconds(until.since(*from));
+            let text = format!("the group had no quorum for {lasted}, from {from} until {until}");
+            mark(from.0, until.0, false, text)
+        });
+        ongoing.into_iter().chain(over).collect()
+    }
+}
 
 /// Newest first, and still without their revisions.
 pub(in crate::past) fn outages(state: &State, now_ms: u64) -> Vec<TimelineMark> {
@@ -17,10 +63,7 @@ pub(in crate::past) fn outages(state: &State, now_ms: u64) -> Vec<TimelineMark> 
 
 fn mark(root: &str, incident: &MilvusIncident, now_ms: u64) -> TimelineMark {
     let MilvusIncident { name, why, from_ms, until_ms, .. } = incident;
-    let end = until_ms.map(|until_ms| {
-        let tenths = until_ms.saturating_sub(*from_ms) / 100;
-        format!("; over after {}.{} s", tenths / 10, tenths % 10)
-    });
+    let end = until_ms.map(|at| format!("; over after {}", seconds(at.saturating_sub(*from_ms))));
     TimelineMark {
         at_ms: *from_ms,
         until_ms: Some(until_ms.unwrap_or(now_ms)),
@@ -30,4 +73,8 @@ fn mark(root: &str, incident: &MilvusIncident, now_ms: u64) -> TimelineMark {
         text: format!("Milvus {root}: lost {name}: {why}{}", end.unwrap_or_default()),
         ..TimelineMark::default()
     }
+}
+
+fn seconds(ms: u64) -> String {
+    format!("{}.{} s", ms / 1_000, ms % 1_000 / 100)
 }

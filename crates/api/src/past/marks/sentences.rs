@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use coordinator::history::ended::EndedSessions;
+use coordinator::history::ended::{EndedSessions, resumes};
 use milvus_guard::notes;
 use state::State;
 use state::channel::ReleaseCause;
@@ -45,7 +45,9 @@ impl Names<'_> {
                 ("leader", Rank::Warning, format!("member {} became the leader", member.0))
             }
             Event::NodeCameUp { registration: Registration { role, name, .. }, .. } => {
-                ("node", Rank::Info, format!("{role} node {name} came up"))
+                let is_back = record.events.iter().any(|it| self.resumes(record, it) == Some(true));
+                let how = if is_back { "registered again" } else { "came up" };
+                ("node", Rank::Info, format!("{role} node {name} {how}"))
             }
             Event::NodeBeganStopping { node } => {
                 ("node", Rank::Info, format!("{} began to drain", self.node(node.node)))
@@ -54,7 +56,11 @@ impl Names<'_> {
                 let (rank, how) = match cause {
                     DownCause::Expired => (Rank::Error, "fell silent, and its session expired"),
                     DownCause::Exited => (Rank::Error, "crashed or was killed"),
-                    DownCause::Replaced => (Rank::Warning, "was replaced by another process"),
+                    DownCause::Replaced => match self.resumes(record, event) {
+                        Some(true) => return None,
+                        Some(false) => (Rank::Warning, "was replaced by another process"),
+                        None => (Rank::Warning, "restarted, or gave up its session"),
+                    },
                     DownCause::Revoked => (Rank::Info, "left"),
                 };
                 ("node", rank, format!("{} {how}", self.node(node.node)))
@@ -175,10 +181,19 @@ impl Names<'_> {
         })
     }
 
-    fn node(&self, id: NodeId) -> String {
+    /// Whether this event ends a session whose process begins another in the same record.
+    fn resumes(&self, record: &EventRecord, event: &Event) -> Option<bool> {
+        let Event::NodeWentDown { node, .. } = event else { return None };
+        resumes(record, &self.registration(node.node)?)
+    }
+
+    fn registration(&self, id: NodeId) -> Option<Registration> {
         let known = self.sessions.get(&id).or_else(|| Some(&self.present.node(id)?.registration));
-        let name = known.map(|registration| registration.name.clone());
-        let name = name.or_else(|| Some(self.ended.find(|it| it.node == id)?.registration.name));
+        known.cloned().or_else(|| Some(self.ended.find(|it| it.node == id)?.registration))
+    }
+
+    fn node(&self, id: NodeId) -> String {
+        let name = self.registration(id).map(|it| it.name);
         name.map_or_else(|| format!("node {}", id.0), |name| format!("node {name}"))
     }
 

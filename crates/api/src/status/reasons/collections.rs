@@ -25,6 +25,11 @@ errors! {
         "Try again shortly. `quorate collection progress` shows how far it is, and what it waits \
          for.";
 
+    "ITEM_QUARANTINED" FailedPrecondition = 103:
+        "A collection on demand cannot be searched, because one of its segments or channels is \
+         [quarantined](quarantine.md).",
+        "Run `quorate explain collection NAME` for the workers that died, and the remedy.";
+
     "COLLECTION_ON_RECOVERING" FailedPrecondition = 106:
         "The collection is loaded, but has no complete set of segments to serve from yet.",
         "Try again shortly. If it lasts, run `quorate explain collection NAME`.";

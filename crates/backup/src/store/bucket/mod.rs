@@ -3,6 +3,7 @@
 
 mod answers;
 mod dialect;
+mod ini;
 mod listing;
 mod profile;
 mod refusal;
@@ -155,7 +156,9 @@ impl Bucket {
 #[tonic::async_trait]
 impl Store for Bucket {
     async fn list(&self, folder: &str, from: Option<&Cursor>) -> Result<Page, Fault> {
-        let prefix = &format!("{}/", self.path(folder));
+        let below =
+            |path: &Path| String::from_iter(path.parts().map(|it| format!("{}/", it.as_ref())));
+        let prefix = &below(&self.path(folder));
         let list = |dialect: Dialect, client: AmazonS3| async move {
             let (mut options, mut marker) = (PaginatedListOptions::default(), None);
             match from.cloned() {
@@ -172,8 +175,7 @@ impl Store for Bucket {
         };
         let answer: Answered<Option<Answer>> = self.ask(Action::List, list).await?;
         let answer = answer.map_err(|error| self.failed(Action::List, &error))?;
-        let root = prefix.strip_suffix(&format!("{folder}/")).unwrap_or_default();
-        Ok(answer.ok_or_else(listing::not_a_listing)?.page(root)?)
+        Ok(answer.ok_or_else(listing::not_a_listing)?.page(&below(&self.prefix))?)
     }
 
     async fn get(&self, key: &str) -> Result<Chunks, Fault> {

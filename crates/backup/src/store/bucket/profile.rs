@@ -1,7 +1,6 @@
 //! A profile in the files of the AWS command line, `~/.aws/credentials` and `~/.aws/config`. Its
 //! keys are read for every request, so an agent may renew them.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -11,12 +10,18 @@ use object_store::CredentialProvider;
 use object_store::aws::AwsCredential;
 use parking_lot::Mutex;
 
+use super::ini::{self, Sections, Settings};
 use super::setup::Variables;
 use crate::error::Remedied;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// Ways to get credentials that would need another program or service.
-const UNSUPPORTED: [&str; 4] = ["role_arn", "credential_process", "sso_session", "sso_start_url"];
+/// Ways to get credentials that would need another program or service. AWS' tools prefer these to
+/// any keys, which may be those of somebody else.
+const BEFORE_KEYS: [&str; 3] = ["role_arn", "sso_account_id", "sso_role_name"];
+/// The same, but keys in the file of credentials come first.
+const PROCESS: &str = "credential_process";
+/// The same, but all keys come first.
+const AFTER_KEYS: [&str; 2] = ["sso_session", "sso_start_url"];
 /// Each of these is of no use without the other.
 const PAIRS: [[&str; 2]; 3] = [
     ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
@@ -24,10 +29,8 @@ const PAIRS: [[&str; 2]; 3] = [
     ["AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"],
 ];
 const REMEDY: &str = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, name a file with keys in \
-    AWS_SHARED_CREDENTIALS_FILE, or add `credentials=instance` to the address to use this \
-    machine's role";
-
-type Settings = BTreeMap<String, String>;
+    AWS_SHARED_CREDENTIALS_FILE, or, on AWS, add `credentials=instance` to the address to use \
+    this machine's role";
 
 pub(super) struct Profile {
     files: Arc<Files>,
@@ -60,7 +63,7 @@ impl Profile {
 
     /// What is wrong with the files shows when the keys are asked for.
     pub(super) fn settings(&self) -> Settings {
-        self.files.read().unwrap_or_default()
+        self.files.settings().unwrap_or_default()
     }
 
     pub(super) fn secrets(&self) -> Vec<String> {
@@ -96,51 +99,77 @@ impl fmt::Debug for Profile {
 }
 
 impl Files {
-    fn read(&self) -> Result<Settings, String> {
-        let mut settings = section(&self.config, &self.profile)?;
-        settings.extend(section(&self.credentials, &self.profile)?);
-        Ok(settings)
+    /// The profile's section in the file of credentials and in the configuration, and all of the
+    /// latter. A title in the manner of the other file counts if there is no proper one.
+    fn read(&self) -> Result<(Settings, Settings, Sections), String> {
+        let (credentials, config) = (sections(&self.credentials)?, sections(&self.config)?);
+        let is_named = |title: &str| ini::is_titled(title, "profile", &self.profile);
+        let is_near = |title: &str| title.trim() == self.profile || is_named(title);
+        let own = |all: &[_], is_proper: &dyn Fn(&str) -> bool| {
+            ini::section(all, is_proper).or_else(|| ini::section(all, is_near))
+        };
+        let is_default = |title: &str| title == "default" && title == self.profile;
+        let configured = own(&config, &|title| is_named(title) || is_default(title));
+        let secret = own(&credentials, &|title| title == self.profile);
+        Ok((secret.unwrap_or_default(), configured.unwrap_or_default(), config))
     }
 
+    /// With those below `s3 =`, in the profile or in the section that `services` names.
+    fn settings(&self) -> Result<Settings, String> {
+        let (secret, mut own, config) = self.read()?;
+        own.extend(secret);
+        let of_s3 = |it: &Settings| it.get("s3").map(|it| ini::nested(it)).unwrap_or_default();
+        let name = own.get("services").cloned().unwrap_or_default();
+        let services = ini::section(&config, |title| ini::is_titled(title, "services", &name));
+        let (nested, of_service) = (of_s3(&own), of_s3(&services.unwrap_or_default()));
+        let all = nested.into_iter().chain(own).chain(of_service);
+        Ok(all.filter(|(_, value)| !value.is_empty()).collect())
+    }
+
+    /// All three parts come from one file: a token is of no use with other keys.
     fn keys(&self) -> Result<AwsCredential, String> {
-        let (mut settings, profile) = (self.read()?, &self.profile);
-        let unsupported = UNSUPPORTED.into_iter().find(|name| settings.contains_key(*name));
-        let mut take = |name| settings.remove(name);
-        match (take("aws_access_key_id").zip(take("aws_secret_access_key")), unsupported) {
-            (Some((key_id, secret_key)), None) => {
-                Ok(AwsCredential { key_id, secret_key, token: take("aws_session_token") })
-            }
-            (_, Some(name)) => {
-                Err(format!("profile {profile} uses `{name}`, which is not supported"))
-            }
-            (None, None) => {
-                Err(format!("{} has no keys for profile {profile}", self.credentials.display()))
-            }
+        let ((secret, configured, _), profile) = (self.read()?, &self.profile);
+        let refuse = |names: &[&str]| {
+            let is_set =
+                |name: &&&str| [&secret, &configured].iter().any(|it| it.contains_key(**name));
+            let why = |name| format!("profile {profile} uses `{name}`, which is not supported");
+            names.iter().find(is_set).map(why).map_or(Ok(()), Err)
+        };
+        refuse(&BEFORE_KEYS)?;
+        let keys = match keys_in(&secret) {
+            None => refuse(&[PROCESS]).map(|()| keys_in(&configured))?,
+            found => found,
+        };
+        let Some(keys) = keys else {
+            refuse(&AFTER_KEYS)?;
+            return Err(format!(
+                "{} has no keys for profile {profile}",
+                self.credentials.display()
+            ));
+        };
+        let parts = [&keys.key_id, &keys.secret_key].into_iter().chain(&keys.token);
+        if parts.flat_map(|part| part.chars()).any(char::is_control) {
+            return Err(format!(
+                "a key of profile {profile} has a control character, or an indented line after it"
+            ));
         }
+        Ok(keys)
     }
 }
 
-/// The settings under `[NAME]` or `[profile NAME]`, with those that are nested under `s3 =`.
-fn section(file: &Path, profile: &str) -> Result<Settings, String> {
-    let read = input::file::read(file, FILE_BYTES_MAX);
-    let bytes = match read {
-        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-        other => other.map_err(|error| format!("{} cannot be read: {error}", file.display()))?,
-    };
-    let (mut settings, mut is_inside, mut outer) = (Settings::new(), false, String::new());
-    for line in input::file::lossy_text(&bytes).lines() {
-        if let Some((title, _)) = line.trim().strip_prefix('[').and_then(|it| it.split_once(']')) {
-            let title = title.trim();
-            is_inside = title.strip_prefix("profile ").unwrap_or(title).trim() == profile;
-            outer.clear();
-        } else if let Some((name, value)) = line.split_once('=').filter(|_| is_inside) {
-            let (name, value) = (name.trim().to_ascii_lowercase(), value.trim());
-            if value.is_empty() {
-                outer = name;
-            } else if !line.starts_with([' ', '\t']) || matches!(&*outer, "" | "s3") {
-                settings.insert(name, value.to_owned());
-            }
-        }
+fn keys_in(settings: &Settings) -> Option<AwsCredential> {
+    let filled = |value: Option<&String>| value.filter(|it| !it.is_empty()).cloned();
+    Some(AwsCredential {
+        key_id: filled(settings.get("aws_access_key_id"))?,
+        secret_key: filled(settings.get("aws_secret_access_key"))?,
+        token: filled(settings.get("aws_security_token").or(settings.get("aws_session_token"))),
+    })
+}
+
+fn sections(file: &Path) -> Result<Sections, String> {
+    match input::file::read(file, FILE_BYTES_MAX) {
+        Ok(bytes) => Ok(ini::sections(&input::file::lossy_text(&bytes))),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(format!("{} cannot be read: {error}", file.display())),
     }
-    Ok(settings)
 }

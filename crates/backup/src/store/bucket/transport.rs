@@ -3,11 +3,13 @@
 
 use std::sync::Arc;
 
-use object_store::ClientOptions;
+use http::Uri;
+use hyper_util::client::proxy::matcher::Matcher;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
     ReqwestConnector,
 };
+use object_store::{ClientConfigKey, ClientOptions};
 use parking_lot::Mutex;
 
 use super::refusal::root_cause;
@@ -46,15 +48,12 @@ struct Clients {
 #[tonic::async_trait]
 impl HttpService for Clients {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        // The rest of the address may hold a token.
-        let uri = request.uri();
-        let (scheme, host) = (uri.scheme_str(), uri.authority().map(|it| it.as_str()));
-        let server = format!("{}://{}", scheme.unwrap_or_default(), host.unwrap_or_default());
-        let answer = match scheme {
+        let uri = request.uri().clone();
+        let answer = match uri.scheme_str() {
             Some("https") => self.call_securely(request).await,
             _ => self.plain.execute(request).await,
         };
-        answer.map_err(|error| HttpError::new(error.kind(), self.explain(&server, &error)))
+        answer.map_err(|error| HttpError::new(error.kind(), self.explain(&uri, &error)))
     }
 }
 
@@ -71,12 +70,26 @@ impl Clients {
             answer = client.execute(request).await;
         }
         let is_distrusted = answer.as_ref().is_err_and(|it| root_cause(it).contains("certificate"));
-        *self.secure.lock() = Some(client).filter(|_| !is_distrusted);
+        *self.secure.lock() = (!is_distrusted).then_some(client);
         answer
     }
 
-    fn explain(&self, server: &str, error: &HttpError) -> Remedied {
-        let said = root_cause(error);
+    /// The proxy that the client has chosen, without its password, and the variable that exempts
+    /// a host from it.
+    fn proxy(&self, uri: &Uri) -> Option<(String, &'static str)> {
+        let value = |key| self.options.get_config_value(&key);
+        let (proxies, exemptions) = match value(ClientConfigKey::ProxyUrl) {
+            Some(url) => {
+                let exempt = value(ClientConfigKey::ProxyExcludes).unwrap_or_default();
+                (Matcher::builder().all(url).no(exempt).build_lossy(), "AWS_PROXY_EXCLUDES")
+            }
+            None => (Matcher::from_system(), "NO_PROXY"),
+        };
+        Some((server(proxies.intercept(uri)?.uri()), exemptions))
+    }
+
+    fn explain(&self, uri: &Uri, error: &HttpError) -> Remedied {
+        let (said, proxy) = (root_cause(error), self.proxy(uri));
         let says = |words: &[&str]| words.iter().any(|word| said.contains(word));
         let (why, remedy) = if says(&[SELF_SIGNED]) {
             ("its certificate is self-signed", self.trust.remedy("that very certificate"))
@@ -91,13 +104,27 @@ impl Clients {
             (&*said, "renew the server's certificate, or correct this machine's clock".into())
         } else if says(&["InvalidContentType", "corrupt message"]) {
             ("it does not speak TLS", "begin `endpoint` with http://".into())
+        } else if let Some((_, exemptions)) = &proxy {
+            let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+            let remedy = format!(
+                "check that this proxy runs and reaches the server; to do without it, add {host} \
+                 to {exemptions}"
+            );
+            (&*said, remedy)
         } else {
             let remedy = "check that this server runs and can be reached from here; `endpoint` in \
                           the address names the store";
             (&*said, remedy.into())
         };
-        Remedied { cause: format!("cannot reach {server}: {why}"), remedy }
+        let way = proxy.map(|(proxy, _)| format!(" through the proxy {proxy}")).unwrap_or_default();
+        Remedied { cause: format!("cannot reach {}{way}: {why}", server(uri)), remedy }
     }
+}
+
+/// The rest of an address may hold a token.
+fn server(uri: &Uri) -> String {
+    let (scheme, host) = (uri.scheme_str(), uri.authority().map(|it| it.as_str()));
+    format!("{}://{}", scheme.unwrap_or_default(), host.unwrap_or_default())
 }
 
 fn unbuilt(error: object_store::Error) -> HttpError {

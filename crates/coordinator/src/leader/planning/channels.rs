@@ -1,5 +1,6 @@
 //! When the leader plans where data channels go, and what it then proposes.
 
+use planner::demand::Demand;
 use planner::{Budget, Report, View, balance_due, moves_at_join};
 use state::State;
 use state::command::Command;
@@ -40,7 +41,7 @@ impl Planner for Channels {
         Some(last.map_or(due, |last| due.max(last.at.plus_ms(LOOK_MS))))
     }
 
-    fn plan(view: &View<'_>, budget: &Budget, (): &mut ()) -> Plan<Report> {
+    fn plan(view: &View<'_>, budget: &Budget, _: &Demand, (): &mut ()) -> Plan<Report> {
         let plan = planner::plan(view, budget);
         let decision = plan.decision.map(|decision| {
             let balance = |chosen: &&Move| chosen.cause == Cause::Balance;
@@ -48,7 +49,8 @@ impl Planner for Channels {
             let moves = decision.moves.len();
             Decision { command: Command::Place(decision), moves, balance_moves }
         });
-        Plan { decision, report: plan.report, wake_at: plan.wake_at }
+        let (demands, obstacles) = Default::default();
+        Plan { decision, demands, obstacles, report: plan.report, wake_at: plan.wake_at }
     }
 }
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use planner::{Budget, QueryReport, Unsettled, View, has_query_work, plan_query_with};
+use planner::demand::Demand;
+use planner::{Budget, QueryPlan, QueryReport, Unsettled, View, has_query_work, plan_query_with};
 use state::State;
 use state::command::Command;
 use state::decision::Cause;
@@ -11,6 +12,7 @@ use state::serving::command::QueryCommand;
 
 use super::{Decision, Look, Plan, Planner, Planning};
 use crate::leader::LeaderTerm;
+use crate::leader::demand::Demands;
 use crate::limits;
 
 /// While something is to be done, a changed state is looked at this often: each acknowledgement
@@ -40,6 +42,10 @@ impl Planner for Items {
         &leader.item_planning
     }
 
+    fn demands(leader: &LeaderTerm) -> Option<&Demands> {
+        Some(&leader.demands)
+    }
+
     /// Where nothing is to be done, the first plan of a leadership leaves the processors to the
     /// nodes that come back and to clients that waited for a leader.
     fn plan_at(state: &State, last: Option<&Look>, began: Timestamp) -> Option<Timestamp> {
@@ -60,8 +66,13 @@ impl Planner for Items {
         Some(last.at.plus_ms(LOOK_MS.max(pause)))
     }
 
-    fn plan(view: &View<'_>, budget: &Budget, cache: &mut Unsettled) -> Plan<QueryReport> {
-        let plan = plan_query_with(view, budget, cache);
+    fn plan(
+        view: &View<'_>,
+        budget: &Budget,
+        demand: &Demand,
+        cache: &mut Unsettled,
+    ) -> Plan<QueryReport> {
+        let plan = plan_query_with(view, budget, demand, cache);
         let decision = match (plan.arrangement, plan.decision) {
             (Some(arrangement), _) => Some(Decision {
                 moves: arrangement.steps.len(),
@@ -77,7 +88,8 @@ impl Planner for Items {
             }),
             (None, None) => None,
         };
-        Plan { decision, report: plan.report, wake_at: plan.wake_at }
+        let QueryPlan { demands, obstacles, report, wake_at, .. } = plan;
+        Plan { decision, demands, obstacles, report, wake_at }
     }
 
     fn idle_rest(state: &State, planned: Duration) -> Duration {

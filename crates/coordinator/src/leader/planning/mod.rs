@@ -10,16 +10,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use parking_lot::Mutex;
+use planner::demand::{Demand, Obstacle};
 use planner::{Budget, View};
 use state::State;
 use state::command::Command;
 use state::epoch::{Revision, Timestamp};
+use state::loads::demand::{self, DemandCommand};
 use state::outcome::{Facts, Outcome, Refusal};
+use state::serving::command::QueryCommand;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 
+use super::demand::Demands;
 use super::{LeaderTerm, Parts};
+use crate::limits;
 
 /// Back-off after every move of a decision was refused: first, longest.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
@@ -40,13 +46,23 @@ pub trait Planner: Sized + 'static {
     /// Its part of a leadership.
     fn of(leader: &LeaderTerm) -> &Planning<Self>;
 
+    /// Who waits for its plans, beside what the state says.
+    fn demands(_leader: &LeaderTerm) -> Option<&Demands> {
+        None
+    }
+
     /// When to plan on this state: at once if that time has come; none: not before the state
     /// changes. Pure, so that the simulator goes by the same rule; cheap: asked at every change.
     /// `began` is when this leadership did.
     fn plan_at(state: &State, last: Option<&Look>, began: Timestamp) -> Option<Timestamp>;
 
     /// Chooses what is to be done next.
-    fn plan(view: &View<'_>, budget: &Budget, cache: &mut Self::Cache) -> Plan<Self::Report>;
+    fn plan(
+        view: &View<'_>,
+        budget: &Budget,
+        demand: &Demand,
+        cache: &mut Self::Cache,
+    ) -> Plan<Self::Report>;
 
     /// How long to leave the planner alone after a plan that took `planned` and found nothing that
     /// can be done.
@@ -60,6 +76,10 @@ pub trait Planner: Sized + 'static {
 pub struct Plan<R> {
     /// To be proposed as it is; none: there is nothing to do.
     pub decision: Option<Decision>,
+    /// Loads and releases of marked collections, which go into the log just before it.
+    pub demands: Vec<DemandCommand>,
+    /// What became of the first wants.
+    pub obstacles: Vec<Option<Obstacle>>,
     /// Every choice and every non-choice.
     pub report: R,
     /// The earliest time at which a plan on the same state would differ.
@@ -166,7 +186,7 @@ pub struct Totals {
 
 /// The duty: plans on every change that leaves work, proposes, waits for the outcome.
 pub async fn run<P: Planner>(parts: Parts, leader: Arc<LeaderTerm>) {
-    let planning = P::of(&leader);
+    let (planning, demands) = (P::of(&leader), P::demands(&leader));
     let mut views = parts.views.subscribe_beyond_keys();
     let began = parts.clock.stamp();
     let mut rests_until = began;
@@ -175,35 +195,53 @@ pub async fn run<P: Planner>(parts: Parts, leader: Arc<LeaderTerm>) {
     loop {
         let state = views.state();
         let due = P::plan_at(&state, last.as_ref(), began);
-        let mut wake_at = due.map(|at| at.max(rests_until));
-        let now = parts.clock.stamp();
+        let due = due.into_iter().chain(demands.and_then(|it| it.plan_at(&state))).min();
+        let (wake_at, now) = (due.map(|at| at.max(rests_until)), parts.clock.stamp());
         if wake_at.is_some_and(|at| at <= now) {
             let begun = Instant::now();
-            let Some((plan, planned)) = plan::<P>(&parts, &leader, &state).await else { return };
-            wake_at = plan.wake_at;
+            let Some((plan, demand, planned)) = plan::<P>(&parts, &leader, &state).await else {
+                return;
+            };
+            let Plan { decision, demands: decided, obstacles, report, wake_at } = plan;
+            let (basis, is_idle) = (state.revision(), decision.is_none() && decided.is_empty());
+            let rest = if is_idle { P::idle_rest(&state, planned) } else { Duration::ZERO };
+            // A plan that would be the same at once must not keep a core busy.
+            let wake_at = wake_at.map(|at| at.max(now.plus_ms(1)));
             last = Some(Look { state: Arc::new(state.without_keys()), at: now, wake_at });
-            *planning.report.lock() = Some(Arc::new(plan.report));
-            if let Some(decision) = plan.decision {
-                let balance_moves = u64::try_from(decision.balance_moves).unwrap_or(u64::MAX);
-                if let Some((revision, moves)) = propose(&parts, &state, decision).await {
-                    let decided = begun.elapsed();
-                    planning.took(PlanTime { revision, moves, balance_moves, planned, decided });
-                    backoff = BACKOFF.0;
-                } else {
-                    last = None;
-                    sleep(backoff).await;
-                    backoff = (backoff * 2).min(BACKOFF.1);
-                }
-                continue;
+            *planning.report.lock() = Some(Arc::new(report));
+            drop(state);
+            let (moves, balance_moves) =
+                decision.as_ref().map_or((0, 0), |it| (it.moves, it.balance_moves));
+            let outcomes = propose(&parts, &decided, decision).await;
+            let (of_demands, of_decision) = outcomes.split_at(decided.len().min(outcomes.len()));
+            if let Some(demands) = demands {
+                count_demands(&parts.totals, demands, decided.iter().zip(of_demands));
+                let refused = demands.answer(now, demand.wants.into_iter().zip(obstacles));
+                parts.totals.demand_refusals.fetch_add(refused, Ordering::Relaxed);
             }
-            let rest_ms = P::idle_rest(&state, planned).as_millis();
-            let rest_ms = u64::try_from(rest_ms).unwrap_or(u64::MAX);
-            rests_until = parts.clock.stamp().plus_ms(rest_ms);
+            let taken = of_decision.first().and_then(|it| count(&parts.totals, basis, moves, it));
+            if let Some((revision, moves)) = taken {
+                let (balance_moves, decided) =
+                    (u64::try_from(balance_moves).unwrap_or(u64::MAX), begun.elapsed());
+                planning.took(PlanTime { revision, moves, balance_moves, planned, decided });
+            }
+            if is_idle {
+                rests_until =
+                    parts.clock.stamp().plus_ms(rest.as_millis().try_into().unwrap_or(u64::MAX));
+            } else if outcomes.iter().any(|it| matches!(it, Outcome::Accepted(_))) {
+                backoff = BACKOFF.0;
+            } else {
+                last = None;
+                sleep(backoff).await;
+                backoff = (backoff * 2).min(BACKOFF.1);
+            }
+            continue;
         }
         drop(state);
         let wait = wake_at.map_or(REST, |at| parts.clock.until(at));
         tokio::select! {
             changed = views.changed() => if changed.is_err() { return },
+            Some(()) = OptionFuture::from(demands.map(|it| it.asked.notified())) => {}
             () = sleep(wait.max(Duration::from_millis(1))) => {}
         }
     }
@@ -214,39 +252,72 @@ async fn plan<P: Planner>(
     parts: &Parts,
     leader: &Arc<LeaderTerm>,
     state: &Arc<State>,
-) -> Option<(Plan<P::Report>, Duration)> {
+) -> Option<(Plan<P::Report>, Demand, Duration)> {
     parts.totals.rounds.fetch_add(1, Ordering::Relaxed);
     let (state, leader, now) = (Arc::clone(state), Arc::clone(leader), parts.clock.stamp());
-    let (plan, took) = net::host::spawn_blocking(move || {
-        let begun = Instant::now();
+    let (plan, demand, took) = net::host::spawn_blocking(move || {
+        let (begun, view) = (Instant::now(), View { state: &state, term: leader.term, now });
+        let demand = P::demands(&leader).map(|it| it.present(&state, now)).unwrap_or_default();
         let budget = Budget { moves_max: P::MOVES_MAX };
-        let plan = P::plan(
-            &View { state: &state, term: leader.term, now },
-            &budget,
-            &mut P::of(&leader).cache.lock(),
-        );
-        (plan, begun.elapsed())
+        let plan = P::plan(&view, &budget, &demand, &mut P::of(&leader).cache.lock());
+        (plan, demand, begun.elapsed())
     })
     .await
     .ok()?;
     let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
     parts.totals.plan_us.fetch_add(us, Ordering::Relaxed);
     parts.totals.plan_max_us.fetch_max(us, Ordering::Relaxed);
-    Some((plan, took))
+    Some((plan, demand, took))
 }
 
-/// Proposes a decision; its revision and the moves taken, if any were.
-async fn propose(parts: &Parts, basis: &State, decision: Decision) -> Option<(Revision, u64)> {
-    let totals = &parts.totals;
-    totals.decisions.fetch_add(1, Ordering::Relaxed);
-    let done = match parts.record(vec![parts.request("planner", decision.command)]).await {
-        Ok(done) => done,
-        Err(error) => {
-            warn!(%error, "a decision was not recorded");
-            return None;
+/// Returns the outcomes of the commands, in their order, as far as they were recorded.
+async fn propose(
+    parts: &Parts,
+    demands: &[DemandCommand],
+    decision: Option<Decision>,
+) -> Vec<Outcome> {
+    parts.totals.decisions.fetch_add(decision.is_some().into(), Ordering::Relaxed);
+    let demands = demands.iter().map(|it| Command::Query(QueryCommand::OnDemand(it.clone())));
+    let commands = demands.chain(decision.map(|it| it.command));
+    let requests = Vec::from_iter(commands.map(|it| parts.request("planner", it)));
+    let mut outcomes = Vec::new();
+    // One large collection can displace thousands.
+    for requests in requests.chunks(limits::BATCH_COMMANDS_MAX / 4) {
+        match parts.record(requests.to_vec()).await {
+            Ok(done) => outcomes.extend(done.outcomes),
+            Err(error) => {
+                warn!(%error, "a decision was not recorded");
+                break;
+            }
         }
-    };
-    let outcome = done.outcomes.first()?;
+    }
+    outcomes
+}
+
+fn count_demands<'a>(
+    totals: &Totals,
+    demands: &Demands,
+    decided: impl Iterator<Item = (&'a DemandCommand, &'a Outcome)>,
+) {
+    for (command, _) in decided.filter(|(_, outcome)| matches!(outcome, Outcome::Accepted(_))) {
+        demands.note_decided(command);
+        let DemandCommand::Decide { decision, .. } = command else { continue };
+        let counter = match decision {
+            demand::Decision::Load { .. } => &totals.demand_loads,
+            demand::Decision::Release { .. } => &totals.demand_releases,
+            demand::Decision::Scale { .. } => continue,
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// Counts a decision of so many moves. Returns its revision and the moves taken, if any were.
+fn count(
+    totals: &Totals,
+    basis: Revision,
+    moves: usize,
+    outcome: &Outcome,
+) -> Option<(Revision, u64)> {
     let refused = refused(outcome);
     let mut refusals = totals.refusals.lock();
     for refusal in &refused {
@@ -256,10 +327,10 @@ async fn propose(parts: &Parts, basis: &State, decision: Decision) -> Option<(Re
         debug!(%outcome, "a decision had no effect");
         return None;
     };
-    let moves = decision.moves.saturating_sub(refused.len());
+    let moves = moves.saturating_sub(refused.len());
     let moves = u64::try_from(moves).unwrap_or(u64::MAX);
     totals.moves.fetch_add(moves, Ordering::Relaxed);
-    let lag = receipt.record.revision.0.saturating_sub(basis.revision().0 + 1);
+    let lag = receipt.record.revision.0.saturating_sub(basis.0 + 1);
     totals.lag_revisions.fetch_add(lag, Ordering::Relaxed);
     Some((receipt.record.revision, moves))
 }

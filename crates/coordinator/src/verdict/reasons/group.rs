@@ -70,12 +70,13 @@ crate::reasons! {
     }
 
     NoQuorum "no_quorum" Unwell {
-        meaning: "The member that you asked reaches no leader that has a majority, so it can \
-            serve neither writes nor up-to-date reads. Either most members are down, or this one \
-            is cut off from the others.",
-        advice: "Ask another member, and run `quorate health --links` to see who reaches whom. \
-            Start the members that are down, or repair the network. Only if half of the members \
-            or more are lost for good, [recover from a survivor](repair.md#the-quorum-is-lost).",
+        meaning: "No member that you asked reaches a leader that has a majority, so none of them \
+            can serve writes or up-to-date reads. Either most members are down or have lost their \
+            data, or these are cut off from the others.",
+        advice: "Run `quorate health --links` with the addresses of all members, to see who \
+            reaches whom. Start the members that are down, or repair the network. Only if the \
+            finding says that no quorum can form, or half of the members or more are lost for \
+            good, [recover from a survivor](repair.md#the-quorum-is-lost).",
     }
 
     CommitStalled "commit_stalled" Unwell {

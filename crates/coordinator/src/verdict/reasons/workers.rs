@@ -50,8 +50,8 @@ crate::reasons! {
 
     ItemQuarantined "item_quarantined" Warning {
         meaning: "Query nodes die when they load this segment or channel, even when they load \
-            nothing else. No node gets it for now, so searches that need it fail and all others \
-            go on.",
+            nothing else; or writers die when they get this data channel. No node gets it for now, \
+            so searches or writes that need it fail and all others go on.",
         advice: "Read the logs of the workers that the finding names. Repair the file and run \
             `quorate collection retry COLLECTION`, or replace the segment. See \
             [quarantine](quarantine.md).",
@@ -88,6 +88,14 @@ crate::reasons! {
             memory is missing. See [loading on demand](on-demand.md).",
     }
 
+    OnDemandRefused "on_demand_refused" Warning {
+        meaning: "Within the last minute, a search could not load a collection on demand: it does \
+            not fit into its resource group, or it needs more than half of the group while other \
+            collections are using that memory. Only the leader reports this.",
+        advice: "Add query nodes, or give the collection a resource group of its own. See \
+            [loading on demand](on-demand.md#what-is-released).",
+    }
+
     HandOffStalled "hand_off_stalled" Warning {
         meaning: "The next target of a collection has no room or has stood still for 10 s. \
             Searches go on by the current one, so shard leaders carry ever more growing rows, and \
@@ -108,6 +116,13 @@ crate::reasons! {
             When it is full, compactions and drops are refused, so that no file is forgotten.",
         advice: "Check that your cleaner runs and confirms what it deletes. If it does, raise \
             `garbage_max`, or shorten `garbage_retention_ms`. See [deleting files](garbage.md).",
+    }
+
+    GarbageHeld "garbage_held" Warning {
+        meaning: "The group was restored, and may be a copy beside the real one. Until you say \
+            that it is not, it lists no files for deletion.",
+        advice: "If no other group uses the same files, set `garbage_generation` as the finding \
+            says. See [deleting files](garbage.md#backups).",
     }
 
     GarbageUnconfirmed "garbage_unconfirmed" Warning {

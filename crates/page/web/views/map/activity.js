@@ -111,8 +111,7 @@ const waitingChecker = ({ name, active, owner, reason, until_ms, waiting }) =>
       until_ms !== "0" && ` until ${time(until_ms)}`,
       reason && `: “${reason}”`,
     ],
-    ...waiting.slice(0, ROWS).map((line) => prose(line.replace(`${name}: waits: `, ""))),
-    waiting.length > ROWS && `and ${count(waiting.length - ROWS)} more`,
+    ...waiting.map((line) => prose(line.replace(`${name} waits: `, ""))),
   );
 
 /** @type {(status: v1.GetStatusResponse) => Child} */

@@ -33,20 +33,39 @@ export const collectionPage = () =>
 /** @type {(collection: v1.Calls["DescribeCollection"]["request"]["collection"]) => Described} */
 const describe = (collection) => ask("DescribeCollection", { read, collection });
 
-/** One for each way to read the text that is looked up. */
+/** The text that is looked up may be a name in any database, an ID, or `DATABASE/NAME`. */
 export const lookups = () => {
   const text = param("find");
   const [, database, name] = /^([^/]+)\/(.+)$/.exec(text) ?? [];
-  const isId = digits("find") && BigInt(text) > 0n && BigInt(text) < 2n ** 63n;
+  const collection_ids = digits("find") && BigInt(text) < 2n ** 63n ? [text] : [];
+  return {
+    named: ask("ListCollections", { read, name: text, collection_ids, page_size: 100 }),
+    qualified: database && name ? describe({ database, name }) : undefined,
+  };
+};
+
+/** @type {() => v1.CollectionSummary[]} */
+export const lookedUp = () => {
+  const { named, qualified } = lookups();
   return [
-    ...(text ? [describe({ name: text })] : []),
-    ...(database && name ? [describe({ database, name })] : []),
-    ...(isId ? [describe({ collection_id: text })] : []),
+    ...(named.data?.collections ?? []),
+    ...(qualified?.data ? [summaryOf(qualified.data)] : []),
   ];
 };
 
+/** One call for all that are not listed. @type {(ids: string[]) => Map<string, string>} */
+export const collectionNames = (ids) => {
+  const listed = collectionPage().data?.collections;
+  const names = new Map(listed?.map((it) => [it.collection_id, it.name]));
+  const collection_ids = listed ? ids.filter((id) => !names.has(id)) : [];
+  if (collection_ids.length === 0) return names;
+  const more = ask("ListCollections", { read, collection_ids, page_size: 1000 });
+  for (const it of more.data?.collections ?? []) names.set(it.collection_id, it.name);
+  return names;
+};
+
 /** @type {(described: v1.DescribeCollectionResponse) => v1.CollectionSummary} */
-export const summaryOf = ({ spec, load }) => ({
+const summaryOf = ({ spec, load }) => ({
   collection_id: spec?.collection_id ?? "0",
   name: spec?.name ?? "",
   database: spec?.database ?? "",
@@ -68,15 +87,8 @@ export const nodeName = (id) => {
 /** @type {(id: string) => Child} */
 export const nodeLink = (id) => (id === "0" ? "no node" : link(select({ node: id }), nodeName(id)));
 
-/** Its ID, unless it is listed, looked up or selected. @type {(id: string) => string} */
-export const collectionName = (id) => {
-  const page = collectionPage().data;
-  const listed = page?.collections.find((it) => it.collection_id === id);
-  if (listed) return listed.name;
-  const selected = page && id === digits("collection") ? [describe({ collection_id: id })] : [];
-  const specs = [...lookups(), ...selected].map((it) => it.data?.spec);
-  return specs.find((it) => it?.collection_id === id)?.name ?? id;
-};
+/** Its ID, until the name is known. @type {(id: string) => string} */
+export const collectionName = (id) => collectionNames([id]).get(id) ?? id;
 
 /** Neighbours in the list get colours far apart. @type {(id: string) => number} */
 export const hue = (id) => {
@@ -84,9 +96,9 @@ export const hue = (id) => {
   return 255 + 150 * (index < 0 ? Number(BigInt(id) % BigInt(COLOURS)) : index % COLOURS);
 };
 
-/** @type {(id: string) => Child} */
-export const collectionLink = (id) =>
-  link(select({ collection: id }), h("span.swatch", { "--hue": hue(id) }), collectionName(id));
+/** @type {(id: string, name?: string) => Child} */
+export const collectionLink = (id, name = collectionName(id)) =>
+  link(select({ collection: id }), h("span.swatch", { "--hue": hue(id) }), name);
 
 /** @type {(item: v1.ItemState) => string} */
 export const itemName = (item) => item.channel || `segment ${item.segment_id}`;

@@ -1,11 +1,12 @@
 // The list of collections: one page of it, or what a lookup has found.
 
-import { entered, h } from "../../core/dom.js";
+import { h } from "../../core/dom.js";
 import { count, variant } from "../../core/format.js";
-import { here, param } from "../../core/route.js";
+import { param } from "../../core/route.js";
 import { badge, card, mono, note, when } from "../../parts/blocks.js";
+import { collectionSearch, endOfSearch } from "../../parts/search.js";
 import { pager, table } from "../../parts/table.js";
-import { collectionLink, collectionPage, lookups, summaryOf } from "./cluster.js";
+import { collectionLink, collectionPage, lookedUp, lookups } from "./cluster.js";
 
 /** @import {Child} from "../../core/dom.js" */
 
@@ -20,7 +21,7 @@ const loadState = ({ status, percent, readable }) => {
 const rows = (all) =>
   table(all, (it) => it.collection_id, {
     Collection: (it) => [
-      collectionLink(it.collection_id),
+      collectionLink(it.collection_id, it.name),
       it.database && h("p.muted", {}, `in ${it.database}`),
     ],
     State: (it) => [loadState(it), it.on_demand && [" ", badge("plain", "on demand")]],
@@ -36,21 +37,14 @@ const listed = () =>
   ]);
 
 const found = () => {
-  const answers = lookups();
-  const all = answers.flatMap(({ data }) => (data ? [summaryOf(data)] : []));
-  const open = answers.find((it) => it.error?.reason !== "COLLECTION_NOT_FOUND");
-  const once = [...new Map(all.map((it) => [it.collection_id, it])).values()];
-  return [
-    (open && when(answers.find((it) => it.data) ?? open, () => rows(once))) ||
-      note("No collection has exactly this name, alias or ID."),
-    h("p.note.row", {}, h("a.button", { href: here({ find: "" }) }, "All collections")),
-  ];
-};
-
-/** @type {(event: Event) => void} */
-const find = (event) => {
-  event.preventDefault();
-  location.assign(here({ find: entered(event).trim() }));
+  const { named, qualified } = lookups();
+  const isOpen = qualified && !qualified.data && qualified.error?.reason !== "COLLECTION_NOT_FOUND";
+  return when(named, (page) => [
+    isOpen
+      ? when(qualified, () => undefined)
+      : rows(lookedUp()) || note("No collection has exactly this name, alias or ID."),
+    page.next_page_token && note("More databases have one of this name. Type `DATABASE/NAME`."),
+  ]);
 };
 
 /** @type {(status?: v1.GetStatusResponse) => Child} */
@@ -58,22 +52,7 @@ export const collections = (status) =>
   card(
     "Collections",
     status && count(status.collections),
-    h(
-      "div.toolbar.row",
-      {},
-      h(
-        "form",
-        { onsubmit: find },
-        h("input", {
-          type: "search",
-          key: param("find"),
-          value: param("find"),
-          placeholder: "Name, database/name or ID",
-          "aria-label": "Find a collection",
-          size: 28,
-          autocapitalize: "off",
-        }),
-      ),
-    ),
+    collectionSearch(),
     param("find") ? found() : listed(),
+    endOfSearch(),
   );

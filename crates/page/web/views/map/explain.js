@@ -102,18 +102,23 @@ export const channelDetail = (name) =>
 /** @type {(collection_id: string) => Child} */
 export const itemDetail = (collection_id) => {
   const [channel, segment_id] = [param("shard"), digits("segment") || "0"];
-  const item = {
-    collection: { collection_id },
-    replica_id: digits("replica") || "0",
-    channel,
-    segment_id,
-  };
+  const [collection, chosen] = [{ collection_id }, digits("replica")];
+  /** @param {string} replica_id */
+  const copy = (replica_id) =>
+    explanation({ item: { collection, replica_id, channel, segment_id } });
+  const copies = when(ask("ListReplicas", { read, collection }), ({ replicas }) => {
+    if (replicas.length < 2) return copy(chosen || "0");
+    return replicas
+      .map((it) => it.replica_id)
+      .sort((a, b) => Number(b === chosen) - Number(a === chosen))
+      .map((id) => [part(`The copy in replica ${id}`), copy(id)]);
+  });
   return detail(
     channel ? "Shard" : "Segment",
     channel || segment_id,
     select({}),
     part("Collection", collectionLink(collection_id)),
-    explanation({ item }),
+    copies,
   );
 };
 

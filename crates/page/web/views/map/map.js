@@ -23,7 +23,8 @@ const summary = (it) => {
       "There are no nodes",
       "Workers appear here, and the processes of a Milvus that keeps its keys in this group.",
     );
-  const unsettled = Number(tasks().data?.total ?? 0) + it.channels - it.channels_watched;
+  const { total = 0, unplaced = 0 } = tasks().data ?? {};
+  const unsettled = Number(total) + Number(unplaced) + it.channels - it.channels_watched;
   const title = [
     `${plural(it.nodes_up, "node")} up`,
     it.nodes_stopping && `${count(it.nodes_stopping)} stopping`,

@@ -10,7 +10,7 @@ import { pager, table } from "../../parts/table.js";
 import {
   channelLink,
   collectionLink,
-  collectionName,
+  collectionNames,
   hue,
   itemAddress,
   itemName,
@@ -25,14 +25,14 @@ import { whatIf } from "./whatif.js";
 
 const PAGE = 300;
 
-/** @type {(id: string, held: v1.ItemState[]) => Child} */
-const ofCollection = (id, held) =>
+/** @type {(id: string, name: string, held: v1.ItemState[]) => Child} */
+const ofCollection = (id, name, held) =>
   h(
     "div.held",
     { key: id, "--hue": hue(id) },
-    collectionLink(id),
+    collectionLink(id, name),
     cells(
-      collectionName(id),
+      name,
       held.map((it) => ({
         key: itemName(it),
         href: itemAddress(it),
@@ -46,11 +46,11 @@ const ofCollection = (id, held) =>
 const items = ({ node_id }) => {
   const offset = Number(digits("page"));
   const answer = ask("ListNodeItems", { read, node: { node_id }, offset, limit: PAGE + 1 });
+  const groups = Map.groupBy(answer.data?.items.slice(0, PAGE) ?? [], (it) => it.collection_id);
+  const names = collectionNames([...groups.keys()]);
   return when(answer, ({ items: all }) => [
     all.length === 0 && note(offset ? "It holds no more." : "It holds none."),
-    [...Map.groupBy(all.slice(0, PAGE), (it) => it.collection_id)].map(([id, held]) =>
-      ofCollection(id, held),
-    ),
+    [...groups].map(([id, held]) => ofCollection(id, names.get(id) ?? id, held)),
     pager("page", all.length > PAGE ? String(offset + PAGE) : ""),
   ]);
 };

@@ -2,17 +2,19 @@
 
 import { h } from "../../core/dom.js";
 import { byName, duration, plural } from "../../core/format.js";
+import { health } from "../../core/moment.js";
 import { param, to, view } from "../../core/route.js";
 import { ask, isPast, read } from "../../core/store.js";
-import { badge, headline } from "../../parts/blocks.js";
+import { badge, headline, note, when } from "../../parts/blocks.js";
+import { collectionSearch, endOfSearch } from "../../parts/search.js";
+import { pager } from "../../parts/table.js";
 
 /** @import {Child} from "../../core/dom.js" */
 /** @import {Tone} from "../../parts/blocks.js" */
 /** @typedef {v1.MilvusProcess & {name: string, roles: v1.MilvusProcess[]}} Process */
 
 export const PAGE = 100;
-export const ROWS_NOTE =
-  "Unflushed rows may be missing, and deleted ones count until a compaction.";
+const ROWS_NOTE = "Unflushed rows may be missing, and deleted ones count until a compaction.";
 /**
  * Whether `quorate health --milvus` fails on it.
  * @type {(finding: v1.Finding) => boolean}
@@ -64,6 +66,30 @@ export const isOnlyEtcd = () => {
 /** @param {string} root */
 export const collectionPage = (root) =>
   ask("ListMilvusCollections", { read, root, page_size: PAGE, page_token: param("collections") });
+
+/** @type {(root: string, collection: string) => ReturnType<typeof collectionPage>} */
+export const lookUp = (root, collection) =>
+  ask("ListMilvusCollections", { read, root, collection, page_size: PAGE });
+
+/**
+ * A page of the collections, or those that are looked up.
+ * @type {(root: string, draw: (all: v1.MilvusCollection[]) => Child) => Child}
+ */
+export const collectionList = (root, draw) => {
+  const text = param("find");
+  const none = text ? "No collection has exactly this name or ID." : "There are no collections.";
+  return [
+    collectionSearch(),
+    when(text ? lookUp(root, text) : collectionPage(root), (data) => [
+      draw(data.collections),
+      note(data.collections.length ? ROWS_NOTE : none),
+      !text && pager("collections", data.next_page_token),
+      text && data.next_page_token && note("More databases have one. Type `DATABASE/NAME`."),
+      data.remarks.map(note),
+    ]),
+    endOfSearch(),
+  ];
+};
 
 /** @param {string} root */
 export const sessions = (root) =>
@@ -118,7 +144,7 @@ export const trouble = (some, notes) => {
 
 /** @type {(cluster: v1.MilvusOverview) => v1.Finding[] | undefined} */
 export const findingsOf = ({ root }) =>
-  ask("ListFindings").data?.findings.filter(
+  health().data?.findings.filter(
     (it) => troublesMilvus(it) && (clusters().length === 1 || it.text.includes(` ${root}`)),
   );
 

@@ -6,7 +6,7 @@ import { atRevision, here, param, to } from "../../core/route.js";
 import { ask, read } from "../../core/store.js";
 import { detail, entry, facts, link, mono, note, part, prose, when } from "../../parts/blocks.js";
 import { table } from "../../parts/table.js";
-import { ago, byProcess, collectionPage, loadState, sessions, status } from "./cluster.js";
+import { ago, byProcess, loadState, lookUp, sessions, status } from "./cluster.js";
 
 /** @import {Child} from "../../core/dom.js" */
 
@@ -85,8 +85,15 @@ const processDetail = (root, id) =>
 
 /** @type {(root: string, id: string) => Child} */
 const collectionDetail = (root, id) => {
-  const found = collectionPage(root).data?.collections.find((it) => it.collection_id === id);
-  if (!found?.contents) return undefined;
+  const answer = lookUp(root, id);
+  const found = answer.data?.collections.find((it) => it.collection_id === id);
+  if (!found?.contents)
+    return detail(
+      "Collection",
+      id,
+      select({}),
+      when(answer, () => note("This Milvus has no collection with this ID.")),
+    );
   const { rows, segments, shards, replicas } = found.contents;
   /** @type {(folder: string, label: string) => Child} */
   const keys = (folder, label) => link(to("keys", { prefix: `${root}/${folder}/${id}/` }), label);

@@ -5,13 +5,12 @@ import { count, plural } from "../../core/format.js";
 import { param } from "../../core/route.js";
 import { ask, read } from "../../core/store.js";
 import { card, legend, link, note, part, rest, split, when } from "../../parts/blocks.js";
-import { pager } from "../../parts/table.js";
 import {
   byProcess,
+  collectionList,
   collectionPage,
   heading,
   loadState,
-  ROWS_NOTE,
   sessions,
   status,
   toneOf,
@@ -182,11 +181,7 @@ export const milvusMap = (cluster) => {
   const collections = card(
     "Collections",
     "Segments by channel",
-    when(page, (data) => [
-      data.collections.map((it) => collection(it, scene)),
-      note(data.collections.length ? ROWS_NOTE : "There are no collections."),
-      pager("collections", data.next_page_token),
-    ]),
+    collectionList(root, (all) => all.map((it) => collection(it, scene))),
   );
   return [heading(cluster), causes(cluster), split(processes, [selection(root), collections])];
 };

@@ -10,12 +10,11 @@ import {
   ago,
   byProcess,
   chosen,
-  collectionPage,
+  collectionList,
   described,
   heading,
   loadState,
   PAGE,
-  ROWS_NOTE,
   sessions,
   status,
 } from "./cluster.js";
@@ -80,8 +79,8 @@ const channels = (root) =>
 
 /** @type {(root: string) => Child} */
 const collections = (root) =>
-  when(collectionPage(root), (data) => [
-    table(data.collections, (it) => it.collection_id, {
+  collectionList(root, (all) =>
+    table(all, (it) => it.collection_id, {
       Collection: (it) => link(select({ collection: it.collection_id }), it.name || "(no name)"),
       State: loadState,
       Database: (it) => it.database,
@@ -90,10 +89,7 @@ const collections = (root) =>
       ">Segments": (it) => count(it.contents?.segments ?? 0),
       ">Rows": (it) => count(it.contents?.rows ?? 0),
     }),
-    note(data.collections.length ? ROWS_NOTE : "There are no collections."),
-    pager("collections", data.next_page_token),
-    data.remarks.map(note),
-  ]);
+  );
 
 export const milvus = () =>
   when(described(), ({ remarks }) => {

@@ -18,10 +18,10 @@ use super::names::Known;
 use super::params::Params;
 use super::world::World;
 use super::{Balancer, exclusive, memory, replica, scales};
+use crate::serving::balance::even_out::may_go;
+use crate::serving::balance::reported::{self, Reported};
 use crate::serving::balance::rests_until;
-use crate::serving::even_out::may_go;
-use crate::serving::reported::{self, Reported};
-use crate::serving::settled::{Settled, load_of};
+use crate::serving::balance::settled::{Settled, load_of};
 use crate::view::View;
 
 /// One of the balancers that go by rows and numbers.

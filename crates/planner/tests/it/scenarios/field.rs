@@ -199,6 +199,8 @@ fn a_restart_of_all_ends_even_without_a_second_release() {
         for node in &nodes {
             world.watched(node, &refs(&names(&format!("{node}-"), 8)));
         }
+        // A channel is suspected if its worker ends right after getting it.
+        world.later(60_000);
         world
     };
     let ends_even = |world: &mut Fixture| {

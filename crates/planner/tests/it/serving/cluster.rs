@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use planner::{Budget, QueryPlan, Unsettled, View, plan_query, plan_query_with};
+use planner::demand::Demand;
+use planner::{Budget, QueryPlan, Unsettled, View, plan_query_for, plan_query_with};
 use state::catalog::{CatalogChange, CollectionSpec, IndexState, SegmentLevel, SegmentSpec};
 use state::command::{Command, Request};
 use state::epoch::{AssignmentEpoch, Revision, Term, Timestamp};
@@ -42,6 +43,8 @@ pub(super) struct Cluster {
     pub(super) record: Option<Vec<EventRecord>>,
     /// Moves of all decisions so far.
     pub(super) loads: usize,
+    /// What the leader has heard of searches.
+    pub(super) demand: Demand,
     term: Term,
     unsettled: Arc<Mutex<Unsettled>>,
 }
@@ -62,6 +65,7 @@ impl Cluster {
             hanging: BTreeSet::new(),
             record: None,
             loads: 0,
+            demand: Demand::default(),
             term: Term(1),
             unsettled: Arc::default(),
         };
@@ -272,9 +276,14 @@ impl Cluster {
 
     /// Every plan of every test is also made from the changes alone.
     pub(super) fn plan(&self) -> QueryPlan {
-        let full = plan_query(&self.view(), &BUDGET);
+        let full = plan_query_for(&self.view(), &BUDGET, &self.demand);
         assert_eq!(
-            plan_query_with(&self.view(), &BUDGET, &mut self.unsettled.lock().unwrap()),
+            plan_query_with(
+                &self.view(),
+                &BUDGET,
+                &self.demand,
+                &mut self.unsettled.lock().unwrap()
+            ),
             full
         );
         full
@@ -282,7 +291,10 @@ impl Cluster {
 
     /// Plans once and carries it out; false: there was nothing to do. Nothing chosen is refused.
     pub(super) fn step(&mut self) -> bool {
-        let Some(command) = self.next() else { return false };
+        let mut plan = self.plan();
+        let demands = std::mem::take(&mut plan.demands);
+        demands.iter().for_each(|it| self.query(QueryCommand::OnDemand(it.clone())));
+        let Some(command) = command_of(plan) else { return !demands.is_empty() };
         if let Command::Query(QueryCommand::Place(decision)) = &command {
             self.loads += decision.moves.len();
         }
@@ -295,13 +307,7 @@ impl Cluster {
 
     /// What the planner wants done next.
     pub(super) fn next(&self) -> Option<Command> {
-        let plan = self.plan();
-        let command = match (plan.arrangement, plan.decision) {
-            (Some(arrangement), _) => QueryCommand::Arrange(arrangement),
-            (None, Some(decision)) => QueryCommand::Place(decision),
-            (None, None) => return None,
-        };
-        Some(Command::Query(command))
+        command_of(self.plan())
     }
 
     pub(super) const fn term(&self) -> Term {
@@ -423,6 +429,11 @@ impl Cluster {
         let replica = *load.replicas.get(replica)?;
         self.state.shard_leader(ShardKey { replica, shard: Shard(shard) })
     }
+}
+
+fn command_of(plan: QueryPlan) -> Option<Command> {
+    let arrangement = plan.arrangement.map(QueryCommand::Arrange);
+    arrangement.or(plan.decision.map(QueryCommand::Place)).map(Command::Query)
 }
 
 pub(super) fn sealed(id: u64, channel: &str, bytes: u64, level: SegmentLevel) -> SegmentSpec {

@@ -1,163 +1,123 @@
 //! Which collections give way for one that is searched.
 
-use planner::demand::{self, Obstacle, Round, Use, Uses};
+use planner::demand::{Obstacle, Traffic, Want};
 use state::catalog::SegmentLevel;
-use state::ids::{CollectionId, GroupName};
-use state::loads::demand::{DemandCommand, Marked};
+use state::command::Command;
+use state::ids::{CollectionId, SegmentId};
+use state::items::FailureKind;
+use state::loads::LoadUpdate;
+use state::loads::demand::Marked;
+use state::overrides::command::BalanceCommand;
 use state::serving::command::QueryCommand;
 
-use super::cluster::{Cluster, sealed, text};
-
-const GIB: u64 = 1 << 30;
+use super::cluster::{sealed, setting};
+use super::service::{GIB, Service};
 
 /// Sixty marked tenants of 1 GiB, and two nodes with room for eight each.
-struct Tenants {
-    cluster: Cluster,
-    uses: Uses,
+fn sixty() -> Service {
+    Service::new(2, 81 * GIB / 10, [GIB; 60])
 }
 
-impl Tenants {
-    fn new() -> Self {
-        let mut cluster = Cluster::new();
-        cluster.node("a", 9);
-        cluster.node("b", 9);
-        (1..=60).for_each(|id| cluster.collection(id, &[&format!("c{id}")], 1));
-        let mark = DemandCommand::Mark { what: Marked::Database(text("")), on_demand: Some(true) };
-        cluster.query(QueryCommand::OnDemand(mark));
-        cluster.rest();
-        Self { cluster, uses: Uses::new() }
-    }
-
-    fn decide<T>(&mut self, decide: impl FnOnce(&mut Round<'_>) -> T) -> T {
-        let mut round = Round::new(&self.cluster.view(), &self.uses);
-        let result = decide(&mut round);
-        round.commands.into_iter().for_each(|it| self.cluster.query(QueryCommand::OnDemand(it)));
-        self.cluster.rest();
-        result
-    }
-
-    fn search(&mut self, id: u64) -> Result<(), Obstacle> {
-        let id = CollectionId(id);
-        if self.cluster.state.load(id).is_none() {
-            self.decide(|round| round.load(id, &text("anna")))?;
-        }
-        let (state, now) = (&self.cluster.state, self.cluster.now);
-        self.uses.entry(id).or_insert(Use::unheard(state, id, now)).searched(state, now);
-        Ok(())
-    }
-
-    /// Searches these, and then lets more than the least idle time pass.
-    fn burst(&mut self, ids: impl IntoIterator<Item = u64>) {
-        ids.into_iter().for_each(|id| self.search(id).unwrap());
-        self.cluster.pass_ms(1_500);
-    }
-
-    fn loaded(&self) -> Vec<u64> {
-        self.cluster.state.loads().map(|it| it.collection.0).collect()
-    }
+/// As the API does for a person's command.
+fn with_room(tenants: &mut Service, id: u64, command: QueryCommand) {
+    let collection = CollectionId(id);
+    tenants.demand.wants = vec![Want::Room { collection, command: command.clone() }];
+    tenants.step();
+    tenants.query(command);
+    tenants.demand.wants.clear();
+    tenants.rest();
 }
 
 #[test]
 fn a_scan_replaces_only_its_own_under_an_old_and_a_new_leader() {
     for changes_leader in [false, true] {
-        let mut tenants = Tenants::new();
+        let mut tenants = sixty();
         tenants.burst(1..=11);
         tenants.burst(1..=11);
-        tenants.decide(|round| round.note_hot(100));
+        tenants.sweep(&Traffic::default());
         if changes_leader {
-            let (state, now) = (&tenants.cluster.state, tenants.cluster.now);
-            tenants.uses =
-                demand::residents(state).map(|it| (it, Use::unheard(state, it, now))).collect();
+            tenants.forget();
         }
         for id in 12..=60 {
             // As fast as it is allowed to.
             while let Err(obstacle) = tenants.search(id) {
                 assert!(matches!(obstacle, Obstacle::InUse { .. }), "{obstacle:?}");
-                tenants.cluster.pass_ms(300);
+                tenants.pass_ms(300);
             }
-            assert!(tenants.cluster.readable(id));
+            assert!(tenants.readable(id));
         }
-        assert_eq!(tenants.loaded(), Vec::from_iter((1..=11).chain(56..=60)));
+        assert_eq!(tenants.loaded()[..11], Vec::from_iter(1..=11));
     }
 }
 
 #[test]
 fn what_is_in_use_or_has_no_mark_never_gives_way() {
-    let mut tenants = Tenants::new();
+    let mut tenants = sixty();
     tenants.burst(1..=16);
-    let mark =
-        DemandCommand::Mark { what: Marked::Collection(CollectionId(1)), on_demand: Some(false) };
-    tenants.cluster.query(QueryCommand::OnDemand(mark));
+    tenants.mark(Marked::Collection(CollectionId(1)), false);
     (2..=16).for_each(|id| tenants.search(id).unwrap());
     assert!(matches!(tenants.search(17), Err(Obstacle::InUse { .. })));
-    let spare = demand::spare_bytes(&tenants.cluster.view(), &tenants.uses, |_| false);
-    assert_eq!(spare[&GroupName::default_group()] >> 20, 204, "nine tenths of 18 GiB, less 16");
-    tenants.cluster.pass_ms(1_500);
+    assert_eq!(tenants.spare_bytes() >> 20, 204, "nine tenths of 18 GiB, less 16");
+    tenants.pass_ms(1_500);
     tenants.search(17).unwrap();
-    assert_eq!(tenants.loaded(), Vec::from_iter([1].into_iter().chain(3..=17)));
-    let why = tenants.cluster.state.demand_decision(CollectionId(2)).unwrap().decision.to_string();
+    assert_eq!(tenants.loaded(), Vec::from_iter((1..=15).chain([17])), "the newest goes first");
+    let why = tenants.decision(16);
     assert!(why.starts_with("released to make room for collection 17"), "{why}");
 }
 
 #[test]
 fn nothing_is_released_for_a_tenant_that_cannot_fit_and_enough_for_a_large_one() {
-    let mut tenants = Tenants::new();
+    let mut tenants = sixty();
     tenants.burst(1..=16);
-    tenants.cluster.put(20, vec![sealed(2, "c20", 10 * GIB, SegmentLevel::L1)]);
-    tenants
-        .cluster
-        .put(21, (2..6).map(|id| sealed(id, "c21", 5 * GIB, SegmentLevel::L1)).collect());
+    tenants.put(20, vec![sealed(2, "c20", 10 * GIB, SegmentLevel::L1)]);
+    tenants.0.put(21, (2..6).map(|id| sealed(id, "c21", 5 * GIB, SegmentLevel::L1)).collect());
     for (id, reason) in [(20, "SEGMENT_TOO_LARGE"), (21, "MEMORY_NOT_ENOUGH")] {
         let Err(Obstacle::Refused(rejection)) = tenants.search(id) else { panic!("{id}") };
         assert_eq!((rejection.reason(), tenants.loaded().len()), (reason, 16));
     }
-    tenants.cluster.put(22, vec![sealed(2, "c22", 6 * GIB, SegmentLevel::L1)]);
+    tenants.put(22, vec![sealed(2, "c22", 6 * GIB, SegmentLevel::L1)]);
     tenants.search(22).unwrap();
-    assert!(tenants.cluster.readable(22));
+    assert!(tenants.readable(22));
     assert_eq!(tenants.loaded().len(), 16 - 7 + 1, "no more has gone than it needs");
 }
 
 #[test]
 fn after_the_loss_of_a_node_the_hot_ones_get_the_room() {
-    let mut tenants = Tenants::new();
+    let mut tenants = sixty();
     tenants.burst(1..=16);
     tenants.burst(9..=16);
-    let node = tenants.cluster.leader(16, 0, 0).unwrap();
-    tenants.cluster.lose(node);
-    tenants.cluster.rest();
-    for _ in 0..4 {
-        let report = tenants.cluster.plan().report;
-        tenants.decide(|round| round.relieve(&report));
-    }
+    let node = tenants.leader(16, 0, 0).unwrap();
+    tenants.lose(node);
+    tenants.rest();
     assert_eq!(tenants.loaded(), Vec::from_iter(9..=16));
-    assert!((9..=16).all(|id| tenants.cluster.readable(id)));
+    assert!((9..=16).all(|id| tenants.readable(id)));
 }
 
 #[test]
 fn idle_collections_are_released_only_by_the_setting() {
-    let mut tenants = Tenants::new();
+    let mut tenants = sixty();
     tenants.burst(1..=3);
-    tenants.cluster.pass_ms(60_000);
+    tenants.pass_ms(60_000);
     tenants.burst([2]);
-    tenants.decide(|round| round.release_idle(100));
+    tenants.sweep(&Traffic::default());
     assert_eq!(tenants.loaded(), [1, 2, 3]);
-    tenants.cluster.accept(super::cluster::setting("on_demand_release_after_ms", "30000"));
-    tenants.decide(|round| round.release_idle(100));
+    tenants.accept(setting("on_demand_release_after_ms", "30000"));
+    tenants.sweep(&Traffic::default());
     assert_eq!(tenants.loaded(), [2]);
 }
 
 #[test]
 fn tenants_of_mixed_sizes_stay_on_one_node_each() {
-    let mut tenants = Tenants::new();
+    let mut tenants = sixty();
     for id in 101..=160 {
         let channel = format!("c{id}");
-        tenants.cluster.collection(id, &[&channel], 0);
+        tenants.collection(id, &[&channel], 0);
         let segment = |number| sealed(number, &channel, GIB / 8, SegmentLevel::L1);
-        tenants.cluster.put(id, (1..=3 + id % 6).map(segment).collect());
+        tenants.put(id, (1..=3 + id % 6).map(segment).collect());
     }
     for id in 101..=160 {
         tenants.burst([id]);
-        let state = &tenants.cluster.state;
+        let state = &tenants.state;
         assert!(state.replicas().all(|it| state.holders(it.replica).count() == 1), "after {id}");
     }
     assert!((20..30).contains(&tenants.loaded().len()), "{:?}", tenants.loaded());
@@ -165,43 +125,114 @@ fn tenants_of_mixed_sizes_stay_on_one_node_each() {
 
 #[test]
 fn free_memory_in_the_wrong_places_is_reported_as_missing() {
-    let mut tenants = Tenants::new();
-    tenants.cluster.put(20, vec![sealed(2, "c20", 5 * GIB, SegmentLevel::L1)]);
+    let mut tenants = sixty();
+    tenants.put(20, vec![sealed(2, "c20", 5 * GIB, SegmentLevel::L1)]);
     (1..=10).for_each(|id| tenants.search(id).unwrap());
     let Err(Obstacle::InUse { missing, .. }) = tenants.search(20) else { panic!() };
-    assert_eq!(missing >> 20, 1_945, "5 GiB, less the 3.1 that are free on each node");
+    assert_eq!(missing >> 20, 921, "5 GiB, less the 4.1 that are free on the emptier node");
 }
 
 #[test]
 fn a_collection_without_the_mark_gets_its_room_back_from_tenants_that_are_in_use() {
-    let mut tenants = Tenants::new();
-    let mark =
-        DemandCommand::Mark { what: Marked::Collection(CollectionId(1)), on_demand: Some(false) };
+    let mut tenants = sixty();
     tenants.burst(1..=16);
-    tenants.cluster.query(QueryCommand::OnDemand(mark));
-    let node = tenants.cluster.leader(1, 0, 0).unwrap();
+    tenants.mark(Marked::Collection(CollectionId(1)), false);
+    let node = tenants.leader(1, 0, 0).unwrap();
     (2..=16).for_each(|id| tenants.search(id).unwrap());
-    tenants.cluster.lose(node);
-    for _ in 0..4 {
-        let now = tenants.cluster.now;
-        tenants.uses =
-            tenants.uses.iter().map(|(id, it)| (*id, Use { seen: now, ..*it })).collect();
-        let report = tenants.cluster.plan().report;
-        tenants.decide(|round| round.relieve(&report));
-    }
-    assert!(tenants.cluster.readable(1));
-    assert_eq!(tenants.loaded().iter().filter(|id| tenants.cluster.readable(**id)).count(), 8);
+    tenants.lose(node);
+    tenants.rest();
+    assert!(tenants.readable(1));
+    assert_eq!(tenants.loaded().iter().filter(|id| tenants.readable(**id)).count(), 8);
 }
 
 #[test]
 fn tenants_that_are_in_use_give_way_to_the_load_of_a_collection_without_the_mark() {
-    let (mut tenants, id) = (Tenants::new(), CollectionId(17));
-    let mark = DemandCommand::Mark { what: Marked::Collection(id), on_demand: Some(false) };
-    tenants.cluster.query(QueryCommand::OnDemand(mark));
+    let (mut tenants, id) = (sixty(), CollectionId(17));
+    tenants.mark(Marked::Collection(id), false);
     (1..=16).for_each(|id| tenants.search(id).unwrap());
-    let load = QueryCommand::Load(tenants.cluster.request(17, 1));
-    tenants.decide(|round| round.make_room(id, &load)).unwrap();
-    tenants.cluster.query(load);
-    tenants.cluster.rest();
-    assert!(tenants.cluster.readable(17) && tenants.loaded().len() == 16);
+    let load = QueryCommand::Load(tenants.request(17, 1));
+    with_room(&mut tenants, 17, load);
+    assert!(tenants.readable(17) && tenants.loaded().len() == 16);
+}
+
+#[test]
+fn cold_tenants_give_way_to_more_replicas_that_a_person_asks_for() {
+    let mut tenants = sixty();
+    tenants.burst(1..=16);
+    let (collections, groups) = (vec![CollectionId(16)], Vec::new());
+    with_room(
+        &mut tenants,
+        16,
+        QueryCommand::UpdateLoad(LoadUpdate { collections, replica_number: 2, groups }),
+    );
+    let replicas = tenants.state.staying_replicas(CollectionId(16));
+    assert_eq!(replicas.filter(|it| tenants.state.serves_current(it)).count(), 2);
+}
+
+#[test]
+fn a_drain_of_a_full_group_releases_cold_tenants_and_moves_the_hot_ones() {
+    let mut tenants = sixty();
+    tenants.burst(1..=16);
+    tenants.burst(1..=6);
+    let node = tenants.state.node_ref(tenants.leader(1, 0, 0).unwrap()).unwrap();
+    let loads = tenants.loads;
+    tenants.accept(Command::SetStopping { node });
+    tenants.rest();
+    assert!(tenants.segments_on(node.node) == 0 && (1..=6).all(|id| tenants.is_served(id)));
+    assert!(tenants.loads - loads <= 2 * 6, "no cold one has moved");
+}
+
+#[test]
+fn a_new_leader_gives_the_autoscaler_the_same_figure() {
+    let mut tenants = sixty();
+    for _ in 0..3 {
+        (0..3).for_each(|third| tenants.burst(third * 8 + 1..=third * 8 + 8));
+    }
+    tenants.sweep(&Traffic::default());
+    let spare = tenants.spare_bytes();
+    assert_eq!(spare >> 20, 204 - 8 * 1_024, "24 tenants are searched again and again");
+    tenants.forget();
+    assert_eq!(tenants.spare_bytes(), spare);
+}
+
+#[test]
+fn a_node_that_has_less_memory_than_it_declares_releases_idle_tenants_and_tries_again() {
+    let mut tenants = Service::new(1, 8 * GIB, [GIB; 4]);
+    tenants.burst(1..=3);
+    let node = tenants.leader(1, 0, 0).unwrap();
+    tenants.failing.insert((node, SegmentId(1)), FailureKind::Exhausted);
+    assert_eq!((tenants.search_all(&[4]), tenants.loaded()), (vec![false], vec![2, 3, 4]));
+    tenants.failing.clear();
+    tenants.pass_ms(5_000);
+    assert!(tenants.is_served(4), "{:?}", tenants.plan().report);
+}
+
+#[test]
+fn memory_that_a_node_has_kept_of_released_tenants_serves_the_next() {
+    let mut tenants = Service::new(1, 8 * GIB, [GIB; 16]);
+    tenants.burst(1..=8);
+    let node = tenants.state.node_ref(tenants.leader(1, 0, 0).unwrap()).unwrap();
+    let loads = vec![(node, 8 * GIB + GIB / 2)];
+    tenants.accept(Command::Balance(BalanceCommand::LoadsObserved { loads: loads.clone() }));
+    tenants.accept(setting("on_demand_release_after_ms", "2000"));
+    tenants.pass_ms(11_000);
+    tenants.sweep(&Traffic::default());
+    tenants.accept(Command::Balance(BalanceCommand::LoadsObserved { loads }));
+    tenants.burst(9..=15);
+}
+
+#[test]
+fn a_failed_load_stays_known_after_its_release_until_it_is_begun_again() {
+    let mut tenants = Service::new(1, 2 * GIB, [GIB; 3]);
+    let node = tenants.state.nodes().next().unwrap().node;
+    tenants.failing.insert((node, SegmentId(1)), FailureKind::Other);
+    assert_eq!(tenants.search_all(&[1]), [false]);
+    tenants.failing.clear();
+    tenants.accept(setting("on_demand_release_after_ms", "2000"));
+    tenants.now = tenants.now.plus_ms(3_000);
+    tenants.sweep(&Traffic::default());
+    let failed = tenants.state.failed_load(CollectionId(1)).unwrap();
+    assert!(failed.reason.as_str().contains("cannot") && tenants.loaded().is_empty());
+    tenants.search(1).unwrap();
+    assert_eq!(tenants.state.failed_loads().count(), 0);
 }

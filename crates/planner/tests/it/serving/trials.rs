@@ -1,5 +1,7 @@
 //! A segment that kills its loaders costs few nodes, and a sound one is not held back for long.
 
+use std::collections::BTreeSet;
+
 use planner::{WaitCause, explain_load};
 use state::catalog::{CatalogChange, IndexState, SegmentLevel, SegmentSpec};
 use state::command::Command;
@@ -45,7 +47,7 @@ fn loaders(cluster: &Cluster, item: CollectionItem) -> Vec<NodeId> {
     items.filter_map(|it| it.place.loading()).collect()
 }
 
-/// Whoever is told to load the bad segment exits, and is back after 3 s. Returns when nodes died,
+/// Whoever is told to load a bad segment exits, and is back after 3 s. Returns when nodes died,
 /// and for how long some other tenant could not be read.
 fn poisoned(cluster: &mut Cluster, ms: u64) -> (Vec<u64>, u64) {
     let (mut deaths, mut away, mut unreadable_ms) = (Vec::new(), Vec::<(u64, String)>::new(), 0);
@@ -56,7 +58,8 @@ fn poisoned(cluster: &mut Cluster, ms: u64) -> (Vec<u64>, u64) {
             start(cluster, &name);
         }
         while cluster.step() {}
-        for node in loaders(cluster, BAD) {
+        let bad = (99..120).map(|id| CollectionItem { item: Item::Segment(SegmentId(id)), ..BAD });
+        for node in BTreeSet::from_iter(bad.flat_map(|it| loaders(cluster, it))) {
             away.push((at + 3_000, exit(cluster, node)));
             deaths.push(at);
         }
@@ -85,6 +88,35 @@ fn a_segment_that_kills_its_loaders_is_tried_alone_after_growing_pauses() {
     let wait = wait.unwrap();
     assert_eq!(wait.cause, WaitCause::Quarantine);
     assert!(wait.what.contains("segment 99") && wait.what.contains("loading it alone"), "{wait:?}");
+}
+
+#[test]
+fn a_collection_whose_every_new_file_is_broken_kills_four_nodes_before_a_long_pause() {
+    let mut cluster = tenants();
+    cluster.put(1, (99..109).map(|id| sealed(id, "c1", 1, SegmentLevel::L1)).collect());
+    let (deaths, _) = poisoned(&mut cluster, 100_000);
+    assert!(deaths.len() <= 4 && (1..=4).all(|id| cluster.readable(id)), "{deaths:?}");
+    let blamed = cluster.state.suspects().filter(|(_, it)| it.failed_trials > 0);
+    assert_eq!(blamed.filter(|(it, _)| it.item >= BAD.item).count(), 2);
+    assert_eq!(poisoned(&mut cluster, 100_000).0.len(), 1);
+}
+
+#[test]
+fn a_broken_machine_gets_no_sound_item_blamed() {
+    let mut cluster = tenants();
+    cluster.put(1, (80..100).map(|id| sealed(id, "c1", 1 << 30, SegmentLevel::L1)).collect());
+    for _ in 0..240 {
+        while cluster.step() {}
+        let broken = cluster.state.nodes().find(|it| it.registration.name.as_str() == "a1");
+        let broken = broken.unwrap().node;
+        if cluster.state.loads_under_way(broken) > 0 {
+            exit(&mut cluster, broken);
+            start(&mut cluster, "a1");
+        }
+        cluster.answer();
+        cluster.now = cluster.now.plus_ms(STEP_MS);
+        assert!(cluster.state.suspects().all(|(_, it)| it.failed_trials == 0));
+    }
 }
 
 #[test]

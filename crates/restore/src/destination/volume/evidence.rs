@@ -92,7 +92,7 @@ impl Evidence {
             is_unread || volume.as_ref().is_none_or(|own| it.position.is_related_to(&own.position))
         };
         let (kin, strangers): (Vec<_>, Vec<_>) = all.into_iter().partition(is_kin);
-        Choices::among(&kin, !strangers.is_empty(), target).commands(target)
+        Choices::among(&kin, &self.dir.known(), !strangers.is_empty(), target).commands(target)
     }
 
     /// An old copy of the volume would be served as current, with Milvus collecting garbage. A

@@ -3,6 +3,7 @@
 //! used. Apply never calls this, so it is the same at every level.
 
 use alloc::collections::BTreeMap;
+use alloc::format;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
@@ -21,7 +22,7 @@ const SEGMENT_MS_MIN: u64 = 10_000;
 /// of open files, and took minutes on a bucket.
 const AGE_MS_MAX: u64 = 96 * SEGMENT_MS_MIN;
 /// Of all logs together.
-const RESERVED_MAX: u64 = 200_000;
+pub const RESERVED_MAX: u64 = 200_000;
 /// The id of a log names its folder, so that of a log which was created since must stay unused.
 const LOG_IDS_PER_GENERATION: u64 = 1_000;
 /// Leaves room below the end of Woodpecker's signed numbers.
@@ -30,6 +31,45 @@ const NUMBER_MAX: u64 = 1 << 62;
 pub(crate) const LAST_LOG_ID: &str = "/logidgen";
 const LOGS: &str = "/logs/";
 const SEGMENTS: &str = "/segments/";
+/// Before the key of a log whose reserve may be too small. Woodpecker may begin no segment there.
+pub const UNCHECKED: &[u8] = b"quorate/milvus/unchecked/";
+/// Before the key of a log, in a state that is about to be restored: see [`Known`].
+const KNOWN: &[u8] = b"quorate/milvus/known/";
+
+/// What a restore has learnt of a log, and has put into its keys. It travels as a key, because the
+/// new generation may begin in another process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Known {
+    /// All its segments.
+    Exactly,
+    /// Those that a later state had.
+    Until { generation: u16, at_ms: u64 },
+}
+
+impl Known {
+    /// The key and the value that tell it to the restore which begins `generation`.
+    #[must_use]
+    pub fn note(self, log: &[u8], generation: u16) -> (Vec<u8>, Vec<u8>) {
+        let value = match self {
+            Self::Exactly => format!("{generation}"),
+            Self::Until { generation: later, at_ms } => format!("{generation} {later} {at_ms}"),
+        };
+        ([KNOWN, log, b"/"].concat(), value.into())
+    }
+
+    fn read(value: &[u8], generation: u16) -> Option<Self> {
+        let mut numbers = value.split(|byte| *byte == b' ').map(decimal);
+        numbers.next()?.filter(|it| *it == u64::from(generation))?;
+        let Some(later) = numbers.next() else { return Some(Self::Exactly) };
+        Some(Self::Until { generation: later?.try_into().ok()?, at_ms: numbers.next()?? })
+    }
+}
+
+/// It ends with a slash, so that it does not look like the key of a log itself.
+#[must_use]
+pub fn unchecked_key(log: &[u8]) -> Vec<u8> {
+    [UNCHECKED, log, b"/"].concat()
+}
 
 /// How far keys may be behind Woodpecker's files.
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +81,7 @@ pub struct Lag {
 }
 
 /// The log of one physical channel.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Log {
     /// The name of its folder.
     pub log_id: u64,
@@ -49,6 +89,18 @@ pub struct Log {
     pub next_segment: u64,
     /// Its segments are on Woodpecker's own servers, and only their lost keys said on which.
     pub is_replicated: bool,
+    /// Its keys are those of its files, and it needs no reserve.
+    pub is_exact: bool,
+    /// If its keys are newer than the others.
+    lag: Option<Lag>,
+}
+
+impl Log {
+    /// `usual`: that of the other keys.
+    #[must_use]
+    pub fn lag(&self, usual: Lag) -> Lag {
+        self.lag.unwrap_or(usual)
+    }
 }
 
 /// What the keys say of every Woodpecker, under whatever prefix.
@@ -69,11 +121,22 @@ impl Keys {
 }
 
 impl Logs {
-    /// Reads all keys.
+    /// Reads all keys, for the restore that begins `generation` at this time.
     #[must_use]
-    pub fn of(keys: &Keys) -> Self {
+    pub fn of(keys: &Keys, generation: u16, now_ms: u64) -> Self {
         let mut logs = Self::default();
         keys.entries().for_each(|(key, entry)| logs.add(key, &entry.value));
+        for (key, log) in &mut logs.logs {
+            let note = keys.get(&[KNOWN, key, b"/"].concat());
+            match note.and_then(|it| Known::read(&it.value, generation)) {
+                Some(Known::Exactly) => log.is_exact = true,
+                Some(Known::Until { generation: later, at_ms }) => {
+                    let generations = generation.saturating_sub(later).max(1);
+                    log.lag = Some(Lag { age_ms: now_ms.saturating_sub(at_ms), generations });
+                }
+                None => {}
+            }
+        }
         logs
     }
 
@@ -88,7 +151,7 @@ impl Logs {
             if let Some((log, number)) = text.rsplit_once(SEGMENTS) {
                 self.add_segment(log.as_bytes(), number.as_bytes(), value);
             } else if let Some(log_id @ 1..) = protobuf::number(value, 1) {
-                self.logs.insert(key.into(), Log { log_id, next_segment: 0, is_replicated: false });
+                self.logs.insert(key.into(), Log { log_id, ..Log::default() });
             }
         }
     }
@@ -120,7 +183,7 @@ impl Logs {
         affordable.segments().min(RESERVED_MAX.checked_div(logs).unwrap_or(0))
     }
 
-    /// Keys and values that reserve them.
+    /// Keys and values that reserve them, and that mark each log for which they may be too few.
     #[must_use]
     pub fn reservations(&self, lag: Lag) -> BTreeMap<Vec<u8>, Vec<u8>> {
         let mut puts = BTreeMap::new();
@@ -129,7 +192,11 @@ impl Logs {
             let last = last.saturating_add(skipped).to_string();
             puts.insert([place, LAST_LOG_ID.as_bytes()].concat(), last.into());
         }
-        for (log, found) in self.logs.iter().filter(|(_, it)| !it.is_replicated) {
+        for (log, found) in self.logs.iter().filter(|(_, it)| !it.is_replicated && !it.is_exact) {
+            let lag = found.lag(lag);
+            if self.reserved(lag) < lag.segments() {
+                puts.insert(unchecked_key(log), Vec::new());
+            }
             let end = found.next_segment.saturating_add(self.reserved(lag));
             for number in found.next_segment..end {
                 let key = [log, SEGMENTS.as_bytes(), number.to_string().as_bytes()].concat();
@@ -150,12 +217,23 @@ impl Lag {
 }
 
 impl Writer<'_> {
-    pub(crate) fn reserve_for_woodpecker(&mut self, lag: Lag) {
+    pub(crate) fn reserve_for_woodpecker(&mut self, lag: Lag, generation: u16, now_ms: u64) {
+        let puts = Logs::of(self.keys, generation, now_ms).reservations(lag);
+        let notes = Vec::from_iter(self.keys.with_prefix(KNOWN).map(|(key, _)| key.clone()));
+        let puts = puts.iter().map(|(key, value)| (&**key, Some(&**value)));
+        self.rewrite(puts.chain(notes.iter().map(|key| (&**key, None))));
+    }
+
+    /// Puts or deletes each key, in one revision.
+    pub(crate) fn rewrite<'a>(&mut self, all: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>) {
         let first = next_change(self.keys);
-        for (order, (key, value)) in (0..=u32::MAX).zip(Logs::of(self.keys).reservations(lag)) {
-            let (at, key, value) = (ChangeId { order, ..first }, key.into(), value.into());
+        for (order, (key, value)) in (0..=u32::MAX).zip(BTreeMap::from_iter(all)) {
+            let (at, key) = (ChangeId { order, ..first }, key.into());
             let (value_bytes, lease, held) = (0, None, false);
-            self.evolve(&KeysEvent::KeyPut { at, key, value, value_bytes, lease, held });
+            self.evolve(&match value.map(Into::into) {
+                Some(value) => KeysEvent::KeyPut { at, key, value, value_bytes, lease, held },
+                None => KeysEvent::KeysDeleted { at, keys: [key].into(), count: 1 },
+            });
         }
     }
 }
@@ -163,7 +241,8 @@ impl Writer<'_> {
 /// Woodpecker takes it for the segment of a writer that crashed: it finds the last entry in its
 /// storage, and closes the segment there, even if it is empty. One that claimed to be complete
 /// would stop the readers, which wait for its file.
-fn active_segment(number: u64) -> Vec<u8> {
+#[must_use]
+pub fn active_segment(number: u64) -> Vec<u8> {
     let mut encoded = Vec::new();
     // Field 1 is the number, field 6 the last entry: -1. The state Active is the default.
     for mut rest in [1 << 3, number, 6 << 3, u64::MAX] {

@@ -15,6 +15,7 @@ impl Event {
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::LeaderStarted { .. } => "LeaderStarted",
+            Self::OutageEnded { .. } => "OutageEnded",
             Self::NodeCameUp { .. } => "NodeCameUp",
             Self::NodeBeganStopping { .. } => "NodeBeganStopping",
             Self::NodeStoppedStopping { .. } => "NodeStoppedStopping",
@@ -121,6 +122,7 @@ impl Event {
 
     fn show_session(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::OutageEnded { from, until } => write!(f, "{from} until {until}"),
             Self::LeaderStarted { term, member } => write!(f, "term {term} {member}"),
             Self::NodeCameUp { node, registration } => write!(f, "{node} {registration}"),
             Self::NodeBeganStopping { node }

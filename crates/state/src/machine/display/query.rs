@@ -398,6 +398,12 @@ fn fmt_of_level_9(event: &QueryEvent, f: &mut fmt::Formatter<'_>) -> fmt::Result
         QueryEvent::SegmentIdsRetired { of, segments } => {
             write!(f, "SegmentIdsRetired {of} {}", Some3(segments))
         }
+        QueryEvent::ChannelsSuspected { death, channels, .. } => {
+            write!(f, "ChannelsSuspected {} {} with {}", death.worker, death.cause, Some3(channels))
+        }
+        QueryEvent::ChannelsRetried { channels } => {
+            write!(f, "ChannelsRetried {}", Some3(channels))
+        }
         QueryEvent::ChannelNamesRetired { of, channels } => {
             write!(f, "ChannelNamesRetired {of} {}", Some3(channels))
         }

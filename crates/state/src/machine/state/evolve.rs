@@ -74,6 +74,7 @@ impl State {
             Event::Balance(event) => self.evolve_query(|writer| writer.balance(event)),
             Event::Access(event) => self.change_access(event),
             Event::Keys(event) => self.keys_writer().evolve(event),
+            Event::OutageEnded { .. } => {}
         }
     }
 
@@ -331,6 +332,7 @@ impl State {
         };
         self.activity();
         let now = self.now();
+        self.acquit_if(channel, |state, it| state.is_survived(it, now));
         self.change(channel, |channel| {
             if *former {
                 keep_former(&mut channel.former_owners, *from, channel.term);
@@ -354,6 +356,14 @@ impl State {
         });
     }
 
+    fn acquit_if(&mut self, name: &ChannelName, holds: impl FnOnce(&Self, &Channel) -> bool) {
+        if self.query.suspect_channels.contains_key(name)
+            && self.channel(name).is_some_and(|it| holds(self, it))
+        {
+            self.evolve_query(|writer| writer.query.take_suspect_channel(writer.sum, name));
+        }
+    }
+
     fn marked_dropped(&mut self, name: &ChannelName) {
         self.change(name, |channel| {
             // A channel not yet being released becomes so by the ReleaseStarted that follows.
@@ -366,6 +376,7 @@ impl State {
 
     fn removed(&mut self, name: &ChannelName, last_term: ChannelTerm, former: &[FormerOwner]) {
         self.activity();
+        self.acquit_if(name, |_, _| true);
         self.take_channel(name);
         let (removed, former_owners) = (self.revision(), Vec::from(former));
         self.put_drop(name, Dropped { removed, last_term, former_owners });

@@ -59,9 +59,20 @@ impl State {
         // At every level: the lost group may have been raised since. Versions without keys cannot
         // read such a state, so none of them ever applies the log of a restored group.
         let revisions = i64::from(steps).saturating_mul(GAP.into());
-        self.keys_writer().reserve_for_woodpecker(lag);
+        self.keys_writer().reserve_for_woodpecker(lag, generation, now.0);
         self.keys_writer().restore(revisions);
         Some(self)
+    }
+
+    /// This state with other values for some keys, or without them, for a restore. Of two for one
+    /// key the last counts. The witness stays.
+    #[must_use]
+    pub fn with_rewritten_keys<'a>(
+        mut self,
+        changes: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+    ) -> Self {
+        self.keys_writer().rewrite(changes);
+        self
     }
 
     /// This state with the users and roles of a `later` one, so that a restore opens nothing that

@@ -1,7 +1,7 @@
 //! The keys of a state, and what only changes where they lie in memory.
 
 use super::State;
-use crate::keys::Keys;
+use crate::keys::{Keys, Repack};
 
 impl State {
     /// What etcd keeps for others.
@@ -16,9 +16,9 @@ impl State {
         self.keys.share_with(like);
     }
 
-    /// Moves about so many bytes of keys and values to new places on the heap, from the key at this
-    /// position on. Returns where to go on; none: that was the rest.
-    pub fn repack_keys(&mut self, from: usize, bytes: u64) -> Option<usize> {
+    /// Moves about so many bytes of keys and values to new places on the heap. Returns where to go
+    /// on; none: that was the rest.
+    pub fn repack_keys(&mut self, from: Repack, bytes: u64) -> Option<Repack> {
         self.keys.repack(from, bytes)
     }
 

@@ -4,7 +4,7 @@ use super::import::{group, is_sound};
 use super::milvus::put;
 use state::State;
 use state::epoch::Timestamp;
-use state::keys::milvus::woodpecker::{Lag, Logs};
+use state::keys::milvus::woodpecker::{Known, Lag, Logs, UNCHECKED};
 
 const LOG: &str = "\x08\x01";
 
@@ -36,7 +36,10 @@ fn every_log_reserves_numbers_by_age_and_generation() {
     }
     for (generation, age_s, count) in [(1, 0, 32), (2, 0, 64), (1, 600, 92), (2, 1 << 30, 160)] {
         let new = restored(&old, generation, age_s);
-        assert_eq!(new.keys().len() - old.keys().len(), 4 * usize::try_from(count).unwrap());
+        let unchecked = new.keys().with_prefix(UNCHECKED).count();
+        assert_eq!(unchecked, if age_s > 960 { 4 } else { 0 });
+        let added = new.keys().len() - old.keys().len() - unchecked;
+        assert_eq!(added, 4 * usize::try_from(count).unwrap());
         for place in places {
             let value =
                 |key| new.keys().get(format!("{place}/{key}").as_bytes()).unwrap().value.to_vec();
@@ -47,6 +50,21 @@ fn every_log_reserves_numbers_by_age_and_generation() {
             let active = b"\x08\x80\x01\x30\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01";
             assert_eq!(value("logs/a/segments/128"), active);
         }
+    }
+}
+
+#[test]
+fn what_a_restore_has_learnt_holds_for_its_own_generation_alone() {
+    let mut old = group();
+    put(&mut old, "w/logidgen", "1");
+    put(&mut old, "w/logs/a", LOG);
+    let later = Known::Until { generation: 1, at_ms: old.now().0 + 9_900_000 };
+    for (known, of, count) in [(Known::Exactly, 2, 0), (later, 2, 42), (Known::Exactly, 1, 160)] {
+        let (key, value) = known.note(b"w/logs/a", of);
+        let noted = old.clone().with_rewritten_keys([(&*key, Some(&*value))].into_iter());
+        let new = restored(&noted, 2, 10_000);
+        assert_eq!((segments(&new, "w/logs/a").len(), new.keys().get(&key)), (count, None));
+        assert_eq!(new.keys().with_prefix(UNCHECKED).count(), usize::from(count == 160));
     }
 }
 

@@ -8,6 +8,7 @@ use state::channel::ChannelSpec;
 use state::codec::CodecError;
 use state::command::Command;
 use state::ids::{CollectionId, Incarnation, SegmentId};
+use state::keys::Repack;
 use state::keys::command::{KeyRange, KeysCommand, Operation, Put, PutLease, Transaction};
 use state::keys::memory::Memory;
 use state::keys::record::{Entry, LeaseId};
@@ -175,14 +176,28 @@ fn repacking_moves_what_the_history_does_not_hold_and_changes_nothing() {
     let revision = state.keys().revision();
     accept(&mut state, 0, Command::Keys(KeysCommand::Compact { revision }));
     let before = state.clone();
-    let steps = std::iter::successors(Some(0), |from| state.repack_keys(*from, 10_000)).count();
-    assert!(steps > 100 && check(&state).is_empty() && sections(&state) == sections(&before));
+    let step = state.repack_keys(Repack::default(), u64::MAX);
+    assert!(step.is_none() && check(&state).is_empty() && sections(&state) == sections(&before));
     let is_in_place = |(key, old): &(&Octets, &std::sync::Arc<Entry>)| {
         let (same, new) = state.keys().starting_at(key).next().unwrap();
         assert_eq!((same, new), (*key, *old));
         same.as_ptr() == key.as_ptr() || new.value.as_ptr() == old.value.as_ptr()
     };
     assert_eq!(before.keys().starting_at(b"").filter(is_in_place).count(), 1);
+
+    // Beside an older state, each further step would only add to the memory.
+    let older = state.clone();
+    let mut next = Some(Repack::default());
+    (0..1_000).for_each(|_| next = state.repack_keys(next.take().unwrap(), 10_000));
+    let pairs = older.keys().starting_at(b"").zip(state.keys().starting_at(b""));
+    let copied = pairs.filter(|(old, new)| old.1.value.as_ptr() != new.1.value.as_ptr()).count();
+    assert!((1..20).contains(&copied), "{copied}");
+    drop(older);
+    let steps = (1..1_000).find(|_| {
+        next = state.repack_keys(next.take().unwrap(), 10_000);
+        next.is_none()
+    });
+    assert!(steps > Some(100) && sections(&state) == sections(&before), "{steps:?}");
 }
 
 #[test]

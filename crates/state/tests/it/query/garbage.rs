@@ -249,8 +249,25 @@ fn a_restore_begins_the_retention_anew() {
     assert_eq!(listed(&cluster), [0; 0]);
     cluster.collection(2, &["two"], &[]);
     refuses(&mut cluster, import(51, 1), "may have been deleted");
+    cluster.set("garbage_generation", "1");
     pass(&mut cluster, 3_000);
     assert_eq!(listed(&cluster), [1]);
+}
+
+#[test]
+fn a_restored_group_lists_nothing_without_a_consent_of_its_own() {
+    let (mut cluster, _) = compacting();
+    cluster.serve_all();
+    for (generation, orphan) in [(1, 70), (2, 71)] {
+        cluster.state = cluster.state.in_generation(generation, Timestamp(cluster.now)).unwrap();
+        let segments = [(key(orphan), Opaque(orphan.to_le_bytes().into()))].into();
+        cluster.accept_query(QueryCommand::ReportStored { segments });
+        pass(&mut cluster, 3 * RETENTION_MS);
+        assert_eq!((listed(&cluster), trimmed(&cluster)), (vec![], None));
+        cluster.set("garbage_generation", &generation.to_string());
+        pass(&mut cluster, 3_000);
+        assert!(listed(&cluster).contains(&orphan));
+    }
 }
 
 #[test]

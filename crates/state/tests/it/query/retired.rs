@@ -16,7 +16,7 @@ use state::ids::{CollectionId, SegmentId};
 use state::serving::command::QueryCommand;
 
 /// Those that came with level 10.
-pub(crate) const TABLES: [&str; 2] = ["retired_ids", "retired_channels"];
+pub(crate) const TABLES: [&str; 3] = ["retired_ids", "retired_channels", "suspect_channels"];
 const ONE: CollectionId = CollectionId(1);
 
 fn put(changes: &[CatalogChange]) -> QueryCommand {

@@ -325,5 +325,7 @@ pub(crate) const fn event_place(event: &QueryEvent) -> u8 {
         QueryEvent::CollectionsHot { .. } => 43,
         QueryEvent::SegmentIdsRetired { .. } => 44,
         QueryEvent::ChannelNamesRetired { .. } => 45,
+        QueryEvent::ChannelsSuspected { .. } => 46,
+        QueryEvent::ChannelsRetried { .. } => 47,
     }
 }

@@ -1,0 +1,162 @@
+//! Where Milvus 2.2 to 2.6 puts a file below its root, and what a path says about its file.
+
+use std::fmt;
+
+/// Their files are named by the key of their segment, in a form of their own.
+pub(crate) const TEXT_INDEXES: &str = "text_log";
+pub(crate) const JSON_INDEXES: &str = "json_key_index_log";
+pub(crate) const JSON_STATISTICS: &str = "json_stats";
+
+const FOLDERS: [(Kind, &str); 5] = [
+    (Kind::Insert, "insert_log"),
+    (Kind::Delete, "delta_log"),
+    (Kind::Statistics, "stats_log"),
+    (Kind::Bm25, "bm25_stats"),
+    (Kind::Index, "index_files"),
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Kind {
+    Insert,
+    Delete,
+    Statistics,
+    Bm25,
+    Index,
+    /// Of a text or JSON field.
+    FieldIndex,
+}
+
+/// A path, in a third of the bytes of its text.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Place {
+    pub(crate) kind: Kind,
+    pub(crate) segment: i64,
+    /// Collection, partition, field and number of a log; build, version and partition of an index.
+    ids: [i64; 4],
+    /// Of the file of an index; for a [`Kind::FieldIndex`] the whole path.
+    name: Box<str>,
+}
+
+/// What a path in a listing is.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Found {
+    Known(Place),
+    /// It is in one of Milvus' folders, but not where any known version puts a file.
+    Odd,
+    Other,
+}
+
+impl Kind {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Insert => "insert log",
+            Self::Delete => "delete log",
+            Self::Statistics => "statistics log",
+            Self::Bm25 => "BM25 log",
+            Self::Index => "index file",
+            Self::FieldIndex => "text or JSON index file",
+        }
+    }
+
+    /// Whether its files have what users wrote.
+    pub(crate) const fn has_rows(self) -> bool {
+        matches!(self, Self::Insert | Self::Delete)
+    }
+}
+
+impl Place {
+    pub(crate) fn of_log(
+        kind: Kind,
+        [collection, partition, segment]: [i64; 3],
+        field: i64,
+        log: i64,
+    ) -> Self {
+        let field = if kind == Kind::Delete { 0 } else { field };
+        Self { kind, segment, ids: [collection, partition, field, log], name: Box::default() }
+    }
+
+    pub(crate) fn of_index([build, version, partition, segment]: [i64; 4], name: &str) -> Self {
+        Self { kind: Kind::Index, segment, ids: [build, version, partition, 0], name: name.into() }
+    }
+
+    pub(crate) fn of_field_index(path: &str) -> Self {
+        Self { kind: Kind::FieldIndex, segment: 0, ids: [0; 4], name: path.into() }
+    }
+
+    /// `path` is relative to Milvus' root.
+    pub(crate) fn find(path: &str) -> Found {
+        let Some((folder, rest)) = path.split_once('/') else { return Found::Other };
+        // Some tools make an object for each folder, and desktops leave hidden files.
+        if path.rsplit('/').next().is_none_or(|name| name.is_empty() || name.starts_with('.')) {
+            return Found::Other;
+        }
+        if [TEXT_INDEXES, JSON_INDEXES, JSON_STATISTICS].contains(&folder) {
+            return Found::Known(Self::of_field_index(path));
+        }
+        match FOLDERS.iter().find(|it| it.1 == folder) {
+            Some((kind, _)) => Self::parse(*kind, rest).map_or(Found::Odd, Found::Known),
+            None => Found::Other,
+        }
+    }
+
+    /// For a path that begins with a root: that root with its slash, and the rest.
+    pub(crate) fn find_below(path: &str) -> Option<(&str, Self)> {
+        let mut starts = [0].into_iter().chain(path.match_indices('/').map(|(at, _)| at + 1));
+        starts.find_map(|at| {
+            let (root, rest) = path.split_at_checked(at)?;
+            let Found::Known(place) = Self::find(rest) else { return None };
+            Some((root, place))
+        })
+    }
+
+    /// The path of an index does not say.
+    pub(crate) const fn collection(&self) -> Option<i64> {
+        if matches!(self.kind, Kind::Index | Kind::FieldIndex) { None } else { Some(self.ids[0]) }
+    }
+
+    pub(crate) const fn build(&self) -> Option<i64> {
+        if matches!(self.kind, Kind::Index) { Some(self.ids[0]) } else { None }
+    }
+
+    /// The last that Milvus took for this file.
+    pub(crate) fn newest_id(&self) -> i64 {
+        self.ids.into_iter().fold(self.segment, i64::max)
+    }
+
+    fn parse(kind: Kind, rest: &str) -> Option<Self> {
+        let mut parts = rest.splitn(5, '/');
+        let mut next = || number(parts.next()?);
+        let [first, second, third, fourth] = [next()?, next()?, next()?, next()?];
+        match (kind, parts.next()) {
+            (Kind::Index, Some(name)) if !name.contains('/') => {
+                Some(Self::of_index([first, second, third, fourth], name))
+            }
+            (Kind::Delete, None) => Some(Self::of_log(kind, [first, second, third], 0, fourth)),
+            (Kind::Insert | Kind::Statistics | Kind::Bm25, Some(log)) => {
+                Some(Self::of_log(kind, [first, second, third], fourth, number(log)?))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { kind, segment, ids: [first, second, third, log], name } = self;
+        let folder = FOLDERS.iter().find(|it| it.0 == *kind).map_or("", |it| it.1);
+        match kind {
+            Kind::FieldIndex => f.write_str(name),
+            Kind::Index => write!(f, "{folder}/{first}/{second}/{third}/{segment}/{name}"),
+            Kind::Delete => write!(f, "{folder}/{first}/{second}/{segment}/{log}"),
+            Kind::Insert | Kind::Statistics | Kind::Bm25 => {
+                write!(f, "{folder}/{first}/{second}/{segment}/{third}/{log}")
+            }
+        }
+    }
+}
+
+/// Only as Milvus spells it: it would not find `007` under the name 7.
+pub(crate) fn number(text: &str) -> Option<i64> {
+    let is_padded = text != "0" && text.trim_start_matches('-').starts_with(['0', '+']);
+    text.parse().ok().filter(|_| !is_padded)
+}

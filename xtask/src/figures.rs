@@ -1,0 +1,25 @@
+//! Measures the published figures beside the newest etcd: tests/etcd/figures.py, on an optimised
+//! program. Called by `cargo xtask figures`.
+
+use anyhow::ensure;
+
+use crate::dist;
+use crate::milvus::{PROGRAM, install, installer, with_harness};
+use crate::workspace::{self, Workspace};
+
+const ETCD: (&str, &str) = ("LAB_ETCD", "3.7.4");
+
+/// `is_archive`: measure what `cargo xtask dist` has built.
+pub(crate) fn run(workspace: &Workspace, is_archive: bool) -> anyhow::Result<()> {
+    let program = if is_archive {
+        let program = dist::binary(workspace);
+        ensure!(program.exists(), "run `cargo xtask dist --pgo` first");
+        program
+    } else {
+        workspace.release_program()?
+    };
+    let python = install(installer(workspace, "etcd").envs([ETCD]), "etcd")?;
+    let mut command = with_harness(workspace, &python, "etcd");
+    command.args(["tests/etcd/run.py", "figures"]).args(is_archive.then_some("--archive"));
+    workspace::run(command.envs([ETCD]).env(PROGRAM, program))
+}
