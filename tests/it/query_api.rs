@@ -4,7 +4,7 @@
 use client::proto as v1;
 use tests::harness::{Group, wait_for};
 
-use crate::query_node::{Query, QueryNode, by_id, spec};
+use crate::query_node::{Behaviour, Query, QueryNode, by_id, spec};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_collection_is_put_loaded_read_and_released() {
@@ -98,6 +98,44 @@ async fn a_catalogue_is_listed_page_by_page() {
     let before = crate::api::revision(&query.wire).await;
     query.put(vec![v1::catalog_change::Change::Collection(spec(1, &["ch_1v0"]))]).await.unwrap();
     assert_eq!(crate::api::revision(&query.wire).await, before);
+    group.check().await;
+    group.end().await;
+}
+
+/// The planner puts a new node into its resource group some milliseconds after it has registered.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_counts_as_soon_as_it_has_registered() {
+    let group = Group::start(1).await;
+    let mut query = Query::connect(&group).await;
+    let mut nodes = Vec::new();
+    for id in 1..=4_u32 {
+        query.collection(id.into(), &[&format!("ch_{id}v0")], &[]).await;
+    }
+    for id in 1..=4_u32 {
+        for _ in 0..3 {
+            let name = format!("n{}", nodes.len());
+            let register = v1::Register {
+                address: format!("{name}:1"),
+                name,
+                role: v1::Role::Query.into(),
+                incarnation: String::from("i1"),
+                ..Default::default()
+            };
+            nodes.push(QueryNode::register(&group, register, Behaviour::default()).await);
+        }
+        // Each replica needs a node of its own.
+        if id % 2 == 1 {
+            query.load(id.into(), 3 * id).await.unwrap();
+        } else {
+            let collection_ids = vec![u64::from(id - 1)];
+            let request = v1::UpdateLoadRequest {
+                collection_ids,
+                replica_number: 3 * id,
+                ..Default::default()
+            };
+            query.collections.update_load(request).await.unwrap();
+        }
+    }
     group.check().await;
     group.end().await;
 }

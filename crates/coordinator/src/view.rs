@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use state::State;
 use state::epoch::{Revision, Timestamp};
+use state::ids::NodeId;
 use state::keys::record::KeyRevision;
+use state::serving::command::QueryCommand;
 use tokio::sync::{broadcast, watch};
 use tokio::time::timeout;
 
@@ -16,6 +18,8 @@ use crate::machine::Outcomes;
 
 /// Views that a follower of outcomes may be behind.
 const FOLLOWER_LAG_MAX: usize = 8_192;
+/// How long a command waits for new nodes to join their resource groups.
+const JOIN_WAIT: Duration = Duration::from_secs(5);
 
 /// What led from one view to the next.
 #[derive(Debug)]
@@ -211,5 +215,21 @@ impl Views {
     /// See [`Views::wait_for`].
     pub async fn at_revision(&self, revision: Revision, wait: Duration) -> Result<View, WaitError> {
         self.wait_for(wait, |view| view.state.revision() >= revision).await
+    }
+
+    /// To be awaited before this command is proposed. Apply counts only the nodes that are in a
+    /// resource group, and the planner puts a node there a moment after it has registered. Until
+    /// then, whoever has just added nodes would be told to add nodes.
+    pub async fn until_nodes_count_for(&self, command: &QueryCommand) {
+        use QueryCommand::{Load, TransferNodes, TransferReplicas, UpdateLoad};
+        if matches!(
+            command,
+            Load(_) | UpdateLoad(_) | TransferNodes { .. } | TransferReplicas { .. }
+        ) {
+            let joining: Vec<NodeId> = self.now().state.joining().collect();
+            let have_joined = |view: &View| !view.state.joining().any(|it| joining.contains(&it));
+            // If the planner is held up, the command is judged by the nodes that have joined.
+            drop(self.wait_for(JOIN_WAIT, have_joined).await);
+        }
     }
 }

@@ -117,6 +117,7 @@ impl Collections {
         command: QueryCommand,
     ) -> Result<Option<v1::WriteReceipt>, Status> {
         let command = spelling::meant(&self.0, command).await?;
+        self.0.core.views.until_nodes_count_for(&command).await;
         self.0.writes.write(write, reason.command(Deed::Query(Box::new(command)))).await.map(Some)
     }
 }

@@ -28,6 +28,7 @@ impl ResourceGroups {
         command: QueryCommand,
     ) -> Result<Option<v1::WriteReceipt>, Status> {
         let command = spelling::meant(&self.0, command).await?;
+        self.0.core.views.until_nodes_count_for(&command).await;
         self.0.writes.write(write, Command::Query(command)).await.map(Some)
     }
 }

@@ -50,6 +50,9 @@ impl Host for Member {
     }
 
     async fn submit(&self, commands: Vec<Command>) -> Result<Vec<Outcome>, Unavailable> {
+        if let Some(Command::Query(first)) = commands.first() {
+            self.core.views.until_nodes_count_for(first).await;
+        }
         let actor = Text::cut("milvus");
         let request = |command| Request { actor: actor.clone(), retry: None, command };
         let requests = commands.into_iter().map(request).collect();

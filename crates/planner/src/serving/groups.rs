@@ -23,12 +23,7 @@ const STEPS_MAX: usize = 1_000;
 pub(super) fn groups(view: &View<'_>, report: &mut QueryReport) -> Vec<Step> {
     let state = view.state;
     let configs: BTreeMap<GroupName, Arc<GroupConfig>> = state.groups().into_iter().collect();
-    let incoming: Vec<NodeId> = state
-        .nodes()
-        .filter(|node| state.may_join(node) && state.group_of(node.node).is_none())
-        .map(|node| node.node)
-        .take(STEPS_MAX)
-        .collect();
+    let incoming: Vec<NodeId> = state.joining().take(STEPS_MAX).collect();
     if incoming.is_empty() && configs.len() < 2 {
         return Vec::new();
     }

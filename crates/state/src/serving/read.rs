@@ -224,6 +224,12 @@ impl State {
             && !self.is_frozen(&node.registration.name)
             && !self.is_streaming(node)
     }
+
+    /// The nodes that belong in a group, and are in none yet.
+    pub fn joining(&self) -> impl Iterator<Item = NodeId> {
+        let nodes = self.nodes().filter(|node| self.may_join(node)).map(|node| node.node);
+        nodes.filter(|node| self.group_of(*node).is_none())
+    }
 }
 
 /// Loads and replicas.
