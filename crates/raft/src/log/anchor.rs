@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::log::backend::{LogBackend, LogError};
 use crate::log::data_dir::lock_file;
-use crate::log::trace::Trace;
+use crate::log::trace::{self, Trace};
 
 /// Where a running member has its data.
 pub(crate) struct Place {
@@ -64,6 +64,7 @@ impl Place {
 impl Anchor {
     fn at(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
+        trace::keep_access_time(&file);
         // Only an absolute path shows a mount over one of its ancestors.
         let absolute = std::path::absolute(path).ok().filter(|it| it.exists());
         Ok(Self { path: absolute.unwrap_or_else(|| path.to_owned()), file })
@@ -72,12 +73,30 @@ impl Anchor {
     /// Fails only on a definite answer of the file system. A slow one is waited for, and any other
     /// error is left to the writes.
     fn check(&self) -> Result<(), LogError> {
-        let identity = |found: fs::Metadata| (found.dev(), found.ino());
-        let is_same = || Ok(identity(self.path.metadata()?) == identity(self.file.metadata()?));
-        if is_same().unwrap_or_else(|error| !is_absence(&error)) {
+        if self.is_in_place().unwrap_or_else(|error| !is_absence(&error)) {
             return Ok(());
         }
         Err(LogError::Displaced(self.path.clone()))
+    }
+
+    /// Once somebody has asked for the times of a file, Linux gives its next write a new one. Each
+    /// write of the log would then change the inode too, so this asks for its number alone.
+    fn is_in_place(&self) -> io::Result<bool> {
+        #[cfg(target_os = "linux")]
+        {
+            use rustix::fs::{AtFlags, CWD, Statx, StatxFlags, statx};
+            let identity = |found: Statx| (found.stx_dev_major, found.stx_dev_minor, found.stx_ino);
+            match statx(&self.file, c"", AtFlags::EMPTY_PATH, StatxFlags::INO) {
+                // Kernels before 4.11, and some sandboxes.
+                Err(rustix::io::Errno::NOSYS) => {}
+                open => {
+                    let named = statx(CWD, &self.path, AtFlags::empty(), StatxFlags::INO)?;
+                    return Ok(identity(named) == identity(open?));
+                }
+            }
+        }
+        let identity = |found: fs::Metadata| (found.dev(), found.ino());
+        Ok(identity(self.path.metadata()?) == identity(self.file.metadata()?))
     }
 }
 

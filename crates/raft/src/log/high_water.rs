@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::log::backend::{LogError, Mark, MarkStore, MarkSync};
 use crate::log::record::{HEADER, Kind, decode_small, encode_small, head};
-use crate::log::trace::Trace;
+use crate::log::trace::{self, Trace};
 
 const SLOT: u64 = 4096;
 const SLOT_MAX: usize = 512;
@@ -33,6 +33,7 @@ impl HighWater {
     pub(crate) fn open(path: &Path) -> Result<Self, LogError> {
         let file =
             OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
+        trace::keep_access_time(&file);
         // A killed process may have left one slot unsynced, and the next write goes to the other.
         file.sync_data()?;
         if let Some(parent) = path.parent() {

@@ -39,6 +39,13 @@ impl Trace {
     }
 }
 
+/// For a file that is read back: the first read after each write would change its inode, even under
+/// `relatime`. Only the file's owner may turn that off, and for others it stays on.
+pub(crate) fn keep_access_time(file: &File) {
+    #[cfg(target_os = "linux")]
+    let _only_faster = rustix::fs::fcntl_setfl(file, rustix::fs::OFlags::NOATIME);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
