@@ -92,7 +92,7 @@ async def test_the_server_in_the_readme(work: Path) -> None:
         assert set(answers) == {b"words"}
         return len(set(re.findall(r"served by (\S+)", log.read_text()))) == 2
 
-    code, log = readme_example(3), work / "server.log"
+    code, log = readme_example(4), work / "server.log"
     (work / "shop.py").write_text(code)
     command = [sys.executable, "-m", *re.findall(r"# (gunicorn .*)", code)[0].split()]
     async with Cluster(work).group() as cluster:

@@ -68,12 +68,12 @@ async def test_the_demo_outlives_kills_and_cleans_up(binary: Path, work: Path) -
 
 def readme_example(number: int) -> str:
     blocks = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "python/README.md").read_text())
-    assert len(blocks) == 4, "each example needs a test"
+    assert len(blocks) == 5, "each example needs a test"
     return str(blocks[number])
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize("number", [0, 1])
+@pytest.mark.parametrize("number", [0, 1, 2])
 async def test_the_program_in_the_readme(work: Path, number: int) -> None:
     code = readme_example(number)
     async with Cluster(work).group() as cluster:
@@ -89,7 +89,7 @@ async def test_the_cleaner_in_the_readme(work: Path) -> None:
         return len((await operator.garbage()).segments) == len(files)
 
     example: dict[str, Any] = {}
-    exec(readme_example(2), example)
+    exec(readme_example(3), example)
     files = [work / f"{it}.segment" for it in range(1201)]  # several batches, and several pages
     for file in files:
         file.touch()

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from harness import programs
 from harness.checks import Failed
-from harness.installers import conda_forge, debian_source, install, run
+from harness.installers import conda_forge, debian_source, install, pip, run
 from harness.omission import LeftOut
 
 
@@ -22,5 +22,9 @@ def grpcurl(folder: Path) -> None:
     conda_forge(folder, "grpcurl==1.9.3")
 
 
+def wheels(folder: Path) -> None:
+    pip(folder.parent / "python/bin/python", "download", "--dest", folder, "milvus==2.3.5")
+
+
 if __name__ == "__main__":
-    install(Path(__file__), etcd, *([grpcurl] if shutil.which("micromamba") else []))
+    install(Path(__file__), etcd, wheels, *([grpcurl] if shutil.which("micromamba") else []))

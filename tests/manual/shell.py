@@ -6,7 +6,7 @@ from itertools import zip_longest
 from pathlib import Path
 
 from harness.checks import Failed
-from harness.paths import ROOT
+from harness.paths import ROOT, TOOLS
 from harness.processes import Processes
 from transcript import SHOW_EXIT_CODE, Step, is_as_shown
 
@@ -18,7 +18,7 @@ mount -t tmpfs -o size=4g tmpfs "$TMPDIR" && cd "$TMPDIR" && ln -s "$ROOT/docs" 
 trap 'find "$TMPDIR" -name "*.log" -exec cp -t "$WORK/logs" {} +' EXIT
 """
 # With process ids of its own, all that the shell starts ends with it.
-ISOLATED = ["unshare", "--pid", "--mount", "--kill-child"]
+ISOLATED = ["unshare", "--pid", "--mount-proc", "--kill-child"]
 
 
 def script(steps: Sequence[Step]) -> str:
@@ -41,6 +41,9 @@ def follow(
     (work / "page.sh").write_text(script(steps))
     environment = {
         "PATH": os.pathsep.join([*map(str, programs), os.environ["PATH"]]),
+        # The shell has no network.
+        "PIP_NO_INDEX": "1",
+        "PIP_FIND_LINKS": str(TOOLS / "wheels"),
         "ROOT": str(ROOT),
         "TMPDIR": str(work / "scratch"),
         "WORK": str(work),

@@ -15,11 +15,14 @@ from transcript import steps
 
 PAGES = ["start", "members", "repair", "fence", "migrate", "upgrade", "loading", "moving"]
 PAGES += ["restore", "undo", "garbage"]
+SLOW_PAGES = ["try-milvus"]
 PRACTICE = "$ source docs/sample/practice.sh"
 
 
 @pytest.mark.usefixtures("private_network")
-@pytest.mark.parametrize("name", PAGES)
+@pytest.mark.parametrize(
+    "name", [*PAGES, *(pytest.param(it, marks=pytest.mark.slow) for it in SLOW_PAGES)]
+)
 def test_a_page_prints_what_it_shows(
     name: str, programs: list[Path], processes: Processes, work: Path
 ) -> None:
@@ -36,4 +39,4 @@ def test_a_page_prints_what_it_shows(
 
 def test_every_page_that_uses_the_practice_group_is_run() -> None:
     using = {page.stem for page in ROOT.glob("docs/*.md") if PRACTICE in page.read_text()}
-    assert using <= set(PAGES)
+    assert using <= {*PAGES, *SLOW_PAGES}

@@ -96,6 +96,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("installation/archive", Heavy, "installation archive"),
     ("installation/git", Heavy, "installation git"),
 
+    ("milvus/tutorial", Light, "manual test_pages.py --all -k try-milvus"),
     ("milvus/users", Light, "milvus users --failover"),
     ("milvus/stories", Heavy, "milvus stories --seeds 3-4 --steps 60 --jobs 4 --no-shrink"),
     ("milvus/stories-kills", Light, "milvus stories --seeds 1 --steps 50 --kills --no-shrink"),
