@@ -64,6 +64,8 @@ fn a_member_acknowledges_nothing_once_its_directory_is_taken_from_it() {
         ("journal", "rm -r 1/journal"),
         ("journal", "rm 1/journal/0*"),
         ("journal", "cp 1/journal/0* copy && mv copy 1/journal/0*"),
+        ("journal", "rm 1/high-water"),
+        ("journal", "cp 1/high-water copy && mv copy 1/high-water"),
         ("journal", "mv 1 aside"),
         ("journal", "mv 1 aside && cp -a aside 1"),
         ("sled", "mv 1 aside && mkdir 1"),

@@ -9,13 +9,14 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 
 use crate::log::backend::{LogBackend, LogError};
-use crate::log::data_dir::lock_file;
+use crate::log::data_dir::{lock_file, mark_file};
 use crate::log::trace::{self, Trace};
 
 /// Where a running member has its data.
 pub(crate) struct Place {
     lock: Anchor,
     log: Anchor,
+    mark: Anchor,
     /// The file of the log that was written last, and the end of that write.
     written: Mutex<Option<(Anchor, Trace)>>,
 }
@@ -30,14 +31,15 @@ struct Anchor {
 impl Place {
     pub(crate) fn of(data_dir: &Path, log_dir: &Path) -> io::Result<Self> {
         let (lock, log) = (Anchor::at(&lock_file(data_dir))?, Anchor::at(log_dir)?);
-        Ok(Self { lock, log, written: Mutex::default() })
+        let mark = Anchor::at(&mark_file(data_dir))?;
+        Ok(Self { lock, log, mark, written: Mutex::default() })
     }
 
     /// Cheap enough for every sync.
     pub(crate) fn check(&self) -> Result<(), LogError> {
         let written = self.written.lock();
         let written = written.iter().map(|(anchor, _)| anchor);
-        [&self.lock, &self.log].into_iter().chain(written).try_for_each(Anchor::check)
+        [&self.lock, &self.log, &self.mark].into_iter().chain(written).try_for_each(Anchor::check)
     }
 
     /// Notes the last write, if the one that was noted before is still there. To be called after
