@@ -9,7 +9,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use memory::heap::{self, Allocator, Scope, When};
 use mimalloc::MiMalloc;
-use mimalloc::sys::{mi_collect, mi_option_purge_delay, mi_option_set};
+use mimalloc::sys::{
+    mi_collect, mi_option_arena_purge_min_size, mi_option_purge_delay, mi_option_set,
+};
 
 #[global_allocator]
 static ALLOCATOR: Tight = Tight;
@@ -18,6 +20,8 @@ static ALLOCATOR: Tight = Tight;
 const PURGE_DELAY_MS: c_long = 30_000;
 /// The kernel counts freed memory against the limit until it is purged.
 const SCARCE_PURGE_DELAY_MS: c_long = 10;
+/// The least that mimalloc can purge.
+const PURGED_FROM_KIB: c_long = 64;
 /// A smaller block has hardly a page to itself.
 const DISCARDED_FROM_BYTES: usize = 12 << 10;
 
@@ -130,6 +134,13 @@ unsafe impl GlobalAlloc for Tight {
     }
 }
 
+/// Where the kernel has huge pages, mimalloc gives back only whole ones by default. One small block
+/// that stays would then keep 2 MiB of freed memory, which counts against the process' limit.
+pub(crate) fn purge_small_ranges() {
+    // SAFETY: the option is one word, and either value is right for whoever reads it.
+    unsafe { mi_option_set(mi_option_arena_purge_min_size, PURGED_FROM_KIB) };
+}
+
 /// Lets the memory budget of a member steer the allocator.
 pub(crate) fn hand_over() {
     heap::set(Allocator {
@@ -181,6 +192,29 @@ mod tests {
             let is_mimalloc = unsafe { mimalloc::sys::mi_any_heap_contains(words.as_ptr().cast()) };
             assert_eq!(is_mimalloc, length != 65_536);
         }
+    }
+
+    #[test]
+    fn freed_memory_goes_back_although_a_block_stays_in_each_huge_page() {
+        let page_bytes = rustix::param::page_size();
+        let is_resident = |address: &usize| {
+            let (page, mut flags) = (std::ptr::without_provenance_mut(*address), 0);
+            // SAFETY: it only looks at the page tables, and writes one byte for this one page.
+            assert_eq!(unsafe { libc::mincore(page, page_bytes, &raw mut flags) }, 0);
+            flags & 1 == 1
+        };
+        purge_small_ranges();
+        let mut blocks = Vec::from_iter((0..32 << 10).map(|number| (number, vec![7_u8; 1 << 10])));
+        let pages = blocks.iter().map(|(_, block)| block.as_ptr().addr() / page_bytes * page_bytes);
+        let pages = std::collections::BTreeSet::from_iter(pages);
+        blocks.retain(|(number, _)| number % 1_024 == 0);
+        // Only one thread purges at a time, and those of other tests may be at it.
+        let is_back = (0..1_000).any(|_| {
+            // SAFETY: any thread may call it at any time.
+            unsafe { mi_collect(true) };
+            pages.iter().filter(|it| is_resident(it)).count() < pages.len() / 2
+        });
+        assert!(is_back && blocks.iter().all(|(_, block)| *block == [7; 1 << 10]));
     }
 
     #[test]

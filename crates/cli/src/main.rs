@@ -67,6 +67,7 @@ use args::{Arguments, Benches, Command, OtherBench};
 
 fn main() -> ExitCode {
     memory::huge_pages::defer();
+    allocator::purge_small_ranges();
     let arguments = match args::parse() {
         Ok(arguments) => arguments,
         Err(error) => return finish(args::refuse(&error)),
