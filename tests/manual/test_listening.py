@@ -44,13 +44,14 @@ class Everywhere(Quorate):
         return [*super().command(member), *flags]
 
 
-def milvus_says(host: str) -> str:
+def milvus_says(host: str, body: str) -> str:
     """What the port for Milvus answers to a call."""
-    command = ["curl", "--silent", "--http2-prior-knowledge", "--noproxy", "*"]
-    command += ["--dump-header", "-", "--output", "/dev/null"]
-    command += ["--header", "content-type: application/grpc", "--data-binary", "@-"]
+    command = ["curl", "--silent", "--show-error", "--http2-prior-knowledge", "--noproxy", "*"]
+    command += ["--dump-header", "-", "--output", "/dev/null", "--request", "POST"]
+    command += ["--header", "content-type: application/grpc"]
+    command += ["--data-binary", "@-"] if body else []
     url = f"http://{host}:7423/milvus.proto.query.QueryCoord/GetComponentStates"
-    return tool(*command, url, given="\0" * 5)
+    return tool(*command, url, given=body)
 
 
 @pytest.mark.parametrize("system", ["usual", "bindv6only", "disable_ipv6", "without IPv6"])
@@ -73,5 +74,6 @@ def test_every_address_is_served(
             assert json.loads(group.order("status", "-o", "json", f"--coordinators={host}:7420"))
             get(f"http://{host}:7422/readyz")
             socket.create_connection((host.strip("[]"), 7421)).close()
-        assert "grpc-status: 0" in milvus_says("127.0.0.1")
-        assert not has_ipv6 or "milvus.allow" in milvus_says("[::1]")
+        assert "grpc-status: 0" in milvus_says("127.0.0.1", "\0" * 5)
+        # A refusal does not wait for the body, and curl 7.88 drops an answer that overtakes it.
+        assert not has_ipv6 or "milvus.allow" in milvus_says("[::1]", "")
