@@ -170,26 +170,10 @@ fn train(
     Ok(())
 }
 
-/// That of the tool chain or the one on the PATH, if it fits the compiler; or else ours.
+/// That of the tool chain, because each version of LLVM can have its own format of profiles.
 fn profdata(workspace: &Workspace) -> anyhow::Result<Command> {
-    let compiler = output(workspace.command("rustc").arg("-vV"))?;
-    let needed = llvm_major(&compiler).context("rustc does not name its LLVM")?;
-    let fits = |mut tool: Command| {
-        output(tool.args(["merge", "--version"])).is_ok_and(|it| llvm_major(&it) == Some(needed))
-    };
-    let present = [dist::tools(workspace)?.join("llvm-profdata"), "llvm-profdata".into()];
-    if let Some(program) = present.iter().find(|it| fits(Command::new(it))) {
-        return Ok(Command::new(program));
-    }
-    let ours = || tools::PROFDATA.command(workspace);
-    ensure!(fits(ours()?), "xtask/src/tools.rs must pin the llvm-profdata of LLVM {needed}");
-    ours()
-}
-
-/// Each major version can have its own format of profiles.
-fn llvm_major(version: &str) -> Option<u32> {
-    let (_, rest) = version.split_once("LLVM version")?;
-    rest.trim_start_matches([':', ' ']).split('.').next()?.parse().ok()
+    output(workspace.command("rustup").args(["component", "add", "llvm-tools"]))?;
+    Ok(Command::new(dist::tools(workspace)?.join("llvm-profdata")))
 }
 
 #[cfg(test)]
@@ -203,12 +187,5 @@ mod tests {
         assert!(check_match(profile, symbols).is_ok());
         assert!(check_match(profile, &symbols.replace("h1E", "h2E")).is_err());
         assert!(check_match(profile, "").is_err());
-    }
-
-    #[test]
-    fn the_version_of_llvm_is_read_from_the_compiler_and_from_its_tools() {
-        assert_eq!(llvm_major("release: 1.95.0\nLLVM version: 22.1.2\n"), Some(22));
-        assert_eq!(llvm_major("LLVM:\n  Debian LLVM version 14.0.6\n  Optimized build."), Some(14));
-        assert_eq!(llvm_major(""), None);
     }
 }

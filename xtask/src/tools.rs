@@ -19,8 +19,6 @@ pub(crate) struct Tool {
 pub(crate) const ACTIONLINT: Tool = Tool { program: "actionlint", package: "actionlint==1.7.12" };
 pub(crate) const CARGO_DENY: Tool = Tool { program: "cargo-deny", package: "cargo-deny==0.19.0" };
 pub(crate) const HELM: Tool = Tool { program: "helm", package: "kubernetes-helm==4.2.0" };
-/// Its major version must be that of the LLVM in `rustc -vV`.
-pub(crate) const PROFDATA: Tool = Tool { program: "llvm-profdata", package: "llvm-tools==22.1.2" };
 pub(crate) const FROM_PYPI: &str = "xtask/release-tools.txt";
 
 impl Tool {
