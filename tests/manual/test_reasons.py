@@ -50,7 +50,7 @@ TESTED = [
     ("milvus_keys_outdated", "milvus/lab/files/guarded.py", "old_volumes"),
     (
         "milvus_storage_unseen",
-        "it/etcd_keys/guards/files.rs",
+        "it/slow/etcd_keys/guards/files.rs",
         "a_storage_that_is_not_seen_holds_no_start",
     ),
     ("milvus_reserve_unchecked", "milvus/lab/backup/woodpecker.py", "far_behind"),

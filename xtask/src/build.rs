@@ -1,5 +1,5 @@
-//! Builds every target of the workspace, with the features of plain `cargo test`, whose build it
-//! shares. Nothing is run here.
+//! Builds every target of the workspace, also the slow tests. It shares all but the package `tests`
+//! with the build of plain `cargo test`. Nothing is run here.
 //! Called by whatever needs a test program or the program itself.
 
 use std::io::BufReader;
@@ -87,7 +87,7 @@ impl Built {
 
 fn targets(workspace: &Workspace, which: &[&str]) -> anyhow::Result<Built> {
     let mut cargo = workspace.build.cargo(workspace, "build");
-    cargo.args(["--quiet", "--message-format", "json"]).args(which);
+    cargo.args(["--quiet", "--message-format", "json", "--features", "tests/slow"]).args(which);
     let mut building = cargo.stdout(Stdio::piped()).spawn().context("no cargo")?;
     let messages = BufReader::new(building.stdout.take().context("cargo has no output")?);
     let (mut programs, mut shown, mut warnings) = (Vec::new(), Vec::new(), 0);

@@ -58,6 +58,7 @@ const ALL: &[Step] = &[
     // `.ci/run` calls this one itself, beside those above.
     ("cargo test", Check(tests::all)),
     BUILD,
+    ("the slow Rust tests", Check(tests::slow)),
     ("documented commands exist", Check(documented::check)),
     ("docs/settings.md is fresh", Check(settings_page::check)),
     ("the examples in the manual", Check(|workspace| manual::run(workspace, &[]))),

@@ -19,6 +19,11 @@ pub(crate) fn all(workspace: &Workspace) -> anyhow::Result<()> {
     run(workspace.build.cargo(workspace, "test").arg("--no-fail-fast"))
 }
 
+/// The tests that the README's command leaves out.
+pub(crate) fn slow(workspace: &Workspace) -> anyhow::Result<()> {
+    run(integration(workspace)?.arg("slow::"))
+}
+
 /// The tests that need no other process.
 pub(crate) fn units(workspace: &Workspace) -> anyhow::Result<()> {
     let units = build::product(workspace)?.programs.iter().filter(|program| program.is_unit);

@@ -56,8 +56,8 @@ impl Scan {
 
 #[test]
 fn neither_a_scan_nor_an_export_pushes_out_the_hot_ones() {
-    let last = if is_at_scale() { 2_000 } else { 170 };
-    for pages in [1, 2, 5] {
+    let (last, pages) = if is_at_scale() { (2_000, &[1, 2, 5][..]) } else { (170, &[2][..]) };
+    for &pages in pages {
         let mut service = service(4, last);
         (0..3).for_each(|_| service.burst(HOT));
         let mut scan = Scan::new(71..=last, 24, pages);
@@ -138,8 +138,8 @@ fn more_than_half_of_the_group_is_for_a_tenant_only_while_others_leave_it() {
 
 #[test]
 fn a_tenant_wakes_where_its_files_are() {
-    let tenants = if is_at_scale() { 2_000 } else { 200 };
-    for nodes in [4, 40] {
+    let (tenants, nodes) = if is_at_scale() { (2_000, &[4, 40][..]) } else { (200, &[4][..]) };
+    for &nodes in nodes {
         let mut service = service(nodes, tenants);
         let mut files = BTreeSet::<(u64, NodeId)>::new();
         let (mut repeated, mut at_home) = (0, 0);

@@ -8,7 +8,7 @@ use prost_types::FileDescriptorSet;
 use tests::processes::quorate;
 use tests::surface::{Lines, of_binary, of_protocol, of_sources};
 
-const RELEASED: &str = include_str!("../data/released/surface.list");
+const RELEASED: &str = include_str!("../../data/released/surface.list");
 
 const CLIENT: &str = "../crates/quorate-client/src";
 

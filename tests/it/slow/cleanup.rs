@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use tests::processes::{json, quorate, wait_for};
 
-use crate::bench::{against_script, bench_in, write_script};
+use crate::slow::bench::{against_script, bench_in, write_script};
 use crate::waiting::Talker;
 
 #[test]
