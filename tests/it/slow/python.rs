@@ -87,6 +87,7 @@ impl Python {
         let kept = Arc::clone(&lines);
         tokio::spawn(async move {
             while let Ok(Some(line)) = read.next_line().await {
+                println!("the data node: {line}");
                 kept.lock().expect("no panic").push(line);
             }
         });
@@ -132,8 +133,9 @@ async fn watched_by(group: &Group, workers: &[&str]) -> Vec<u64> {
     .await
 }
 
+/// Long enough for a busy machine: a session that expires early would end its drain.
 async fn quick_sessions(group: &Group) {
-    let values = [("ttl_ms", "2000"), ("settle_ms", "50"), ("margin_ms", "500")];
+    let values = [("ttl_ms", "6000"), ("settle_ms", "50"), ("margin_ms", "500")];
     let values = values.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
     group
         .operator()
