@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use client::proto::GetSettingsRequest;
+use client::proto::{GetSettingsRequest, SetSettingsRequest};
 use console::{Code, Failure, Output, table};
 use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
@@ -91,6 +91,9 @@ pub(super) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     let window = window(group).await?;
+    // A worker that returns empty is given its share at once, which would count as unasked moves.
+    let values = [("channel_balance_policy".to_owned(), "none".to_owned())].into();
+    group.operator.set_settings(SetSettingsRequest { write: None, values }).await?;
     let mut drills = Vec::new();
     if matches!(drill, Drill::Failover | Drill::All) {
         let mut stage = Stage::begin("failover", group, output, window).await?;
