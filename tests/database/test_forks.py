@@ -15,7 +15,7 @@ from words import Words, add_node, add_tenant
 
 # Its child prints how each way to use the package fares, and then the parent searches.
 PROGRAM = """
-import asyncio, os, sys, time, quorate
+import asyncio, os, sys, quorate
 
 async def search(router):
     return (await router.search("words", b"", timeout=20)).parts
@@ -45,6 +45,8 @@ else:
 if sys.argv[1] == "used":
     run(search(router))
 if not os.fork():
+    # gRPC's fork handlers would have started threads, which crash the child only now and then.
+    assert len(os.listdir("/proc/self/task")) == 1
     if sys.argv[1] != "closed":
         show(asyncio.run, search(router))
         show(asyncio.run, router.warm("words"))
@@ -52,7 +54,6 @@ if not os.fork():
         asyncio.run(router.__aexit__())
         asyncio.run(client.close())
     show(asyncio.run, anew())
-    time.sleep(0.2)  # no thread of gRPC may crash it meanwhile
     os._exit(0)
 assert (status := os.wait()[1]) == 0, status
 show(run, search(router) if sys.argv[1] in ("opened", "used") else anew())
@@ -73,9 +74,10 @@ async def test_a_fork_with_a_router(work: Path, state: str) -> None:
     async with Cluster(work).group() as cluster:
         cluster.spawn("forks", [sys.executable, "-c", PROGRAM, state], await serve_words(cluster))
         await until("it ends", lambda: cluster.running["forks"].poll() is not None)
-        lines = (work / "forks.log").read_text().splitlines()
+        log = (work / "forks.log").read_text()
+        results = [it for it in log.splitlines() if it.startswith(("[", "Q", "U"))]
         child = ["[b'words']"] if state == "closed" else ["QuorateError FORKED True"] * 4
-        assert [it for it in lines if it.startswith(("[", "Q", "U"))] == [*child, "[b'words']"]
+        assert results == [*child, "[b'words']"], log
 
 
 async def test_the_server_in_the_readme(work: Path) -> None:

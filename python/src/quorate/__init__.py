@@ -1,6 +1,6 @@
 """Build a database on the Quorate coordinator. The protocol's messages are in `quorate.v1`."""
 
-from . import _check_system, _import_grpc  # noqa: F401
+from . import _check_system  # noqa: F401
 from ._client import Client
 from ._engine import Engine, Growing, Memory, Segment, ShardLeader, View
 from ._errors import ChannelLost, InvalidQuery, QuorateError, Unavailable

@@ -71,4 +71,7 @@ def _in_child() -> None:
         _parent = os.getppid()
 
 
+# gRPC's own support for forks does not cover asyncio, and often crashes a child before it can say
+# what is wrong. The variable has to stay set, because gRPC reads it at its first use.
+os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 os.register_at_fork(before=_before_fork, after_in_child=_in_child)
