@@ -101,6 +101,12 @@ def move(scene: Scene, milvus: Separate, table: Table) -> None:
             it.id for it in scene.inside.distribution(node).segments if it.collection == table.id
         }
 
+    def is_settled() -> bool:
+        copies = [segment for node in nodes(milvus) for segment in held(node)]
+        return len(copies) == len(set(copies))
+
+    # The killed node made the balancer move segments, and only a copy that serves can be moved.
+    wait_for("each segment to have one copy", 30, is_settled)
     target, *_, source = sorted(nodes(milvus), key=lambda node: len(held(node)))
     segment, server = min(held(source)), scene.inside.server
     utility.load_balance(table.name, server(source), [server(target)], [segment], timeout=TIMEOUT)
