@@ -45,6 +45,9 @@ class Stage:
         if self.keys:
             shutil.rmtree(self.data / "milvus", ignore_errors=True)
             shutil.copytree(self.data / "prepared", self.data / "milvus")
+            if isinstance(group, Quorate):
+                # To Quorate, the first write of Milvus' session counter is a Milvus that starts.
+                group.order("milvus", "new")
             self.restore(Client(group.endpoints))
         self.milvus.foreign = ours
         self.milvus.start()
