@@ -62,7 +62,10 @@ class Adoption:
     def __init__(self, group: Quorate, data: Path, found: dict[str, object]) -> None:
         self.group, self.found = group, found
         self.scene, self.tables = Scene(self.group, data, found), dict[str, Table]()
-        self.milvus: Separate = self.scene.separate(COMMON_SESSION_TTL="15")
+        # A physical channel for each table: where two share one, a data node of 2.3.5 that starts
+        # can skip unflushed rows (milvus-io/milvus#34255).
+        settings = {"COMMON_SESSION_TTL": "15", "ROOTCOORD_DMLCHANNELNUM": "8"}
+        self.milvus: Separate = self.scene.separate(**settings)
         self.keys = self.scene.inside.keys
 
     def run(self) -> None:
