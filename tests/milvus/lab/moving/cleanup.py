@@ -39,7 +39,7 @@ class Cleanup:
         self.milvus = Standalone(processes, data / "milvus", self.single)
         self.milvus.settings |= BRISK | HASTY
         self.older, self.newer = set[Path](), set[Path]()
-        self.patience = 12.0  # seconds: four intervals, or twice what the slowest control took
+        self.patience = 12.0  # seconds: four intervals, or twice what the control took
 
     def files(self) -> set[Path]:
         return {it for it in (self.milvus.data / "files").glob("*_log/**/*") if it.is_file()}
@@ -87,17 +87,13 @@ class Cleanup:
         require(not lost, f"{name}: {len(lost)} files were deleted")
         self.found[name] = f"all files kept for {self.patience:.0f} s"
 
-    def controls(self) -> None:
+    def control(self) -> None:
         with self.trial(self.plain):
             with patch.dict(os.environ, QUORATE_MILVUS__REQUIRE_CONSENT="false"):
                 self.plain.start()
             self.deleted("empty, without the guard", self.older | self.newer)
             require(self.plain.reports("milvus_began_empty"), "`health` has no note")
             Typed(self.plain, "health").succeeds()
-        with self.trial(self.single):
-            self.single.restore(self.backup)
-            tool(ETCDCTL, f"--endpoints={self.single.endpoints}", "del", GUARD)
-            self.deleted("restored, without the guard", self.newer)
 
     def guarded(self, name: str, group: Quorate) -> None:
         self.milvus.start()
@@ -107,7 +103,7 @@ class Cleanup:
 
     def run(self) -> None:
         self.prepare()
-        self.controls()
+        self.control()
         with self.trial(self.single):
             self.single.start()
             self.milvus.start_role("standalone", "standalone", 19091)
@@ -120,6 +116,10 @@ class Cleanup:
             self.plain.start()
             Typed(self.plain, "etcd", "import", "--file", self.snapshot).succeeds()
             self.guarded("imported from a file", self.plain)
+        with self.trial(self.single):
+            self.single.restore(self.backup)
+            tool(ETCDCTL, f"--endpoints={self.single.endpoints}", "del", GUARD)
+            self.guarded("restored, and the key of the pause deleted", self.single)
         with self.trial(self.single):
             self.single.restore(self.backup)
             self.guarded("restored", self.single)
