@@ -175,8 +175,9 @@ async def test_a_router_with_too_many_names_does_not_blame_the_quorum(work: Path
 
 
 @pytest.mark.parametrize("turns", [0, 1])
+@pytest.mark.parametrize("seconds_to_gather", [0, 0.2])
 async def test_nor_does_one_whose_event_loop_is_held_up_until_the_deadline(
-    work: Path, turns: int
+    work: Path, turns: int, seconds_to_gather: float
 ) -> None:
     async def hold_up() -> None:
         """As thousands of searches would: before the first read is sent, or right after it."""
@@ -187,7 +188,9 @@ async def test_nor_does_one_whose_event_loop_is_held_up_until_the_deadline(
     async with on_demand(Cluster(work), 1) as it:
         await it.answers("t1")
         searches = [found(it.router, f"x{number}", timeout=1) for number in range(100)]
-        errors = await asyncio.gather(*searches, hold_up(), return_exceptions=True)
+        gathered = asyncio.gather(*searches, hold_up(), return_exceptions=True)
+        threading.Event().wait(seconds_to_gather)  # the timers of the first search fall due
+        errors = await gathered
         reasons = {error.reason for error in errors if isinstance(error, quorate.QuorateError)}
         assert "TOO_MANY_LOOKUPS" in reasons and "NO_QUORUM" not in reasons
 
