@@ -6,9 +6,11 @@ makes the revealing calls just before: that proves the aim, and fills any cache.
 
 import argparse
 import base64
+import os
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
+from unittest.mock import patch
 
 from access.calls import ETCD, GATEWAY, Call, Method, Port, call, methods, tenant
 from harness.checks import require
@@ -184,7 +186,9 @@ def bearer(token: str) -> dict[str, str]:
 def run(_: argparse.Namespace, processes: Processes, data: Path, found: dict[str, object]) -> None:
     for name, kind in (("auth enable", Quorate), ("TLS", Secured)):
         group = kind(processes, data / kind.__name__, False)
-        group.start()
+        # One key is that of a Milvus, and is put again after each delete.
+        with patch.dict(os.environ, QUORATE_MILVUS__REQUIRE_CONSENT="false"):
+            group.start()
         for member in group.members:
             group.caught_up(member)
         scene = Scene(group)

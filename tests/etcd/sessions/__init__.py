@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from harness.checks import Failed
-from harness.groups import Group
+from harness.groups import Group, Quorate
 from harness.processes import Processes
 from harness.waiting import wait_for
 from sessions import roles
@@ -66,6 +66,8 @@ def pause(group: Group, client: Client, member: int) -> None:
 
 
 def play(seconds: int, group: Group) -> dict[str, Counter[str]]:
+    if isinstance(group, Quorate):
+        group.order("milvus", "new")
     client, end = Client(group), time.monotonic() + seconds
     for ttl in TTLS * 3:
         client.repeat(partial(roles.node, client, ttl))
