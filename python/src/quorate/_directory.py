@@ -143,10 +143,11 @@ class Directory:
 
     def _schedule_lag_check(self) -> None:
         if not self._lag_check:
-            loop = asyncio.get_running_loop()
+            loop, since = asyncio.get_running_loop(), now()
             # One turn of the loop later, when the reads that were just started have queued up.
-            check = (loop.call_soon, self._check_lag, now())
-            self._lag_check = loop.call_later(LAG_CHECK_SECONDS, *check)
+            self._lag_check = loop.call_later(
+                LAG_CHECK_SECONDS, lambda: loop.call_soon(self._check_lag, since)
+            )
 
     def _check_lag(self, since: float) -> None:
         """A flood also holds up the event loop, which then reads no answers."""
