@@ -69,8 +69,7 @@ class Cluster(Processes):
                 # On the members' host, which their certificate names.
                 self.relays.append(Relay(address, listener=socket.create_server((self.host, 0))))
                 stack.callback(self.relays[-1].close)
-            relayed = [it.endpoint for it in self.relays]
-            self.routing = await enter(quorate.Client(relayed, self.credentials))
+            self.routing = await enter(self.relayed_client())
             self.router = await enter(quorate.Router(self.routing, tls=self.nodes_tls))
             self.judge = Judge(Database(self.store, self.router), self.seed)
             if settings := self.store.config.garbage_settings() | settings:
@@ -85,6 +84,14 @@ class Cluster(Processes):
                 while isinstance(first, ExceptionGroup):
                     first = first.exceptions[0]
                 raise first from None
+
+    def relayed_client(self) -> quorate.Client:
+        """Also when a member names the leader's own address, which would lead around a cut."""
+        relayed = {it.targets: it.endpoint for it in self.relays}
+        client = quorate.Client(list(relayed.values()), self.credentials)
+        connections, connect = client._connections, client._connections._connect
+        connections._connect = lambda address: connect(relayed.get(address, address))  # type: ignore[method-assign]
+        return client
 
     def module_of(self, name: str) -> str:
         return self.modules.get(name, self.worker_module)

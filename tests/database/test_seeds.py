@@ -4,6 +4,7 @@ import asyncio
 import dataclasses
 import itertools
 import json
+import math
 import subprocess
 import time
 from collections.abc import Awaitable, Callable, Sequence
@@ -105,7 +106,17 @@ async def run(
 
 
 async def hold_health_to_searches(cluster: Cluster, explained: list[str]) -> None:
-    """Asks over the router's links. An answer counts if searches failed before and after it."""
+    """Asks over the router's links. An answer counts if searches failed before and after it.
+
+    After a cut, `health` connects anew, while the router's calls must first time out.
+    """
+
+    def is_reconnecting() -> bool:
+        nonlocal cut_at
+        if any(it.is_silent for it in cluster.relays):
+            cut_at = time.monotonic()
+            return False
+        return time.monotonic() - cut_at < UNEXPLAINED_SECONDS
 
     def failing() -> list[float]:
         fresh = (it for it in reversed(cluster.judge.searches) if not it.accept_stale)
@@ -113,12 +124,18 @@ async def hold_health_to_searches(cluster: Cluster, explained: list[str]) -> Non
 
     command = [cluster.program, "health", "--output=json"]
     command += ["--coordinators", ",".join(cluster.routing.addresses)]
+    cut_at = -math.inf
     while True:
         await asyncio.sleep(0.1)
+        if is_reconnecting():
+            continue
         if not (before := failing()) or time.monotonic() - before[-1] < UNEXPLAINED_SECONDS:
             continue
         was_cut = any(it.is_silent for it in cluster.relays)
         health = await asyncio.to_thread(subprocess.run, command, capture_output=True)
+        if was_cut and not any(it.is_silent for it in cluster.relays):
+            cut_at = time.monotonic()  # it has ended during this call
+            continue
         said, complaint = health.stdout, health.stderr
         causes = CAUSES & {it["reason"] for it in json.loads(said or "{}").get("findings", [])}
         if was_cut and health.returncode:
