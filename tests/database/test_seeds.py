@@ -110,6 +110,7 @@ async def hold_health_to_searches(cluster: Cluster, explained: list[str]) -> Non
 
     After a cut, `health` connects anew, while the router's calls must first time out.
     """
+    cut_at = -math.inf
 
     def is_reconnecting() -> bool:
         nonlocal cut_at
@@ -124,7 +125,6 @@ async def hold_health_to_searches(cluster: Cluster, explained: list[str]) -> Non
 
     command = [cluster.program, "health", "--output=json"]
     command += ["--coordinators", ",".join(cluster.routing.addresses)]
-    cut_at = -math.inf
     while True:
         await asyncio.sleep(0.1)
         if is_reconnecting():
