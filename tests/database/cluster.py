@@ -90,7 +90,11 @@ class Cluster(Processes):
         relayed = {it.targets: it.endpoint for it in self.relays}
         client = quorate.Client(list(relayed.values()), self.credentials)
         connections, connect = client._connections, client._connections._connect
-        connections._connect = lambda address: connect(relayed.get(address, address))  # type: ignore[method-assign]
+
+        def through_relay(address: str) -> object:
+            return connect(relayed.get(address, address))
+
+        connections._connect = through_relay  # type: ignore[method-assign, assignment]
         return client
 
     def module_of(self, name: str) -> str:
