@@ -12,6 +12,8 @@ from quorate.v1.placement_pb2 import Finding
 from tenants import Tenant, Tenants
 
 UNEXPLAINED_SECONDS = 15.0
+# A finding ends with its cause, and the loads that catch up are only a finding after this long.
+CATCH_UP_SECONDS = 10.0
 # Within this time a write is published, also on a busy machine.
 SEAL_SECONDS = 10.0
 # These concern everybody. The other causes count only for a collection that they name.
@@ -28,7 +30,7 @@ class Health:
     def __init__(self, tenants: Tenants) -> None:
         self.tenants, self.operator = tenants, tenants.operator
         self.looked_at = 0.0
-        self.latest: deque[list[Finding]] = deque(maxlen=3)
+        self.latest: deque[tuple[float, list[Finding]]] = deque()
         # Which segments are searched while newer ones are not, and since when.
         self.waiting: dict[Tenant, tuple[set[int], float]] = {}
         # What was said about each tenant whose trouble lasted.
@@ -41,9 +43,11 @@ class Health:
                 await self.look()
 
     async def look(self) -> None:
-        """Any of the last three answers counts, since the trouble may just have ended."""
-        self.latest.append(await self.operator.health())
+        answer = await self.operator.health()
         before, asked = self.looked_at, time.monotonic()
+        self.latest.append((asked, answer))
+        while asked - self.latest[0][0] > CATCH_UP_SECONDS:
+            self.latest.popleft()
         self.looked_at = asked
         for tenant in list(self.tenants.served):
             failed = tenant.failing
@@ -69,14 +73,14 @@ class Health:
         named = re.compile(rf"\b({tenant.name}|collection {tenant.collection_id})\b")
         said = {
             it.reason: f"{it.text} {it.remedy}"
-            for findings in self.latest
+            for _, findings in self.latest
             for it in findings
             if it.reason in OF_ALL
             or (it.reason in causes and named.search(it.text))
             or (it.reason == "on_demand_waiting" and tenant in self.tenants.on_demand)
         }
         if not said:
-            texts = [f"{it.reason}: {it.text}" for it in self.latest[-1]]
+            texts = [f"{it.reason}: {it.text}" for it in self.latest[-1][1]]
             raise Unexplained(f"{tenant.name}: {trouble}, but health says {texts}")
         self.explained.setdefault(tenant, {}).update(said)
 

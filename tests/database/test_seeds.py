@@ -108,16 +108,9 @@ async def run(
 async def hold_health_to_searches(cluster: Cluster, explained: list[str]) -> None:
     """Asks over the router's links. An answer counts if searches failed before and after it.
 
-    After a cut, `health` connects anew, while the router's calls must first time out.
+    When a cause ends, `health` connects anew, while the router's calls must first time out.
     """
-    cut_at = -math.inf
-
-    def is_reconnecting() -> bool:
-        nonlocal cut_at
-        if any(it.is_silent for it in cluster.relays):
-            cut_at = time.monotonic()
-            return False
-        return time.monotonic() - cut_at < UNEXPLAINED_SECONDS
+    excused_at = -math.inf
 
     def failing() -> list[float]:
         fresh = (it for it in reversed(cluster.judge.searches) if not it.accept_stale)
@@ -127,22 +120,21 @@ async def hold_health_to_searches(cluster: Cluster, explained: list[str]) -> Non
     command += ["--coordinators", ",".join(cluster.routing.addresses)]
     while True:
         await asyncio.sleep(0.1)
-        if is_reconnecting():
-            continue
-        if not (before := failing()) or time.monotonic() - before[-1] < UNEXPLAINED_SECONDS:
+        if not (before := failing()):
             continue
         was_cut = any(it.is_silent for it in cluster.relays)
         health = await asyncio.to_thread(subprocess.run, command, capture_output=True)
-        if was_cut and not any(it.is_silent for it in cluster.relays):
-            cut_at = time.monotonic()  # it has ended during this call
-            continue
+        is_cut = any(it.is_silent for it in cluster.relays)
         said, complaint = health.stdout, health.stderr
         causes = CAUSES & {it["reason"] for it in json.loads(said or "{}").get("findings", [])}
         if was_cut and health.returncode:
             causes.add("unreachable")
         explained += causes
         said_at = time.monotonic()
+        if causes or (was_cut and not is_cut):
+            excused_at = said_at
         await asyncio.sleep(1)
-        while not causes and before[-1] in (after := failing()):
+        is_due = said_at - max(before[-1], excused_at) >= UNEXPLAINED_SECONDS
+        while is_due and before[-1] in (after := failing()):
             assert after[0] < said_at, f"{cluster.judge.failures()[-1]}, but {said + complaint!r}"
             await asyncio.sleep(0.1)
