@@ -59,15 +59,17 @@ func main() {
 	var results []common.ResourceSyncResult
 	phase, message, said, began := common.OperationRunning, "", "", meta.Now()
 	for !phase.Completed() {
-		if limit.Err() != nil {
-			log.Fatal("the sync has not ended: ", message)
-		}
 		live := must(cluster.GetManagedLiveObjs(wanted, isTracked))
 		step, cleanup, err := sync.NewSyncContext("revision",
 			sync.Reconcile(wanted, live, namespace, cluster), config, config, kubectl, namespace,
 			cluster.GetOpenAPISchema(), sync.WithInitialState(phase, message, results, began),
 			sync.WithOperationSettings(false, true, false, false), sync.WithLogr(quiet))
 		check(err)
+		if limit.Err() != nil {
+			// As Argo CD does; otherwise a running hook keeps its finalizer and cannot be deleted.
+			step.Terminate()
+			log.Fatal("the sync has not ended: ", message)
+		}
 		step.Sync()
 		cleanup()
 		if phase, message, results = step.GetState(); message != said {
