@@ -37,7 +37,7 @@ fn a_sound_group_lets_milvus_start_whatever_its_backup_does() {
         let (milvus, collects) = group.runtime.block_on(Process::start(&address, ROOT)).unwrap();
         assert!(!collects && begun.elapsed() >= Duration::from_secs(5), "{silence}");
         assert!(findings(group, "milvus_cleanup_off")[0].contains("ends by itself"));
-        shell(group, ANSWER, 0, "");
+        bring_back_share(group);
         // Or the next look at a share that answers would come after most of a minute.
         group.must("member transfer-leader");
         wait_for("the pause to end", || findings(group, "milvus_cleanup_off").is_empty());
@@ -61,7 +61,7 @@ fn the_backup_ends_no_pause_that_a_loss_has_asked_for_meanwhile() {
     assert_eq!(run(group, ROOT, 2), Answer::Paused);
     delete(group, "by-dev/meta/datacoord-meta/s/7/8/1");
     group.must("milvus accept-loss");
-    shell(group, ANSWER, 0, "");
+    bring_back_share(group);
     wait_for("the backup", || findings(group, "backup_late").is_empty());
     assert_eq!(run(group, ROOT, 2), Answer::Paused);
     group.must("milvus allow-cleanup");
@@ -79,7 +79,9 @@ fn a_rollback_stays_known_without_the_backup_until_it_is_accepted() {
     while_stopped(group, SILENCE);
     let refusal = run(group, ROOT, 3).refusal();
     shell(group, &printed(&refusal, "milvus accept-loss"), 0, "the writes in timeline");
-    while_stopped(group, ANSWER);
+    stop(group);
+    bring_back_share(group);
+    start(group);
     assert_eq!(run(group, ROOT, 3), Answer::Paused);
     group.must("milvus allow-cleanup");
     assert_eq!(run(group, ROOT, 3), Answer::Collects);
@@ -116,7 +118,9 @@ fn a_copy_of_the_disks_keeps_no_milvus_down_that_has_gone_on() {
     while_stopped(group, &format!("rm -r 1 && mv real 1 && {SILENCE}"));
     assert_eq!(run(group, ROOT, 3), Answer::Paused);
     assert!(forked.elapsed() > Duration::from_secs(5));
-    while_stopped(group, ANSWER);
+    stop(group);
+    bring_back_share(group);
+    start(group);
     wait_for("the backup's answer", || !findings(group, "milvus_keys_outdated").is_empty());
     assert_eq!(run(group, ROOT, 4), Answer::Paused);
     let finding = findings(group, "milvus_keys_outdated").remove(0);

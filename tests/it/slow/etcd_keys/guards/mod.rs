@@ -7,6 +7,7 @@ mod deletes;
 mod files;
 mod table;
 
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 use tests::members::starting::Process;
 
 use super::*;
@@ -134,4 +135,10 @@ const COPY: &str = "rm -rf old && mkdir old && cp -a [123] old";
 const ROLL_BACK: &str = "rm -r [123] && cp -a old/* .";
 /// Every call to it then fails.
 const SILENCE: &str = "mv share away && touch share";
-const ANSWER: &str = "rm -r share && mv away share";
+
+/// Puts the share back in one step. A running member would create a missing one anew.
+fn bring_back_share(group: &Group) {
+    let [share, away] = ["share", "away"].map(|name| group.folder.path().join(name));
+    renameat_with(CWD, share, CWD, away, RenameFlags::EXCHANGE).unwrap();
+    shell(group, "rm -r away", 0, "");
+}

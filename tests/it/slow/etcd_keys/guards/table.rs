@@ -95,7 +95,7 @@ fn old_beside_a_silent_backup(group: &mut Group) {
     shell(group, SILENCE, 0, "");
     start(group);
     assert_eq!(run(group, ROOT, 9), Answer::Paused);
-    shell(group, ANSWER, 0, "");
+    bring_back_share(group);
     wait_for("the fork to be found", || !findings(group, "milvus_keys_outdated").is_empty());
     assert_eq!(run(group, ROOT, 9), Answer::Paused, "it has written here since");
     shell(group, "q milvus allow-cleanup", 4, "accept-loss --root by-dev");
