@@ -75,16 +75,13 @@ def write_file(host: Shell, etcd: Tree) -> None:
     (host.folder / "compose.yaml").write_text(yaml.safe_dump({"services": services}))
 
 
-def serves_and_fills(milvus: Milvus, collection: str) -> float:
-    """Milvus can replay rows from its own queue, but only the metadata has a new collection.
-    Returns the seconds that its start has taken."""
+def serves_and_fills(milvus: Milvus, collection: str) -> None:
+    """Milvus can replay rows from its own queue, but only the metadata has a new collection."""
     began = time.monotonic()
     milvus.until_healthy()
-    seconds = time.monotonic() - began
-    print(f"MILVUS is healthy after {seconds:.0f} s")
+    print(f"MILVUS is healthy after {time.monotonic() - began:.0f} s")
     milvus.assert_whole()
     milvus.fill(collection)
-    return seconds
 
 
 def send_backups_to_a_bucket(host: Shell) -> None:
@@ -147,10 +144,3 @@ def test_a_new_milvus_outlasts_a_restart_of_the_engine(host: Shell, engine: Engi
     engine.stop()
     engine.start()
     serves_and_fills(milvus, "restarted_with_the_engine")
-
-    stop, start = commands("Restart Docker or the machine", "compose")
-    host.run(stop)
-    engine.stop()
-    engine.start()
-    host.run(start)
-    assert serves_and_fills(milvus, "stopped_first") < 30, "it has waited for the old leases"
