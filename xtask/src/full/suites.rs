@@ -36,9 +36,10 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("database/balance", Heavy, "database test_balance.py -n 4"),
     ("database/bad-input", Heavy, "database test_bad_input.py -n 4"),
     ("database/package", Light, "database test_package.py"),
-    ("database/tenants", Heavy, "database test_tenants.py -k mixed --seeds 1-30 -n 2"),
+    // One seed at a time. Beside a second one, a load on demand outlasts the search that asked.
+    ("database/tenants", Heavy, "database test_tenants.py -k mixed --seeds 1-30"),
     // Seven seeds in a row have each fault.
-    ("database/one-kind", Heavy, "database test_tenants.py -k one_kind --seeds 1-7 -n 2"),
+    ("database/one-kind", Heavy, "database test_tenants.py -k one_kind --seeds 1-7"),
     ("database/quarantine", Heavy, "database test_quarantine.py -n 2"),
     ("database/garbage", Light, "database test_garbage.py"),
     ("database/restores", Light, "database test_restores.py"),
