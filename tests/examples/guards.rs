@@ -42,8 +42,13 @@ fn is_ready(group: &Group, member: u8) -> bool {
     group.get(member, "/readyz", &Credentials::default()).0 == 200
 }
 
+/// Waits for a member that installs a snapshot, since that answers no call meanwhile.
 fn metric(group: &Group, member: u8, name: &str) -> u64 {
-    let (_, page) = group.get(member, "/metrics", &Credentials::default());
+    let (mut status, mut page) = (0, String::new());
+    wait_for("the metrics", || {
+        (status, page) = group.get(member, "/metrics", &Credentials::default());
+        status != 503
+    });
     let value = page.lines().find_map(|line| line.strip_prefix(&format!("quorate_{name} ")));
     value.unwrap().parse().unwrap()
 }
@@ -180,8 +185,8 @@ fn main() {
     let long = Duration::from_secs(std::env::args().nth(2).map_or(600, |it| it.parse().unwrap()));
     match std::env::args().nth(1).as_deref() {
         Some("low") => low(long),
-        // The delete is smaller than the bound of the history, then larger.
-        Some("full") => [130, 250].into_iter().for_each(full),
+        // With less, the deleted keys need not free the 56 MiB that even an empty member needs.
+        Some("full") => [160, 250].into_iter().for_each(full),
         Some("slow") => slow(),
         Some("crowd") => crowd(long),
         _ => panic!("name one of low, full, slow, crowd"),
