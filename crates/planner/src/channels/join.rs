@@ -47,6 +47,9 @@ pub(crate) fn join(
     if let Some(until) = spread.cooled_at {
         report.wake(Why::CoolingDown { until });
     }
+    if let Some(until) = spread.movable_at {
+        report.wake(Why::MovedLately { until });
+    }
     moves
 }
 

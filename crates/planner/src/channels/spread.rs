@@ -20,7 +20,7 @@ pub(crate) struct Pick {
     pub(crate) chosen: Move,
 }
 
-/// Whether a channel that was moved lately may be picked.
+/// Whether a channel that was moved lately may be picked. One that is on trial never is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rest {
     Needed,
@@ -67,7 +67,7 @@ impl<'a> Spread<'a> {
     pub(crate) fn from(&mut self, targets: &Targets, donor: Position) -> Option<Pick> {
         self.load(targets, donor);
         while let Some(channel) = self.unseen.get_mut(donor)?.as_mut()?.next() {
-            if !self.rested(channel) {
+            if !self.rested(channel, Rest::Needed) {
                 continue;
             }
             let barred = self.barred(targets, channel);
@@ -92,7 +92,7 @@ impl<'a> Spread<'a> {
         let watched = channel.phase.kind() == PhaseKind::Watched;
         let to = targets.position(to).filter(|to| watched && *to != donor)?;
         let barred = self.barred(targets, channel);
-        if barred.binary_search(&to).is_ok() || (rest == Rest::Needed && !self.rested(channel)) {
+        if barred.binary_search(&to).is_ok() || !self.rested(channel, rest) {
             return None;
         }
         let chosen = moved(channel, targets.node(donor)?, targets.node(to)?);
@@ -110,16 +110,20 @@ impl<'a> Spread<'a> {
     /// Remembers when the channel may be moved, if it was moved lately.
     pub(crate) fn wait_for(&mut self, channel: &Channel) {
         if channel.phase.kind() == PhaseKind::Watched {
-            self.rested(channel);
+            self.rested(channel, Rest::Needed);
         }
     }
 
     /// Whether the channel was not moved lately; remembers when the first of the others will be.
-    fn rested(&mut self, channel: &Channel) -> bool {
-        let free_at = channel.placed_at.plus_ms(self.rest_ms);
-        if free_at <= self.view.time() {
+    fn rested(&mut self, channel: &Channel, rest: Rest) -> bool {
+        let state = self.view.state;
+        let rests = (rest == Rest::Needed).then(|| channel.placed_at.plus_ms(self.rest_ms));
+        // A suspect that is moved during its trial gets a new one, and not its planned owner.
+        let tried =
+            state.channel_suspect(&channel.spec.name).and_then(|_| state.survived_at(channel));
+        let Some(free_at) = rests.max(tried).filter(|at| *at > self.view.time()) else {
             return true;
-        }
+        };
         self.movable_at = Some(self.movable_at.map_or(free_at, |at| at.min(free_at)));
         false
     }

@@ -124,3 +124,29 @@ fn channels_that_were_given_to_dead_writers_are_no_suspects() {
         assert_eq!((all.suspects(), all.fixture.state.counts().buffered), (vec![], 0));
     }
 }
+
+#[test]
+fn no_policy_moves_a_suspect_before_its_trial_has_ended() {
+    let eager = ["min_move_interval_ms", "balance_silent_ms", "balance_interval_ms"];
+    let policies = [("consistent_hash", "none"), ("avg_assign", "none"), ("none", "spread")];
+    for (register, balance) in policies {
+        for channels in 1..=6 {
+            let mut all = Writers::new(1, channels);
+            let chosen =
+                [("channel_register_policy", register), ("channel_balance_policy", balance)];
+            all.fixture.policies(&[&eager.map(|it| (it, "500"))[..], &chosen].concat());
+            for _ in 0..3 {
+                all.run(1_000, "none", 0);
+                all.fixture.register("w0", Role::Data);
+            }
+            assert_eq!(all.suspects().len(), channels);
+            all.fixture.register("sound", Role::Data);
+            for _ in 0..220_000 / TICK_MS {
+                all.run(TICK_MS, "none", 0);
+                all.fixture.answer_all();
+            }
+            let left = (all.suspects(), all.fixture.shown());
+            assert_eq!(left, (vec![], String::new()), "{register}, {channels} channels");
+        }
+    }
+}
