@@ -59,7 +59,11 @@ impl World {
             2..=5 => self.register(&mut dice),
             6 => Command::Query(changes::first(&mut dice)),
             7 if self.has_garbage => {
-                let values = [("collect_garbage", "true"), ("garbage_retention_ms", "8000")];
+                let values = [
+                    ("collect_garbage", "true"),
+                    ("garbage_retention_ms", "8000"),
+                    ("garbage_generation", &state.revision().generation().to_string()),
+                ];
                 Command::SetPolicy { values: values.map(|it| (text(it.0), text(it.1))).into() }
             }
             _ if self.has_garbage && dice.once_in(6) => self.death_or_garbage(state, &mut dice),
