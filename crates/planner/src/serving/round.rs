@@ -127,6 +127,12 @@ impl<'a> Round<'a> {
         self.moves_left().min(self.transfers_left)
     }
 
+    /// The most that [`Self::transfers_left`] can ever be.
+    pub(super) fn transfers_max(&self) -> usize {
+        let allowed = usize::try_from(self.state.number(Setting::ItemMovesMax));
+        allowed.unwrap_or(usize::MAX).min(self.moves_max)
+    }
+
     pub(super) fn choose(&mut self, key: ItemKey, action: ItemAction, cause: Cause) {
         self.ledger.set_aside(key);
         self.moves.push(ItemMove { key, guard: self.state.item_epoch(key), action, cause });

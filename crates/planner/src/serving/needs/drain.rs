@@ -50,8 +50,7 @@ pub(in crate::serving) fn serve(round: &mut Round<'_>, unsettled: &Unsettled) {
 
 /// Moves a small replica that lives on this node; false: it goes item by item.
 fn as_a_whole(round: &mut Round<'_>, replica: &Replica, from: NodeId) -> Result<bool, QueryWhy> {
-    let state = round.state;
-    let most = usize::try_from(state.number(Setting::ItemMovesMax)).unwrap_or(usize::MAX);
+    let (state, most) = (round.state, round.transfers_max());
     let keys =
         round.ledger.small.is_together(state, replica).then(|| unit::movable(state, replica, from));
     let is_free =
