@@ -97,7 +97,13 @@ impl Judges for Queries {
                 Event::Query(QueryEvent::QuarantineLifted { item }) => {
                     oracle.own.pauses.remove(item);
                 }
-                Event::Query(event) => oracle.judge_event(before, event),
+                Event::Query(event) => {
+                    // It may be loaded anew before its readers are next judged.
+                    if let QueryEvent::CollectionReleased { collection } = event {
+                        oracle.own.armed.remove(collection);
+                    }
+                    oracle.judge_event(before, event);
+                }
                 // Nobody killed it: what it served is lost to readers all the same.
                 Event::NodeWentDown { node, cause: DownCause::Expired }
                     if !oracle.own.killed.contains(&node.node) =>
