@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use state::epoch::Timestamp;
 use state::ids::{GroupName, NodeId, SegmentId};
+use state::items::candidate::NotItemCandidate;
 use state::items::{Item, ItemKey};
 use state::loads::replica::{Members, Replica};
 use state::settings::Setting;
@@ -55,6 +56,18 @@ impl Ledger<'_> {
             && let Ok(node) = self.pick_wide(key, replica, bytes)
         {
             return Ok(node);
+        }
+        // One that is served can wait for a slot. Elsewhere its hand-over would never end.
+        let has_room_but_no_slot = |node: &NodeId| {
+            let checked = self.check(key, replica, bytes, *node);
+            matches!(checked, Err(NotItemCandidate::Busy { .. }))
+                && self.shortage(*node, bytes) == 0
+        };
+        if bytes > 0
+            && self.state.item(key).is_some()
+            && candidates(self.state, replica, key.item).iter().any(has_room_but_no_slot)
+        {
+            return Err(QueryWhy::Busy);
         }
         self.pick_wide(key, replica, 0)
     }

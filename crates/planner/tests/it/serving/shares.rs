@@ -134,6 +134,40 @@ fn answer(cluster: &mut Cluster, busy: NodeId, all_at_once: bool) {
     }
 }
 
+/// The first of these classes waits, beside a stream of each of the others.
+fn first_is_served(classes: &[Class], slots: u64, all_at_once: bool) {
+    let mut cluster = Cluster::with(&[("auto_balance", "false")]);
+    let waiting = Work { class: classes[0], count: 2 };
+    let stream = |&class| Work { class, count: STREAM };
+    let streams = Vec::from_iter(classes[1..].iter().map(stream));
+    [waiting].iter().chain(&streams).for_each(|it| it.prepare(&mut cluster));
+    let busy = cluster.nodes(&["busy"])[0];
+    if classes.contains(&Index) {
+        cluster.load(Work { class: Index, count: 0 }.id(), 1, &[]);
+        cluster.rest();
+    }
+    cluster.accept(setting("item_loads_per_node_max", &slots.to_string()));
+    streams.iter().for_each(|it| it.begin(&mut cluster, busy));
+    while cluster.step() {}
+    waiting.begin(&mut cluster, busy);
+    for round in 0.. {
+        while cluster.step() {}
+        answer(&mut cluster, busy, all_at_once);
+        cluster.now = cluster.now.plus_ms(10);
+        if waiting.is_done(&cluster, busy) {
+            break;
+        }
+        let has_ended = streams.iter().any(|it| it.is_done(&cluster, busy));
+        let goes_on = round < 1_500 && !has_ended;
+        assert!(goes_on, "{round}: {:?}", cluster.plan().report.waiting);
+    }
+}
+
+#[test]
+fn a_channel_waits_for_the_busy_node_that_has_room_for_its_deletions() {
+    first_is_served(&[HandOver, OnDemand, Pin, Drain], 2, false);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: if is_at_scale() { 500 } else { 14 },
@@ -149,30 +183,6 @@ proptest! {
         slots in 2..=4_u64,
         all_at_once: bool,
     ) {
-        let mut cluster = Cluster::with(&[("auto_balance", "false")]);
-        let waiting = Work { class: classes[0], count: 2 };
-        let stream = |&class| Work { class, count: STREAM };
-        let streams = Vec::from_iter(classes[1..].iter().map(stream));
-        [waiting].iter().chain(&streams).for_each(|it| it.prepare(&mut cluster));
-        let busy = cluster.nodes(&["busy"])[0];
-        if classes.contains(&Index) {
-            cluster.load(Work { class: Index, count: 0 }.id(), 1, &[]);
-            cluster.rest();
-        }
-        cluster.accept(setting("item_loads_per_node_max", &slots.to_string()));
-        streams.iter().for_each(|it| it.begin(&mut cluster, busy));
-        while cluster.step() {}
-        waiting.begin(&mut cluster, busy);
-        for round in 0.. {
-            while cluster.step() {}
-            answer(&mut cluster, busy, all_at_once);
-            cluster.now = cluster.now.plus_ms(10);
-            if waiting.is_done(&cluster, busy) {
-                break;
-            }
-            let has_ended = streams.iter().any(|it| it.is_done(&cluster, busy));
-            let goes_on = round < 1_500 && !has_ended;
-            prop_assert!(goes_on, "{round}: {:?}", cluster.plan().report.waiting);
-        }
+        first_is_served(&classes, slots, all_at_once);
     }
 }
