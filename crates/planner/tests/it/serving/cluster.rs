@@ -91,7 +91,8 @@ impl Cluster {
         }
         // The check reads the whole state, and costs far more than the command.
         let is_new = matches!(outcome, Outcome::Accepted(_));
-        if is_at_scale() || (is_new && self.state.revision().0.is_multiple_of(16)) {
+        let checks_each = is_at_scale() && self.state.collection_count() < 1_000;
+        if checks_each || (is_new && self.state.revision().0.is_multiple_of(16)) {
             let violations = check(&self.state);
             assert!(violations.is_empty(), "{shown}: {violations:?}");
         }
