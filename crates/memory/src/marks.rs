@@ -9,7 +9,7 @@ pub(crate) struct Marks {
     pub(crate) tight: usize,
     /// Up to here anybody gets a share. Writes slow down on the way to it.
     pub(crate) common: usize,
-    /// Up to here a caller that holds little does. Above it, any reader may be ended.
+    /// Up to here a caller that holds little does. Above it, any reader but Raft's may be ended.
     pub(crate) ceiling: usize,
     /// Up to here sessions and the smallest calls do. The rest is for Raft, the program's own
     /// file, and what the kernel counts beside the heap.

@@ -32,6 +32,7 @@ struct Known {
     signs: Arc<Signs>,
     /// The least that the process has used since this reader began.
     least_used: usize,
+    is_essential: bool,
 }
 
 #[derive(Debug)]
@@ -51,11 +52,21 @@ pub struct Reader {
 
 impl Budget {
     pub fn reader(&self) -> Reader {
+        self.add_reader(false)
+    }
+
+    /// One that is ended only when Raft's own reserve is touched. That is for Raft's snapshot: if
+    /// greedy callers could have it begun again and again, the log would fill and all writes stop.
+    pub fn essential_reader(&self) -> Reader {
+        self.add_reader(true)
+    }
+
+    fn add_reader(&self, is_essential: bool) -> Reader {
         let readers = &self.0.readers;
         let number = readers.begun.fetch_add(1, Ordering::Relaxed);
         let progress_ms = self.now_ms().into();
         let signs = Arc::new(Signs { end: CancellationToken::new(), progress_ms });
-        let known = Known { signs: Arc::clone(&signs), least_used: self.used() };
+        let known = Known { signs: Arc::clone(&signs), least_used: self.used(), is_essential };
         readers.all.lock().insert(number, known);
         Reader { budget: self.clone(), number, signs }
     }
@@ -103,7 +114,10 @@ impl Budget {
         let progress_ms = |it: &Known| it.signs.progress_ms.load(Ordering::Relaxed);
         // Where memory is short for another reason, their end would gain nothing.
         let costs = |it: &&Known| used > it.least_used + marks.step();
-        let is_due = |it: &&Known| used > marks.ceiling || progress_ms(it) + PATIENCE_MS <= now_ms;
+        let is_due = |it: &&Known| match it.is_essential {
+            true => used > marks.last,
+            false => used > marks.ceiling || progress_ms(it) + PATIENCE_MS <= now_ms,
+        };
         let living = all.values().filter(|it| !it.signs.end.is_cancelled());
         let mut due = Vec::from_iter(living.filter(costs).filter(is_due));
         due.sort_by_key(|it| progress_ms(it));

@@ -236,6 +236,17 @@ fn the_reader_that_has_stalled_longest_is_ended_first_and_only_if_that_can_help(
     assert!(late.is_ended());
 }
 
+#[test]
+fn rafts_snapshot_outlasts_other_readers_until_its_reserve_is_touched() {
+    let machine = Machine::new();
+    machine.uses(150, 0);
+    let (snapshot, backup) = (machine.budget.essential_reader(), machine.budget.reader());
+    (0..5).for_each(|_| machine.uses(238, 60));
+    assert!(backup.is_ended() && !snapshot.is_ended());
+    machine.uses(241, 60);
+    assert!(snapshot.is_ended());
+}
+
 #[tokio::test(start_paused = true)]
 async fn writes_follow_the_headroom_and_small_ones_do_not_wait_for_large_ones() {
     for (headroom_mib, passing) in [(0, 4..5), (8, 7..9), (80, 21..22)] {

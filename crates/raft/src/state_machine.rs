@@ -98,7 +98,8 @@ impl StateMachine {
         // What is applied while this one is written belongs to the next.
         self.log.forget_growth();
         let frozen = frozen.await.ok()?;
-        let job = Box::new(Yielding { inner: frozen.job, reader: self.budget.reader().into() });
+        let reader = self.budget.essential_reader().into();
+        let job = Box::new(Yielding { inner: frozen.job, reader });
         Some(Frozen { job, ..frozen })
     }
 
