@@ -21,7 +21,9 @@ from harness.waiting import wait_for
 from weather import CATCH_UP, OF_ETCD, Clients, Doctor, Weather, report
 
 ETCD = os.environ.get("LAB_ETCD")
-AWAY_AFTER_SECONDS, CATCH_UP_SECONDS = 8, 240
+AWAY_AFTER_SECONDS = 8
+# Before the follower wakes, the leader may need three snapshots, of 90 s each in the storm.
+CATCH_UP_SECONDS = 540
 # Past states are kept for two minutes after the last question.
 CALM_SECONDS = 150
 
