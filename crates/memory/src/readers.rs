@@ -55,8 +55,8 @@ impl Budget {
         self.add_reader(false)
     }
 
-    /// One that is ended only when Raft's own reserve is touched. That is for Raft's snapshot: if
-    /// greedy callers could have it begun again and again, the log would fill and all writes stop.
+    /// One that the keeper spares until Raft's own reserve is touched. That is for Raft's snapshot:
+    /// if greedy callers could have it begun again and again, the log would fill and writes stop.
     pub fn essential_reader(&self) -> Reader {
         self.add_reader(true)
     }
