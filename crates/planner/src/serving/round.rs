@@ -90,7 +90,7 @@ impl<'a> Round<'a> {
         unplaced::serve(self, &lacking.down);
         for class in order(self.state) {
             match class {
-                Class::OnDemand => unplaced::serve(self, &lacking.on_demand),
+                Class::OnDemand => unplaced::wake(self, &lacking.on_demand),
                 Class::HandOver => hand_over::serve(self),
                 Class::New => unplaced::serve(self, &lacking.new),
                 Class::Background => unplaced::serve(self, &lacking.background),

@@ -76,6 +76,19 @@ impl<'a> Lacking<'a> {
     }
 }
 
+/// Loads on demand keep coming, and each small one takes slots and memory along with its channel.
+/// So those that have begun go first, or their segments would wait for as long as others wake. A
+/// large one does so only in every other round, since it could hold all slots for long.
+pub(in crate::serving) fn wake(round: &mut Round<'_>, replicas: &[&Replica]) {
+    let (state, small) = (round.state, round.ledger.small);
+    let (first, others): (Vec<&Replica>, Vec<&Replica>) = replicas.iter().partition(|it| {
+        state.items_of(it.replica).next().is_some()
+            && (lot(state).is_some() || small.has(state, it))
+    });
+    serve(round, &first);
+    serve(round, &others);
+}
+
 /// Channels go first: nothing is loaded for a shard without a leader.
 pub(in crate::serving) fn serve(round: &mut Round<'_>, replicas: &[&Replica]) {
     type Serve = fn(&mut Round<'_>, &Replica);

@@ -28,5 +28,6 @@ mod stages;
 mod stuck;
 mod tenants;
 mod trials;
+mod wakes;
 mod worked;
 mod zones;

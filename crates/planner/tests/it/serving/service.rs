@@ -73,6 +73,11 @@ impl Service {
 
     /// Searches of these wait, the oldest first. True for each that was answered.
     pub(super) fn search_all(&mut self, ids: &[u64]) -> Vec<bool> {
+        self.search_during(ids, |cluster| _ = cluster.rest())
+    }
+
+    /// The same while the group does only this much.
+    pub(super) fn search_during(&mut self, ids: &[u64], work: fn(&mut Cluster)) -> Vec<bool> {
         let now = self.now;
         for &id in ids {
             if self.state.load(CollectionId(id)).is_none() {
@@ -81,7 +86,7 @@ impl Service {
             }
             self.heard(id).seen = now;
         }
-        self.rest();
+        work(self);
         self.demand.wants.clear();
         let (state, now) = (self.state.clone(), self.now);
         let served = Vec::from_iter(ids.iter().map(|id| self.is_served(*id)));
