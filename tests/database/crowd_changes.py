@@ -21,9 +21,9 @@ BUSY, ALIASES = 24, 6
 class Changes:
     """Several run at a time, but one for each tenant and name, so that their order is known."""
 
-    def __init__(self, crowd: Crowd) -> None:
+    def __init__(self, crowd: Crowd, timeout: float = 10.0) -> None:
         self.crowd, self.operator, self.random = crowd, crowd.operator, crowd.random
-        self.routers = [crowd.router, crowd.cluster.router]
+        self.routers, self.timeout = [crowd.router, crowd.cluster.router], timeout
         # Most changes and searches are of these, so that they meet.
         self.busy = crowd.tenants[:BUSY]
         self.aliases = [f"alias{it}" for it in range(ALIASES)]
@@ -36,7 +36,9 @@ class Changes:
         names = [it.name for it in self.busy] + self.aliases
         name = name or self.random.choice([self.random.choice(names), self.any_tenant().name])
         router, accept_stale = self.random.choice(self.routers), self.random.random() < 0.5
-        await self.crowd.search(name, router=router, accept_stale=accept_stale)
+        await self.crowd.search(
+            name, timeout=self.timeout, router=router, accept_stale=accept_stale
+        )
 
     def any_tenant(self) -> Tenant:
         return self.crowd.any_of(self.busy, self.crowd.tenants)

@@ -94,7 +94,8 @@ async def run(work: Path, seed: int, count: int, faults: int, is_idle: bool = Tr
     async with crowd(work, count, seed=seed, **settings) as it:
         await it.add_writers(it.tenants)
         await it.fill()
-        changes, random = Changes(it), Random(seed)
+        # A debug build on a busy machine falls seconds behind these rates.
+        changes, random = Changes(it) if is_idle else Changes(it, PATIENT), Random(seed)
         it.searches.clear()
         it.findings.clear()
         async with mixing(changes):
