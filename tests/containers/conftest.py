@@ -20,7 +20,7 @@ NUMBERS = itertools.count(1)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--old", type=ROOT.joinpath, help="the program of release 0.3.0")
+    parser.addoption("--old", type=ROOT.joinpath, help="the program of release 0.4.0")
     parser.addoption("--ipv6", action="store_true", help="give the cluster only IPv6 addresses")
     parser.addoption("--cuts", type=int, default=1, help="how often a node loses power")
 
@@ -33,7 +33,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 @pytest.fixture
 def old(request: pytest.FixtureRequest) -> Path:
     if not (program := request.config.getoption("old")):
-        raise LeftOut("--old must name the program of release 0.3.0")
+        raise LeftOut("--old must name the program of release 0.4.0")
     return Path(program)
 
 

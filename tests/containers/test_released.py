@@ -1,4 +1,4 @@
-"""A release of 0.3.0's chart goes on with its values, Secrets and volumes. Helm 3 runs this."""
+"""A release of 0.4.0's chart goes on with its values, Secrets and volumes. Helm 3 runs this."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ from images import NEW, OLD
 from manual import commands
 from release import UPGRADE, Release
 
-COMMIT = "c12dfc2f"
+COMMIT = "677f44a2"
 
 
 def test_a_release_of_the_former_chart_upgrades(release: Release, old: Path) -> None:
@@ -34,7 +34,7 @@ def test_an_image_that_does_not_fit_changes_nothing(release: Release, old: Path)
     release.install()
     client, before = Client(release), release.uids()
     said = release.refused(f"{UPGRADE} --set image={OLD},automation.image={NEW}")
-    assert "the group is at level 10, which Quorate 0.3.0" in said
+    assert "the group is at level 11, which Quorate 0.4.0" in said
     assert "--chart" in release.refused(f"{UPGRADE} --set image={OLD}")
     release.run(f"mkdir old; git -C {ROOT} archive {COMMIT} deploy/chart | tar -x -C old")
     said = release.refused(f"helm upgrade quorate old/deploy/chart --set image={NEW}")

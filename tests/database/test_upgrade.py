@@ -54,7 +54,7 @@ async def test_in_turn(binary: Path, work: Path, old: str) -> None:
         for name in MEMBERS[1:]:
             await upgrade(cluster, name)
 
-        await cluster.cli("member", "raise-level", "10")
+        await cluster.cli("member", "raise-level", "11")
         await tenants.mark()
         await suffer(
             tenant_faults.go_cold,

@@ -49,24 +49,13 @@ async fn a_level_that_does_not_rise_or_is_unknown_is_refused() {
     group.end().await;
 }
 
-/// A member of the last release exits at an entry that it cannot decode, and again after every
-/// restart. So such commands must stay out of the log.
 #[test]
-fn what_the_newest_level_brings_is_not_proposed_until_the_operator_raises_it() {
+fn a_group_stays_at_the_level_of_the_last_release_until_the_operator_raises_it() {
     let mut group = members::Group::at_level_of_last_release();
-    let refusal = format!("level {KNOWN}");
-    group.says("user add anna --role route", 4, &refusal);
-    group.says("milvus new --root films", 4, &refusal);
     group.member(1).stop();
-    let entries = group.run("log inspect 1");
-    let entries = String::from_utf8_lossy(&entries.stdout);
-    assert!(entries.contains("LeaderStart"), "{entries}");
-    assert!(!entries.contains("anna") && !entries.contains("films"), "{entries}");
-
     group.start(&[1]);
     group.agreed();
     assert_eq!(group.must("member raise-level")["present"], SERVED);
     group.must(&format!("member raise-level {KNOWN}"));
     group.says(&format!("member raise-level {KNOWN}"), 0, "already");
-    group.must("user add anna --role route");
 }

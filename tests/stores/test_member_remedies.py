@@ -214,7 +214,7 @@ def test_level_can_rise(group: Advised, work: Path) -> None:
     for member in group.numbers:
         group.start_empty(member)
     # A restore writes a note beside its source.
-    group.restoring(shutil.copy(ROOT / "tests/manual/level-9.snap", work)).succeeds()
+    group.restoring(shutil.copy(ROOT / "tests/manual/level-10.snap", work)).succeeds()
     group.begin()
     group.follow(group.remedy("level_can_rise"), "quorate member raise-level")
     group.is_mended("level_can_rise")

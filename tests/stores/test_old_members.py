@@ -12,7 +12,7 @@ from harness.omission import LeftOut
 from harness.paths import ROOT
 from harness.processes import Command, Processes, tool
 
-LAST_RELEASE = "0.3.0"
+LAST_RELEASE = "0.4.0"
 
 
 class Mixed(Advised):
@@ -38,18 +38,18 @@ class Mixed(Advised):
 def group(
     private_network: None, pytestconfig: pytest.Config, processes: Processes, work: Path
 ) -> Mixed:
-    """At level 8."""
+    """At level 9."""
     if not (old := pytestconfig.getoption("old")):
         raise LeftOut("--old must name the program of a release")
     group = Mixed(processes, work / "group", ROOT / old)
-    tool("tar", "-xf", ROOT / "tests/data/released/group-8.tar.zst", "-C", work, "saved.snap")
+    tool("tar", "-xf", ROOT / "tests/data/released/group-9.tar.zst", "-C", work, "saved.snap")
     for member in group.numbers:
         group.start_empty(member)
     with patch.dict(os.environ, LAB_QUORATE=str(group.old)):
         members = map(group.addresses, group.numbers)
-        group.order("snapshot", "restore", str(work / "saved.snap"), *members)
+        group.order("backup", "restore", str(work / "saved.snap"), *members)
     group.begin()
-    assert group.level() == "8"
+    assert group.level() == "9"
     return group
 
 
@@ -66,19 +66,18 @@ def beside_the_last_release(group: Mixed) -> None:
     for member in (2, 3):
         group.caught_up(member)
         ctl(group.endpoint(member), "put", f"through-{member}", "kept")
-    assert group.level() == "8"
+    assert group.level() == "9"
 
     group.follow(remedy, "quorate member raise-level")
     group.caught_up(1)
     group.hand_over(3)
-    assert "LEVEL_TOO_LOW" in group.ask("milvus", "new", "--root", "shop").stderr
     for member in (2, 3):
         group.upgrade(member)
         group.caught_up(member)
     assert not group.reports("level_too_low")
     ctl(group.endpoints, "put", "after", "taken")
     assert [read(group.endpoint(1), f"through-{it}") for it in (2, 3)] == ["kept"] * 2
-    assert group.level() == "9"
+    assert group.level() == "10"
 
 
 def beside_an_older_release(group: Mixed) -> None:
@@ -103,8 +102,8 @@ def beside_an_older_release(group: Mixed) -> None:
             group.start_member(member)
         group.caught_up(1)
         assert read(group.endpoint(1), BEFORE) == "kept"
-        assert group.level() == "9"
+        assert group.level() == "10"
 
 
-def test_the_advice_leads_to_level_9(group: Mixed) -> None:
+def test_the_advice_leads_to_level_10(group: Mixed) -> None:
     (beside_the_last_release if group.release == LAST_RELEASE else beside_an_older_release)(group)

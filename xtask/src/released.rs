@@ -10,8 +10,8 @@ use anyhow::{Context, ensure};
 use crate::omission::LeftOut;
 use crate::workspace::{Workspace, output, run};
 
-/// The commit of 0.3.0, the one release that works in a group with this build.
-pub(crate) const LAST: &str = "c12dfc2f";
+/// The commit of 0.4.0, the one release that works in a group with this build.
+pub(crate) const LAST: &str = "677f44a2";
 /// Names a folder with COMMIT/quorate or COMMIT/quorate.zst for each commit that a test names.
 pub(crate) const FOLDER: &str = "LAB_RELEASED";
 

@@ -26,7 +26,7 @@ pub async fn check(release: &Release<'_>, version: &Path) -> Result<(), Failure>
     let read = Some(ReadOptions { consistency: Consistency::Stale.into(), min_revision: 0 });
     let asked = operator.with_deadline(ANSWER_WAIT).get_status(GetStatusRequest { read }).await;
     match asked.map(|status| u64::from(status.level)) {
-        Ok(level) if level > known_level(&told) => {
+        Ok(level) if level > told["known_level"].as_u64().unwrap_or(0) => {
             let reason = format!(
                 "the group is at level {level}, which Quorate {} in the new image does not know, \
                  so no pod was restarted. To go back that far, see docs/upgrade.md",
@@ -36,9 +36,4 @@ pub async fn check(release: &Release<'_>, version: &Path) -> Result<(), Failure>
         }
         _ => Ok(()),
     }
-}
-
-/// Of the releases that do not say it, only 0.3.0 can be a member beside today's.
-fn known_level(told: &Value) -> u64 {
-    told["known_level"].as_u64().unwrap_or(if told["version"] == "0.3.0" { 9 } else { 0 })
 }

@@ -108,6 +108,8 @@ def users(group: Group) -> None:
         group.etcdctl(f"role grant-permission reader-{level} --prefix read plain/")
         group.etcdctl(f"user add bert-{level}:secret")
         group.etcdctl(f"user grant-role bert-{level} reader-{level}")
+    if level >= 10:  # ROUTE_ROLE
+        group.ask(f"user add router-{level} --role route --certificate")
 
 
 def real_keys(root: str) -> dict[str, bytes]:
@@ -129,7 +131,9 @@ def put_all(group: Group, keys: dict[str, bytes]) -> None:
 def milvus(group: Group) -> None:
     level, root = group.level, f"milvus-{group.level}"
     meta, keys = f"{root}/meta", real_keys(root)
-    if level >= 7:  # WHOLE_ETCD: consent, and the diary.
+    if level >= 10:  # ROOT_CONSENT
+        group.ask(f"milvus new --root {root}")
+    elif level >= 7:  # WHOLE_ETCD: consent, and the diary.
         group.ask("milvus new --another")
     group.etcdctl(f"put {meta}/session/id 1")
     put_all(group, keys)

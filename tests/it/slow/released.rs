@@ -21,7 +21,7 @@ use tests::processes::wait_for;
 use tonic::transport::Channel;
 
 /// The lowest level at which a group serves.
-const SERVED: u32 = 9;
+const SERVED: u32 = 10;
 const FILE: &str = "saved.snap";
 const CONTINUOUS: &str = "backups/continuous";
 const EARLIER: &str = "collections are loaded";
@@ -39,8 +39,8 @@ macro_rules! archives {
 }
 
 archives! {
-    group_5 group_6 group_7 group_8 group_9 group_5_to_9
-    standalone_7 standalone_8 standalone_9 crowded_6 crowded_8
+    group_5 group_6 group_7 group_8 group_9 group_10 group_5_to_9
+    standalone_7 standalone_8 standalone_9 standalone_10 crowded_6 crowded_8
 }
 
 /// One step after the other: the members need the addresses that the data names, and a restore

@@ -187,7 +187,7 @@ impl Group {
     /// A group of one. A new one would begin at the newest level, so this is restored.
     pub fn at_level_of_last_release() -> Self {
         let mut group = Self::default();
-        let backup = concat!(env!("CARGO_MANIFEST_DIR"), "/manual/level-9.snap");
+        let backup = concat!(env!("CARGO_MANIFEST_DIR"), "/manual/level-10.snap");
         // A restore writes a note beside its source.
         std::fs::copy(backup, group.folder.path().join("released.snap")).unwrap();
         group.start(&[1]);

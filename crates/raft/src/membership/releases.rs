@@ -1,7 +1,7 @@
 //! Which release another member runs. Before a member opens its log, it asks the others, and does
 //! not start beside a release with which it cannot work.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,8 +18,6 @@ use crate::transport::peers::Peers;
 
 /// What a member that is away adds to a start.
 const PATIENCE: Duration = Duration::from_millis(300);
-/// An empty file in the data directory.
-const STARTED: &str = "upgraded";
 
 /// The release that knows up to this level.
 #[must_use]
@@ -29,12 +27,13 @@ pub const fn release_of(known_level: u32) -> &'static str {
         6 => "0.1.1",
         7 => "0.1.2",
         8 => "0.2.0",
-        9.. => "0.3.0",
+        9 => "0.3.0",
+        10.. => "0.4.0",
     }
 }
 
-/// Changes no file. Only the first start on a directory asks: after it, the group may have gone on
-/// without the older member, which must not keep it down.
+/// Changes no file. Only a release's first start on a directory asks: after it, the group may have
+/// gone on without the older member, which must not keep it down.
 pub(crate) async fn refuse_older(options: &Options, dir: &Arc<DataDir>) -> Result<(), StartError> {
     if !is_first_start(options, dir) {
         return Ok(());
@@ -57,12 +56,17 @@ pub(crate) async fn refuse_older(options: &Options, dir: &Arc<DataDir>) -> Resul
 pub(crate) fn note_start(options: &Options, dir: &DataDir) {
     if is_first_start(options, dir) {
         // Without it the next start only asks again.
-        let _disk_is_full = std::fs::File::create(dir.path().join(STARTED));
+        let _disk_is_full = std::fs::File::create(start_marker(options, dir));
     }
 }
 
 fn is_first_start(options: &Options, dir: &DataDir) -> bool {
-    options.oldest_level > 0 && dir.cluster().is_some() && !dir.path().join(STARTED).exists()
+    options.oldest_level > 0 && dir.cluster().is_some() && !start_marker(options, dir).exists()
+}
+
+/// An empty file. Each release has its own, because each works beside other releases.
+fn start_marker(options: &Options, dir: &DataDir) -> PathBuf {
+    dir.path().join(format!("upgraded-{}", options.oldest_level))
 }
 
 /// The head of a snapshot is enough, since any member that answers tells; a log without a snapshot

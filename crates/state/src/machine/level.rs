@@ -97,9 +97,9 @@ pub(crate) const ORDERED_SESSIONS: u32 = 10;
 pub(crate) const GARBAGE_CONSENT: u32 = 10;
 
 /// The highest level this program knows.
-pub const KNOWN: u32 = 10;
+pub const KNOWN: u32 = 11;
 /// The lowest level that this program serves: that of the last release. It only replays the others.
-pub const SERVED: u32 = 9;
+pub const SERVED: u32 = 10;
 
 impl State {
     /// Whether its first leader has yet to raise it to the level of its members.

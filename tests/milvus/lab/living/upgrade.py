@@ -17,7 +17,7 @@ from lab.stories.calls import imported
 from lab.stories.client import Client
 from lab.story import vector
 
-LEVEL = "10"
+LEVEL = "11"
 
 
 class Mixed(Quorate):

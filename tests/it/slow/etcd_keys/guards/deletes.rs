@@ -100,12 +100,3 @@ fn a_backfill_and_a_dropped_field_or_partition_are_no_loss() {
     assert_eq!(run(group, ROOT, 1), Answer::Collects);
     group.must("health --strict");
 }
-
-#[test]
-fn below_level_10_a_backfill_only_pauses() {
-    let group = &mut Group::at_level_of_last_release();
-    furnish(group);
-    backfill(group);
-    assert_eq!(run(group, ROOT, 1), Answer::Paused);
-    assert!(findings(group, "milvus_segments_lost")[0].contains("if Milvus has backfilled"));
-}
