@@ -272,7 +272,7 @@ fn sort_out(
         match named {
             Some(true) => report.present.add(*bytes),
             Some(false) => report.dropped.add(*bytes),
-            None if place.kind == Kind::FieldIndex => report.other.add(*bytes),
+            None if place.kind == Kind::FieldIndex || place.is_hidden() => report.other.add(*bytes),
             None if is_pending => report.pending.add(*bytes),
             None => {
                 report.unknown.all.add(*bytes);

@@ -86,16 +86,18 @@ impl Place {
     /// `path` is relative to Milvus' root.
     pub(crate) fn find(path: &str) -> Found {
         let Some((folder, rest)) = path.split_once('/') else { return Found::Other };
-        // Some tools make an object for each folder, and desktops leave hidden files.
-        if path.rsplit('/').next().is_none_or(|name| name.is_empty() || name.starts_with('.')) {
+        // Some tools make an object for each folder.
+        if path.ends_with('/') {
             return Found::Other;
         }
         if [TEXT_INDEXES, JSON_INDEXES, JSON_STATISTICS].contains(&folder) {
             return Found::Known(Self::of_field_index(path));
         }
-        match FOLDERS.iter().find(|it| it.1 == folder) {
-            Some((kind, _)) => Self::parse(*kind, rest).map_or(Found::Odd, Found::Known),
-            None => Found::Other,
+        let Some((kind, _)) = FOLDERS.iter().find(|it| it.1 == folder) else { return Found::Other };
+        match Self::parse(*kind, rest) {
+            Some(place) => Found::Known(place),
+            None if is_hidden(path) => Found::Other,
+            None => Found::Odd,
         }
     }
 
@@ -118,6 +120,11 @@ impl Place {
         if matches!(self.kind, Kind::Index) { Some(self.ids[0]) } else { None }
     }
 
+    /// Desktops leave such files, but so does Tantivy in each of its indexes. Only a key can tell.
+    pub(crate) fn is_hidden(&self) -> bool {
+        is_hidden(&self.name)
+    }
+
     /// The last that Milvus took for this file.
     pub(crate) fn newest_id(&self) -> i64 {
         self.ids.into_iter().fold(self.segment, i64::max)
@@ -128,9 +135,7 @@ impl Place {
         let mut next = || number(parts.next()?);
         let [first, second, third, fourth] = [next()?, next()?, next()?, next()?];
         match (kind, parts.next()) {
-            (Kind::Index, Some(name)) if !name.contains('/') => {
-                Some(Self::of_index([first, second, third, fourth], name))
-            }
+            (Kind::Index, Some(name)) => Some(Self::of_index([first, second, third, fourth], name)),
             (Kind::Delete, None) => Some(Self::of_log(kind, [first, second, third], 0, fourth)),
             (Kind::Insert | Kind::Statistics | Kind::Bm25, Some(log)) => {
                 Some(Self::of_log(kind, [first, second, third], fourth, number(log)?))
@@ -153,6 +158,10 @@ impl fmt::Display for Place {
             }
         }
     }
+}
+
+fn is_hidden(path: &str) -> bool {
+    path.rsplit('/').next().is_some_and(|name| name.starts_with('.'))
 }
 
 /// Only as Milvus spells it: it would not find `007` under the name 7.

@@ -3,7 +3,7 @@
 use bytesize::ByteSize;
 use serde::Serialize;
 
-use crate::place::Place;
+use crate::place::{Kind, Place};
 
 /// Of each list of paths.
 pub(crate) const PATHS_MAX: usize = 10_000;
@@ -105,6 +105,14 @@ pub struct Newer {
     pub segments: u64,
     #[serde(flatten)]
     pub tally: Tally,
+}
+
+impl Problem {
+    /// Whether the file is of an index that a user can drop and create again.
+    #[must_use]
+    pub fn can_be_rebuilt(&self) -> bool {
+        self.kind == Kind::Index.name()
+    }
 }
 
 impl Tally {

@@ -77,9 +77,16 @@ fn damaged(report: &Report) -> Vec<String> {
     if report.verdict != Verdict::FilesMissing {
         return parts;
     }
-    if report.damaged.iter().any(|it| it.only_indexes) {
-        let advice = "Where no rows are at stake, Milvus can build the index again: release the \
-            collection, drop that index, create it again, and load the collection.";
+    let without_rows = report.damaged.iter().filter(|it| it.only_indexes);
+    let problems = Vec::from_iter(without_rows.flat_map(|it| &it.problems));
+    if problems.iter().any(|it| it.can_be_rebuilt()) {
+        let advice = "Milvus can build a file in index_files again: release the collection, drop \
+            that index, create it again, and load the collection.";
+        parts.push(advice.into());
+    }
+    if problems.iter().any(|it| !it.can_be_rebuilt()) {
+        let advice = "The files of a text match or a JSON field belong to no index that you can \
+            drop. Put them back from a copy of the storage, or from earlier versions in the bucket.";
         parts.push(advice.into());
     }
     if report.damaged.iter().any(|it| !it.only_indexes) || !report.missing_log_segments.is_empty() {

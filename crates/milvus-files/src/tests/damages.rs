@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use super::*;
 use crate::place::{Found, Place};
+use crate::values::{FieldIndex, FieldIndexEntry};
 
 #[tokio::test]
 async fn each_damaged_file_is_named_and_nothing_else() {
@@ -89,6 +90,46 @@ async fn garbage_is_what_no_key_names_and_milvus_does_not_keep() {
     let tallies =
         [report.present, report.dropped, report.pending, report.other, report.unknown.all];
     assert_eq!((tallies.map(|it| it.files), report.unknown.all.bytes), ([4, 4, 1, 2, 4], 320));
+}
+
+#[tokio::test]
+async fn a_file_that_a_key_names_is_found_whatever_its_name_looks_like() {
+    let inverted = [".managed.json_0", "meta.json_0", "3f1c.fieldnorm_0", "index_null_offset_0"];
+    let others = ["_disk.index_0", "index_file.bgi_0", "SPARSE_INVERTED_INDEX", "a/.b", "a b"];
+    let milvus = Milvus::new();
+    let (segment, _) = milvus.flush();
+    let files = Vec::from_iter(inverted.iter().chain(&others).map(|it| String::from(*it)));
+    let mut paths =
+        Vec::from_iter(files.iter().map(|it| format!("index_files/5/1/8/{segment}/{it}")));
+    let index = SegmentIndex { index: 9, version: 1, state: 3, files, is_deleted: false };
+    milvus.put(&format!("segment-index/7/8/{segment}/5"), index.encode_to_vec());
+    let mut of_field = |folder: &str, name: &str, format| {
+        paths.push(format!("{folder}/6/1/7/8/{segment}/101/{name}"));
+        let files = vec![name.into()];
+        let index = Some(FieldIndex { field: 101, version: 1, files, build: 6, format });
+        vec![FieldIndexEntry { index }]
+    };
+    let info = SegmentInfo {
+        rows: 100,
+        state: 4,
+        text_indexes: of_field("text_log", ".managed.json_0", 0),
+        json_indexes: of_field("json_stats/3", "shared_key_index/.managed.json_0", 3),
+        ..SegmentInfo::default()
+    };
+    milvus.put(&format!("datacoord-meta/s/7/8/{segment}"), info.encode_to_vec());
+    paths.iter().for_each(|path| milvus.write(path, b"x"));
+    milvus.write(&format!("index_files/5/1/8/{segment}/.DS_Store"), b"x");
+    milvus.pass(3_600_000);
+    let report = milvus.verify().await;
+    assert_eq!((report.verdict, report.other.files), (Verdict::Sound, 1), "{report:?}");
+    for path in &paths {
+        fs::remove_file(milvus.path(path)).unwrap();
+        let report = milvus.verify().await;
+        let [problem] = &report.damaged[0].problems[..] else { panic!("{report:?}") };
+        assert_eq!(problem.path, *path);
+        assert_eq!(problem.can_be_rebuilt(), path.starts_with("index_files"));
+        milvus.write(path, b"x");
+    }
 }
 
 #[tokio::test]
