@@ -74,7 +74,9 @@ def by_etcd(processes: Processes, member: Path, base: Base) -> dict[bytes, Pair]
     """None if it does not get as far as listing its keys. It changes the files."""
     etcd = Source(processes, member.parents[1], version=base.version)
     etcd.flags = [*QUICK, *(["--force-new-cluster"] if "three" in base.kind else [])]
-    (member.parent / "proxy").unlink(missing_ok=True)
+    if member.is_file():  # Quorate has taken it over
+        member.unlink()
+        member.with_name("member.stale").rename(member)
     # On pages that form a cycle it takes all the memory that it can get.
     process = processes.start("etcd", ["prlimit", f"--data={1 << 30}", *etcd.command(1)])
     keys = None

@@ -17,8 +17,9 @@ from moving.writes import KINDS, Writes
 from stores import note
 
 
-def stamps(folder: Path) -> dict[Path, tuple[int, int]]:
-    return {it: (it.stat().st_size, it.stat().st_mtime_ns) for it in folder.glob("member/*/*")}
+def stamps(folder: Path) -> dict[str, tuple[int, int]]:
+    files = folder.glob("member*/*/*")
+    return {it.name: (it.stat().st_size, it.stat().st_mtime_ns) for it in files}
 
 
 def once(processes: Processes, data: Path, seed: int, signal: Signals, done: Counter[str]) -> str:

@@ -29,7 +29,7 @@ UNPRIVILEGED = ["setpriv", "--bounding-set=-dac_override,-dac_read_search", "--"
 
 def contents(folder: Path) -> dict[Path, bytes]:
     return {
-        it: hashlib.sha1(it.read_bytes()).digest() if it.is_file() else b""
+        it.relative_to(folder): hashlib.sha1(it.read_bytes()).digest() if it.is_file() else b""
         for it in folder.rglob("*")
     }
 
@@ -47,7 +47,8 @@ class Volume:
         self.processes, self.data = processes, data
         self.ours = Single(processes, data / "machine")
         self.etcd = Source(processes, self.ours.data, version=version)
-        self.member, self.marker = self.ours.volume / "member", self.ours.volume / "proxy"
+        self.member = self.ours.volume / "member"
+        self.stale_member = self.ours.volume / "member.stale"
 
     def write(self, numbers: range) -> None:
         with closing(Connection(self.etcd.endpoint(1))) as connection:
@@ -87,6 +88,7 @@ class Volume:
             file.seek((file.read(1 << 20).index(b"key-110") // 512 + 1) * 512)
             file.write(bytes(512))
         before = contents(self.ours.volume)
+        files = contents(self.member)
         script = 'mount --bind -o ro "$0" "$0" && ! touch "$0/x" && exec "$@"'
         mounted: list[str | Path] = ["unshare", "--mount", "sh", "-c", script, self.ours.data]
         said = tool(*mounted, *self.ours.command(1), "--dry-run", "--salvage", "-o", "json")
@@ -97,49 +99,32 @@ class Volume:
         self.ours.start()
         for key in (b"key-109", b"key-159", GUARD):
             require(call(self.ours, "Range", key=key).count, f"{key!r} is missing")
-        require(before.items() <= contents(self.ours.volume).items(), "etcd's files were changed")
+        require(files == contents(self.stale_member), "etcd's files were changed")
 
     def stale(self) -> None:
         self.crash()
         self.serves(161)
         self.etcd_exits()
-        # Without the marker, the program does what an embedded etcd does.
-        self.marker.unlink(missing_ok=True)
-        waiting = self.launch_etcd()
-        wait_for("etcd to meet the lock", 20, lambda: self.has_open(waiting, "snap/db"))
-        require(not self.etcd.writable(), "etcd serves beside Quorate")
-        waiting.kill()
-        self.ours.stop()
-        self.serves(161)
         self.ours.stop()
         self.etcd_exits()
         old = self.ours.volume.rename(self.data / "old")
         tool("cp", "-r", "--sparse=always", old, self.ours.volume)
         self.serves(161)
         self.ours.stop()
-        (self.member / "snap/db").unlink()
-        self.serves(161)
-        self.marker.unlink()
-        self.etcd_exits()  # at the lock on its log
-        self.ours.stop()
+        (self.stale_member / "snap/db").unlink()
         self.serves(161)
         self.ours.stop()
-        shutil.rmtree(self.member)
+        shutil.rmtree(self.stale_member)
         self.etcd_exits()
         self.serves(161)
-
-    @staticmethod
-    def has_open(process: Process, name: str) -> bool:
-        process.check()
-        line = ["ls", "-l", f"/proc/{process.popen.pid}/fd"]
-        return name in subprocess.run(line, capture_output=True, text=True, check=False).stdout
 
     def signs(self) -> None:
         self.crash()
         self.serves(161)
         snapshot = save(self.ours.endpoints, self.data / "snapshot.db")
         self.ours.stop()
-        self.marker.unlink(missing_ok=True)
+        self.member.unlink()
+        self.stale_member.rename(self.member)
         self.etcd.start()
         self.ours.refuses("running|lock", "stop")
         self.write(range(1))

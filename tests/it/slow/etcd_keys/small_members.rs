@@ -155,7 +155,7 @@ fn a_take_over_checks_the_memory_before_it_locks_etcd_out() {
     let needed = refusal(&machine.0, &format!("standalone --dry-run {flags}"));
     limit(machine.0.member(1), SMALL_MIB);
     machine.refuses(&format!("at least {needed} MiB"));
-    assert!(!machine.path("1/proxy").exists() && !machine.path("1/quorate").exists());
+    assert!(machine.path("1/member").is_dir() && !machine.path("1/quorate").exists());
     limit(machine.0.member(1), needed);
     machine.start();
     assert!(machine.put("new") && !machine.reports("quota_full"));

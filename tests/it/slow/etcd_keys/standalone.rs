@@ -34,7 +34,13 @@ impl Machine {
 
     pub(super) fn put_etcd(&self, dir: &str, keys: i64, requests: &[Vec<u8>]) {
         let (database, log) = (forge::database(keys).unwrap(), forge::log_of(requests));
-        forge::directory(&self.path(dir).join("member"), &database, &log).unwrap();
+        let member = self.path(dir).join("member");
+        // As an operator would, who wants etcd to start after a take-over.
+        if member.is_file() {
+            fs::remove_file(&member).unwrap();
+            fs::rename(member.with_extension("stale"), &member).unwrap();
+        }
+        forge::directory(&member, &database, &log).unwrap();
     }
 
     /// What the very first call gets, even if it asks for no leader.

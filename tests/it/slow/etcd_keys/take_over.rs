@@ -8,6 +8,7 @@ use tests::processes::json;
 
 use super::standalone::{MILVUS, Machine};
 use super::*;
+use crate::pipes::shell;
 
 const SWITCH: &str = "by-dev/config/dataCoord.enableGarbageCollection";
 
@@ -78,16 +79,47 @@ fn stale_files_are_marked_locked_and_watched_at_every_start() {
     machine.add("--salvage");
     for _ in 0..2 {
         assert_eq!(machine.start().count, 4);
-        assert!(File::open(machine.path("1/member/snap/db")).unwrap().try_lock().is_err());
+        assert!(File::open(machine.path("1/member.stale/snap/db")).unwrap().try_lock().is_err());
         machine.0.member(1).kill();
         // As after a crash just before it was written.
-        fs::remove_file(machine.path("1/proxy")).unwrap();
+        fs::remove_file(machine.path("1/member")).unwrap();
         machine.export("ETCD_WAL_DIR=");
     }
     requests.push(Vec::new());
     fs::write(machine.path(forge::LOG_FILE), forge::log_of(&requests)).unwrap();
     machine.refuses("etcd has run");
-    fs::remove_dir_all(machine.path("1/member")).unwrap();
+    fs::remove_dir_all(machine.path("1/member.stale")).unwrap();
+    assert_eq!(machine.start().count, 4);
+}
+
+#[test]
+fn a_file_takes_the_name_of_stale_files_in_every_state_of_the_volume() {
+    let mut machine = Machine::new(Group::default());
+    machine.put_etcd("1", 3, &[forge::put(MILVUS, "1", 0)]);
+    for change in [
+        "true",
+        "rm 1/member && mv 1/member.stale 1/member && echo x > 1/proxy",
+        "rm 1/member",
+        "rm -r 1/member 1/member.stale",
+    ] {
+        shell(&machine.0, change, 0, "");
+        assert_eq!(machine.start().count, 4, "{change}");
+        machine.0.member(1).kill();
+        assert!(machine.path("1/member").is_file(), "{change}");
+        assert!(!machine.path("1/proxy").exists(), "{change}");
+    }
+}
+
+#[test]
+fn the_documented_way_back_leaves_the_volume_as_etcd_had_it() {
+    let mut machine = Machine::new(Group::default());
+    machine.put_etcd("1", 3, &[forge::put(MILVUS, "1", 0)]);
+    shell(&machine.0, "cp -a 1 before", 0, "");
+    machine.start();
+    machine.0.member(1).kill();
+    let page = include_str!("../../../../docs/standalone.md");
+    let back = page.lines().find(|line| line.starts_with("rm member ")).unwrap();
+    shell(&machine.0, &format!("(cd 1 && {back}) && rm -r backups && diff -r before 1"), 0, "");
     assert_eq!(machine.start().count, 4);
 }
 

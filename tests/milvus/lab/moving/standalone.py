@@ -98,6 +98,23 @@ class OneMachine:
             collection.load(timeout=60)
             require(story.count(collection) == ROWS, f"{collection.name} lacks rows")
 
+    def start_on_stale_files(self) -> None:
+        """As Milvus' own script does whenever it creates the container."""
+        story.filled(ROWS, "later")
+        owed = wait_for("rows before the stop", 60, survey)
+        self.stop_milvus()
+        self.group.stop()
+        files = set((self.milvus.data / "files").rglob("*_log/**/*"))
+        embedded = {"ETCD_USE_EMBED": "true", "ETCD_DATA_DIR": str(self.group.volume)}
+        for _ in ("on the stale files", "after they were deleted"):
+            self.milvus.start_role("embedded", "standalone", 19091, **embedded)
+            require(self.milvus.running.pop("embedded").exited(30) != 0, "Milvus has started")
+            shutil.rmtree(self.group.volume / "member.stale", ignore_errors=True)
+        require(files and all(it.exists() for it in files), "Milvus has deleted files")
+        self.group.start()
+        self.milvus.start()
+        require(wait_for("rows after the slip", 120, survey) == owed, "rows were lost")
+
     def next_backup(self) -> Path:
         def listed() -> set[Path]:
             return set(self.group.backups.glob("*.snap"))
@@ -142,6 +159,8 @@ class OneMachine:
         # The flag stays for the restart in `grow`, where it must not end the living sessions.
         self.group.arguments += [IS_STOPPED] if stopped else []
         self.take_over(embedded)
+        if embedded:
+            self.start_on_stale_files()
         self.lose_volume()
         self.grow()
         self.group.check()

@@ -10,7 +10,7 @@ use raft::offline::has_group;
 use serde::Serialize;
 use state::State;
 
-use super::etcd_files::{EtcdFiles, MEMBER};
+use super::etcd_files::{EtcdFiles, member_in};
 use super::evidence::Evidence;
 use super::nearby::{self, Nearby};
 use super::{Access, Setup, check_outside, own_dir};
@@ -76,7 +76,7 @@ pub async fn dry_run(
     let (mut etcd, mut start) = (EtcdFiles::lock(root, &own, wal)?, Ok(()));
     match Nearby::find(root).filter(|_| !etcd.has_member()) {
         Some(Nearby::Etcd(dir)) => {
-            let member = nearby::member_around(root).unwrap_or_else(|| dir.join(MEMBER));
+            let member = nearby::member_around(root).unwrap_or_else(|| member_in(&dir));
             etcd = EtcdFiles::lock_member(&dir, member, &own, wal)?;
             start = Err(Refusal::EtcdElsewhere(Nearby::Etcd(dir)));
         }

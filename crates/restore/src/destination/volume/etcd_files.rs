@@ -1,5 +1,6 @@
 //! etcd's files on the volume, which are stale once Quorate has its own: keeps etcd from starting
-//! on them, and notices if it has written all the same. Nothing within `member` is ever changed.
+//! on them, and notices if it has written all the same. Their folder is renamed, and nothing
+//! within it is ever changed.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -12,6 +13,10 @@ use super::{nearby, write};
 use crate::Refusal;
 
 pub(super) const MEMBER: &str = "member";
+/// The folder `member` after a take-over. A plain file has its name then, at which every etcd
+/// exits. Without one, an embedded etcd would begin empty, and Milvus would delete all its files.
+const STALE_MEMBER: &str = "member.stale";
+const DRAFT: &str = "member.unfinished";
 /// In our own directory: how far etcd's files had come when that was made.
 const WITNESS: &str = "etcd-witness";
 /// What version 0.1.2 noted instead.
@@ -19,19 +24,28 @@ const LAST_INDEX: &str = "etcd-index";
 /// There too, if etcd's log was elsewhere: the flag may be gone at the next start.
 const WAL_DIR: &str = "etcd-wal-dir";
 const NOTE: &str = "ETCD-FILES-ARE-STALE.txt";
-/// etcd exits if this name is beside `member`. As a folder it would be dropped by some copies, and
-/// without `member` would make etcd 3.4 and 3.5 run as a proxy.
+/// For a `member` that cannot be renamed, such as a mount: an etcd that is not embedded exits if
+/// this name is beside it. As a folder it would be dropped by some copies, and without `member`
+/// would make etcd 3.4 and 3.5 run as a proxy.
 const MARKER: &str = "proxy";
 const TEXT: &str = "\
-Quorate has taken the place of this etcd. Its data is in `quorate`; `member` is no longer updated.
+Quorate has taken the place of this etcd. Its data is in `quorate`. etcd's files are in
+`member.stale`, and are no longer updated. You can delete that folder once Milvus has all its data.
 
-Do not start etcd on `member` again: Milvus would delete every file that it has written since.
-The file `proxy` is here to make etcd exit, with \"both member and proxy directories exist\".
+Keep the file `member`: it makes etcd exit, also the one embedded in Milvus. On stale files or on
+none, Milvus would delete the files that it has written since.
+
 To go back to etcd, run `etcdctl snapshot save` against Quorate, and restore that snapshot into a
 new directory. See \"Going back\" in docs/standalone.md.
-
-Quorate does not need `member`. You can delete it once Milvus has all its data.
 ";
+
+/// The folder with etcd's files in its data directory, before or after a take-over.
+pub(crate) fn member_in(data_dir: &Path) -> PathBuf {
+    let member = data_dir.join(MEMBER);
+    let stale = data_dir.join(STALE_MEMBER);
+    let is_absent = member.symlink_metadata().is_err_and(|it| it.kind() == ErrorKind::NotFound);
+    if member.is_file() || (is_absent && stale.is_dir()) { stale } else { member }
+}
 
 pub(super) struct EtcdFiles {
     pub(super) member: PathBuf,
@@ -39,14 +53,14 @@ pub(super) struct EtcdFiles {
     pub(super) note: PathBuf,
     root: PathBuf,
     wal: Option<PathBuf>,
-    /// An embedded etcd does not look for the marker, but waits for this.
+    /// Until the files are marked as stale, an etcd waits for this.
     _lock: Lock,
 }
 
 impl EtcdFiles {
     /// Of the volume `root`, on which `own` is our directory. Neither they nor it need exist.
     pub(super) fn lock(root: &Path, own: &Path, wal: Option<&Path>) -> Result<Self, Refusal> {
-        Self::lock_member(root, root.join(MEMBER), own, wal)
+        Self::lock_member(root, member_in(root), own, wal)
     }
 
     /// For a folder `member` under any name.
@@ -64,7 +78,7 @@ impl EtcdFiles {
 
     /// Reading the log has ended the lock on it, which is the only one if the database is gone.
     pub(super) fn lock_again(&self) -> Result<Lock, Refusal> {
-        Lock::take(&self.member, self.wal.as_deref()).map_err(Refusal::of_etcd)
+        Lock::take(&member_in(&self.root), self.wal.as_deref()).map_err(Refusal::of_etcd)
     }
 
     /// Also if they cannot be read, or a separate log is all that is left.
@@ -114,13 +128,41 @@ impl EtcdFiles {
         if self.exist() && lacks(NOTE) {
             write(&self.root, NOTE, TEXT).map_err(Refusal::io(&self.root))?;
         }
+        if !self.note.exists() {
+            return Ok(());
+        }
         // A volume that is full must still be served.
-        if self.note.exists()
-            && lacks(MARKER)
-            && let Err(error) = write(&self.root, MARKER, TEXT)
-        {
-            warn!(%error, "cannot write the file `{MARKER}`, which keeps etcd off its stale files");
+        if let Err(error) = self.replace_member() {
+            warn!(
+                %error,
+                "cannot put a file in place of the folder `{MEMBER}`: while Quorate is stopped, \
+                 nothing keeps an embedded etcd off its stale files"
+            );
+            if lacks(MARKER)
+                && let Err(error) = write(&self.root, MARKER, TEXT)
+            {
+                warn!(%error, "cannot write the file `{MARKER}`, which keeps any other etcd off");
+            }
         }
         Ok(())
+    }
+
+    fn replace_member(&self) -> io::Result<()> {
+        let member = self.root.join(MEMBER);
+        if !member.is_file() {
+            // It is written first, so that a full disk cannot leave the name free.
+            write(&self.root, DRAFT, TEXT)?;
+            let renamed = match member.symlink_metadata() {
+                Ok(_) => fs::rename(&member, self.root.join(STALE_MEMBER)),
+                Err(_) => Ok(()),
+            };
+            let draft = self.root.join(DRAFT);
+            renamed.inspect_err(|_| _ = fs::remove_file(&draft))?;
+            fs::rename(draft, member)?;
+            fs::File::open(&self.root)?.sync_all()?;
+        }
+        // It would stand in the way back.
+        let marker = self.root.join(MARKER);
+        if marker.is_file() { fs::remove_file(marker) } else { Ok(()) }
     }
 }

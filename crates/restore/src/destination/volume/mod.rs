@@ -24,6 +24,7 @@ use tracing::{info, warn};
 
 pub use self::assessment::{Assessment, Contents, dry_run};
 use self::etcd_files::EtcdFiles;
+pub(crate) use self::etcd_files::member_in;
 use self::evidence::Evidence;
 pub use self::evidence::LAST_BACKUP;
 pub use self::nearby::Nearby;

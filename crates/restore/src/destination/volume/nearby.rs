@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::etcd_files::MEMBER;
+use super::etcd_files::{MEMBER, member_in};
 
 /// Bitnami's is `etcd/data` below its mount.
 const DEPTH_MAX: u8 = 2;
@@ -31,7 +31,7 @@ impl Nearby {
         let (mut waiting, mut closed) = (VecDeque::from([(root.to_owned(), 0)]), None);
         for _ in 0..ENTRIES_MAX {
             let Some((dir, depth)) = waiting.pop_front() else { break };
-            if depth > 0 && is_member(&dir.join(MEMBER)) {
+            if depth > 0 && is_member(&member_in(&dir)) {
                 return Some(Self::Etcd(dir));
             }
             if let Some(path) = [dir.clone(), dir.join(MEMBER)].into_iter().find(|it| is_closed(it))

@@ -16,6 +16,7 @@ use state::keys::memory::Memory;
 use self::draft::{Clock, Copied};
 pub use self::variables::Variables;
 use super::Read;
+use crate::destination::volume::member_in;
 use crate::plan::Kind;
 use crate::{Backup, Refusal, Request};
 
@@ -179,8 +180,9 @@ pub(super) fn read(path: &Path, given: &Path, request: &Request) -> Result<Read,
 pub(super) fn member(path: &Path) -> Option<PathBuf> {
     // What cannot be looked at is not absent: the reader names the cause.
     let has = |name| path.join(name).try_exists().unwrap_or(true);
-    if has("member") {
-        Some(path.join("member"))
+    let member = member_in(path);
+    if member.try_exists().unwrap_or(true) {
+        Some(member)
     } else {
         (has("snap") || has("wal")).then(|| path.to_owned())
     }
@@ -198,7 +200,7 @@ fn is_taken_over(path: &Path) -> bool {
     let Ok(path) = path.canonicalize() else { return false };
     let volume = if path.ends_with("snap/db") {
         path.ancestors().nth(3)
-    } else if path.join("member").is_dir() {
+    } else if member_in(&path).is_dir() {
         Some(&*path)
     } else {
         path.parent().filter(|_| path.is_dir())
