@@ -45,6 +45,13 @@ pub(crate) struct Then {
     pub(crate) aftermath_ms: u64,
 }
 
+impl Then {
+    /// No file that Milvus wrote on these keys is later, unless they expect it.
+    pub(crate) fn limit_ms(self) -> u64 {
+        self.clock_ms.max(self.stored_ms).saturating_add(self.aftermath_ms)
+    }
+}
+
 impl Newest {
     pub(crate) fn offer(&mut self, file: &Stored) {
         if file.place.kind.has_rows() {
@@ -92,7 +99,11 @@ pub(crate) async fn of_files(
         if catalogue.id_clock_ms > 0 && id_ms(place.newest_id()) > ids_end_ms.max(then.clock_ms) {
             return Ok(Some(format!("{end}, but {place} has an id from a later start of Milvus")));
         }
-        let Some(head) = files.head(&place.to_string(), HEAD_BYTES).await? else { continue };
+        let head = match place.kind {
+            Kind::SegmentFolder => Some(Vec::new()),
+            _ => files.head(&place.to_string(), HEAD_BYTES).await?,
+        };
+        let Some(head) = head else { continue };
         let number = |at: usize| Some(u64::from_le_bytes(*head.get(at..)?.first_chunk()?));
         let is_log =
             head.starts_with(&MAGIC) && number(SEGMENT_AT) == place.segment.try_into().ok();
@@ -108,8 +119,7 @@ pub(crate) async fn of_files(
         let is_expected = catalogue.segments.contains_key(&place.segment)
             || catalogue.expected.iter().any(|ids| ids.contains(&place.segment));
         let written_ms = time(CREATED_AT).unwrap_or(*stored_ms);
-        let limit_ms = then.clock_ms.max(then.stored_ms).saturating_add(then.aftermath_ms);
-        if !is_expected && written_ms > limit_ms {
+        if !is_expected && written_ms > then.limit_ms() {
             return Ok(Some(format!("{end}, but {place} was written at {written_ms} ms")));
         }
     }

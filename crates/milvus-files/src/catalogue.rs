@@ -44,6 +44,8 @@ pub(crate) struct Segment {
     pub(crate) is_live: bool,
     /// It has flushed rows, and no key lists a file with them.
     pub(crate) lacks_list: bool,
+    /// It is flushed or dropped, so its first files were written before its key.
+    pub(crate) is_written: bool,
 }
 
 /// One log of Woodpecker.
@@ -75,6 +77,8 @@ pub(crate) struct Catalogue {
     pub(crate) needed_files: u64,
     /// The first thing of which it cannot be told which files it has.
     pub(crate) unknown_layout: Option<String>,
+    /// The segments with flushed rows among those.
+    pub(crate) of_unknown_layout: Vec<i64>,
 }
 
 impl Catalogue {
@@ -155,10 +159,13 @@ impl Catalogue {
             && info.state == values::FLUSHED
             && info.rows > 0
             && info.level != values::ONLY_DELETES;
-        self.segments.insert(
-            id,
-            Segment { collection, rows: info.rows, is_live: is_live && is_known, lacks_list },
-        );
+        let is_written = matches!(info.state, values::FLUSHED | values::DROPPED);
+        if !is_known && info.state == values::FLUSHED && info.rows > 0 {
+            self.of_unknown_layout.push(id);
+        }
+        let is_live = is_live && is_known;
+        let segment = Segment { collection, rows: info.rows, is_live, lacks_list, is_written };
+        self.segments.insert(id, segment);
         self.newest_id = self.newest_id.max(id);
         let inline = [info.inserts, info.deletes, info.statistics, info.bm25];
         for ((kind, _), fields) in LOGS.iter().zip(inline) {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use backup::files::Files;
 use backup::{Error, Location};
-use milvus_guard::{Look, shown};
+use milvus_guard::shown;
 
 use crate::age::{self, AFTERMATH_MS, Newest, Then};
 use crate::catalogue::{Catalogue, Named};
@@ -109,54 +109,6 @@ pub async fn known_to<S: Source>(
     let mut take = |it: Named| known.extend(report.unknown_rows.binary_search(&it.place).ok());
     Catalogue::read(source, root, &mut take).await?;
     Ok(wide(known.len()))
-}
-
-/// Keeps no list of files, so it suits a member. Only files that were stored by `until_ms` count.
-/// `is_alone`: no other Milvus could be the owner of the storage.
-///
-/// # Errors
-/// When the keys cannot be read.
-pub async fn look<S: Source>(
-    source: &S,
-    root: &[u8],
-    storage: &Location,
-    until_ms: u64,
-    is_alone: bool,
-) -> Result<Look, S::Error> {
-    let (files, mut newest) = (Files::open(storage), Newest::default());
-    let mut take = |file: Stored| {
-        Some(&file)
-            .filter(|it| it.stored_ms <= until_ms)
-            .into_iter()
-            .for_each(|it| newest.offer(it))
-    };
-    let listing = match Listing::read(&files, &drop, &mut take).await {
-        Ok(listing) => listing,
-        // Milvus creates it at its first start.
-        Err(Error::Missing(_)) => Listing::default(),
-        Err(error) => return Ok(Look::Unreadable(error.to_string())),
-    };
-    let (mut unknown, mut stored_ms) = (newest.all(), 0);
-    let mut take = |named: Named| {
-        if let Ok(at) = unknown.binary_search_by(|it| it.place.cmp(&named.place)) {
-            stored_ms = stored_ms.max(unknown.remove(at).stored_ms);
-        }
-    };
-    let catalogue = Catalogue::read(source, root, &mut take).await?;
-    if !catalogue.has_collection_of(&listing.collections)
-        && (catalogue.needed_files > 0 || !is_alone)
-    {
-        return Ok(Look::Elsewhere(elsewhere(&storage.to_string(), &listing, &catalogue)));
-    }
-    let waited = catalogue.standstills.iter().filter(|it| it.is_awaited).map(|it| it.clock_ms);
-    let Some(clock_ms) = waited.chain(catalogue.clock_ms).min() else { return Ok(Look::Agrees) };
-    let then = Then { clock_ms, stored_ms, aftermath_ms: AFTERMATH_MS };
-    Ok(match age::of_files(&files, &unknown, &catalogue, then).await {
-        Ok(found) => found
-            .or_else(|| age::of_logs(&listing, &catalogue))
-            .map_or(Look::Agrees, |evidence| Look::Older { clock_ms, evidence }),
-        Err(error) => Look::Unreadable(error.to_string()),
-    })
 }
 
 /// Ascending.
@@ -381,7 +333,7 @@ fn conclude(
     };
 }
 
-fn elsewhere(storage: &str, listing: &Listing, catalogue: &Catalogue) -> String {
+pub(crate) fn elsewhere(storage: &str, listing: &Listing, catalogue: &Catalogue) -> String {
     let mut below =
         Vec::from_iter(listing.roots_below.iter().filter(|it| catalogue.has_collection_of(it.1)));
     below.sort_unstable_by_key(|it| it.0);

@@ -5,6 +5,7 @@
 mod age;
 mod catalogue;
 mod comparison;
+mod evidence;
 mod listing;
 mod place;
 mod report;
@@ -13,7 +14,8 @@ mod source;
 mod tests;
 mod values;
 
-pub use comparison::{Step, known_to, look, verify};
+pub use comparison::{Step, known_to, verify};
+pub use evidence::{files_without_keys, look};
 pub use listing::log_folders;
 pub use report::{Damage, Newer, Problem, Report, Segment, Tally, Unknown, Verdict};
 pub use source::{Page, Source, find_root};

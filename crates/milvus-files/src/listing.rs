@@ -8,7 +8,7 @@ use backup::files::{Files, Listed};
 use milvus_guard::folders::{self, Folders};
 use milvus_guard::shown;
 
-use crate::place::{Found, Place};
+use crate::place::{Found, Place, is_secondary};
 use crate::report::Tally;
 
 /// Of other roots, and of collections in each.
@@ -38,7 +38,14 @@ pub(crate) struct Listing {
     pub(crate) roots_below: HashMap<String, HashSet<i64>>,
     /// The first file in Milvus' folders that no known version would have there.
     pub(crate) odd: Option<String>,
+    /// By segment, the folders that have such files. Each is as old as its first file, since Milvus
+    /// adds deletes and manifests to a segment for as long as it lives.
+    pub(crate) segment_folders: HashMap<i64, Stored>,
+    /// Of those whose path names no segment, the one that was stored last, and when.
+    pub(crate) newest_unplaced: Option<(u64, String)>,
     pub(crate) other: Tally,
+    /// All that were listed.
+    pub(crate) files: u64,
 }
 
 /// Lists Woodpecker's files alone.
@@ -60,16 +67,16 @@ impl Listing {
         listed: &(dyn Fn(u64) + Sync),
         take: &mut (dyn FnMut(Stored) + Send),
     ) -> Result<Self, backup::Error> {
-        let (mut listing, mut count) = (Self::default(), 0);
+        let mut listing = Self::default();
         let mut take_page = |page: Vec<Listed>| {
             for file in page {
-                count += 1;
+                listing.files += 1;
                 let (bytes, stored_ms) = (file.bytes, file.stored_ms);
                 if let Some(place) = listing.add(&file.key, LogSegment { bytes, stored_ms }) {
                     take(Stored { place, bytes, stored_ms });
                 }
             }
-            listed(count);
+            listed(listing.files);
         };
         files.list("", &mut take_page).await?;
         Ok(listing)
@@ -81,7 +88,20 @@ impl Listing {
                 self.collections.extend(place.collection());
                 return Some(place);
             }
-            Found::Odd => drop(self.odd.get_or_insert_with(|| shown(path.as_bytes()))),
+            Found::InSegment(place) => {
+                self.odd.get_or_insert_with(|| shown(path.as_bytes()));
+                self.collections.extend(place.collection());
+                let new = Stored { place, bytes: 0, stored_ms: file.stored_ms };
+                let folder = self.segment_folders.entry(new.place.segment).or_insert(new);
+                folder.stored_ms = folder.stored_ms.min(file.stored_ms);
+            }
+            Found::Odd => {
+                self.odd.get_or_insert_with(|| shown(path.as_bytes()));
+                let newest_ms = self.newest_unplaced.as_ref().map_or(0, |it| it.0);
+                if file.stored_ms > newest_ms && !is_secondary(path) {
+                    self.newest_unplaced = Some((file.stored_ms, shown(path.as_bytes())));
+                }
+            }
             Found::Other => match folders::segment_of(path) {
                 Some(segment) => {
                     let sum = self.log_segments.entry(segment).or_default();

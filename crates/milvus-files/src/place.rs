@@ -24,6 +24,8 @@ pub(crate) enum Kind {
     Index,
     /// Of a text or JSON field.
     FieldIndex,
+    /// All files of a segment whose layout is not known, such as one with a manifest.
+    SegmentFolder,
 }
 
 /// A path, in a third of the bytes of its text.
@@ -43,6 +45,8 @@ pub(crate) enum Found {
     Known(Place),
     /// It is in one of Milvus' folders, but not where any known version puts a file.
     Odd,
+    /// Likewise, but below this folder of a segment, whose ids can be compared all the same.
+    InSegment(Place),
     Other,
 }
 
@@ -55,12 +59,13 @@ impl Kind {
             Self::Bm25 => "BM25 log",
             Self::Index => "index file",
             Self::FieldIndex => "text or JSON index file",
+            Self::SegmentFolder => "folder of a segment",
         }
     }
 
     /// Whether its files have what users wrote.
     pub(crate) const fn has_rows(self) -> bool {
-        matches!(self, Self::Insert | Self::Delete)
+        matches!(self, Self::Insert | Self::Delete | Self::SegmentFolder)
     }
 }
 
@@ -97,6 +102,9 @@ impl Place {
         match Self::parse(*kind, rest) {
             Some(place) => Found::Known(place),
             None if is_hidden(path) => Found::Other,
+            None if kind.has_rows() => {
+                Self::segment_folder(rest).map_or(Found::Odd, Found::InSegment)
+            }
             None => Found::Odd,
         }
     }
@@ -130,6 +138,13 @@ impl Place {
         self.ids.into_iter().fold(self.segment, i64::max)
     }
 
+    fn segment_folder(rest: &str) -> Option<Self> {
+        let mut parts = rest.splitn(4, '/');
+        let mut next = || number(parts.next()?);
+        let ids = [next()?, next()?, next()?];
+        parts.next().map(|_| Self::of_log(Kind::SegmentFolder, ids, 0, 0))
+    }
+
     fn parse(kind: Kind, rest: &str) -> Option<Self> {
         let mut parts = rest.splitn(5, '/');
         let mut next = || number(parts.next()?);
@@ -151,6 +166,7 @@ impl fmt::Display for Place {
         let folder = FOLDERS.iter().find(|it| it.0 == *kind).map_or("", |it| it.1);
         match kind {
             Kind::FieldIndex => f.write_str(name),
+            Kind::SegmentFolder => write!(f, "the folder of segment {first}/{second}/{segment}"),
             Kind::Index => write!(f, "{folder}/{first}/{second}/{third}/{segment}/{name}"),
             Kind::Delete => write!(f, "{folder}/{first}/{second}/{segment}/{log}"),
             Kind::Insert | Kind::Statistics | Kind::Bm25 => {
@@ -162,6 +178,13 @@ impl fmt::Display for Place {
 
 fn is_hidden(path: &str) -> bool {
     path.rsplit('/').next().is_some_and(|name| name.starts_with('.'))
+}
+
+/// Whether this file is of the TEXT values of a partition, which come with a segment's files, or of
+/// an index, which Milvus can build again. Neither says anything of its own about the keys' age.
+pub(crate) fn is_secondary(path: &str) -> bool {
+    let mut parts = path.split('/');
+    parts.next() == Some("index_files") || parts.nth(2) == Some("lobs")
 }
 
 /// Only as Milvus spells it: it would not find `007` under the name 7.

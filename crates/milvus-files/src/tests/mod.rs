@@ -3,6 +3,7 @@
 
 mod ages;
 mod damages;
+mod layouts;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
