@@ -87,6 +87,22 @@ impl KeySpace {
         Ok(accounts)
     }
 
+    /// Files cannot replace the consent to a new Milvus, but they can contradict it.
+    async fn check_no_files(&self) -> Result<(), Status> {
+        let core = &self.0.core;
+        for door in core.doors.iter() {
+            if let Some(objection) = door.objection_to_new_milvus(core).await {
+                let why = format!(
+                    "{objection}, which a new Milvus would delete. To keep them, restore a backup \
+                     of their metadata as docs/restore.md says, or import it from its etcd. Only \
+                     to give them up, repeat this command with --accept-loss"
+                );
+                return Err(status::precondition("MILVUS_HAS_FILES", &why));
+            }
+        }
+        Ok(())
+    }
+
     fn is_query_coordinator(&self) -> bool {
         self.0.core.doors.iter().any(|door| door.holds_keys())
     }
@@ -152,7 +168,8 @@ impl KeySpaceService for KeySpace {
     }
 
     async fn allow_new_milvus(&self, request: Request<v1::AllowNewMilvusRequest>) -> Changed {
-        let v1::AllowNewMilvusRequest { write, another, root_path } = request.into_inner();
+        let v1::AllowNewMilvusRequest { write, another, root_path, accept_loss } =
+            request.into_inner();
         if let Some(path) = root_path.as_ref().filter(|it| it.len() > ROOT_PATH_BYTES_MAX) {
             let bytes = format!("{} bytes", path.len());
             return Err(status::bad_field("root_path", &bytes, "at most 512 bytes are allowed"));
@@ -162,6 +179,12 @@ impl KeySpaceService for KeySpace {
         let (keys, path) = (state.keys(), root_path.as_deref().unwrap_or_default());
         let deleted = keys.lost_roots().into_iter().filter(|it| !keys.is_milvus(it));
         only_one(keys, deleted.filter(|root| is_under(root, path)).collect())?;
+        let has_milvus = keys.milvus_roots().any(|root| is_under(root, path));
+        let is_consent = !has_milvus || (another && root_path.is_none());
+        drop(state);
+        if is_consent && !accept_loss {
+            self.check_no_files().await?;
+        }
         let command = root_path.map_or(KeysCommand::AllowNewMilvus { another }, |path| {
             KeysCommand::AllowNewMilvusAt { root_path: path.as_ref().into() }
         });

@@ -38,6 +38,11 @@ pub trait Door: Debug + Send + Sync {
         None
     }
 
+    /// Why a Milvus that starts without keys might delete files there; none: it finds none.
+    async fn objection_to_new_milvus(&self, _core: &Core) -> Option<String> {
+        None
+    }
+
     /// Lines for `explain`: what it knows, beside the state, of these collections on these nodes.
     fn explain(&self, _about: &dyn Fn(CollectionId, NodeId) -> bool) -> Vec<String> {
         Vec::new()

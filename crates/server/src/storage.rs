@@ -26,19 +26,30 @@ impl milvus_guard::Storage for Storage {
     }
 
     async fn look(&self, core: &Core, root: &[u8], until_ms: u64, is_alone: bool) -> Look {
-        let keys = u64::try_from(core.views.now().state.keys().len()).unwrap_or(u64::MAX);
-        let bytes = keys.saturating_mul(BYTES_PER_KEY).saturating_add(PAGE_BYTES);
-        let _share = match core.budget.take_for_job(bytes) {
+        let _share = match reserve(core) {
             Ok(share) => share,
-            Err(shortage) => return Look::Unreadable(shortage.to_string()),
+            Err(shortage) => return Look::Unreadable(shortage),
         };
         let found = milvus_files::look(&Present(core), root, &self.0, until_ms, is_alone).await;
         found.unwrap_or_else(Look::Unreadable)
     }
 
+    async fn files_without_keys(&self, core: &Core) -> Result<u64, String> {
+        let _share = reserve(core)?;
+        let roots = Vec::from_iter(core.views.now().state.keys().milvus_roots().map(Vec::from));
+        let found = milvus_files::files_without_keys(&Present(core), &roots, &self.0).await?;
+        found.map_err(|error| error.to_string())
+    }
+
     async fn log_folders(&self) -> Result<Folders, String> {
         milvus_files::log_folders(&self.0).await
     }
+}
+
+fn reserve(core: &Core) -> Result<memory::Share, String> {
+    let keys = u64::try_from(core.views.now().state.keys().len()).unwrap_or(u64::MAX);
+    let bytes = keys.saturating_mul(BYTES_PER_KEY).saturating_add(PAGE_BYTES);
+    core.budget.take_for_job(bytes).map_err(|shortage| shortage.to_string())
 }
 
 impl Source for Present<'_> {

@@ -26,6 +26,9 @@ pub(crate) enum Consent {
         /// Without --root: the group has a Milvus already, and this is one more.
         #[arg(long, conflicts_with = "root")]
         another: bool,
+        /// Go on although the group's milvus.storage has files, which that Milvus then deletes.
+        #[arg(long)]
+        accept_loss: bool,
     },
     /// Turn garbage collection on again after a restore or an undo. It deletes all unknown files.
     AllowCleanup {
@@ -53,7 +56,9 @@ impl Consent {
     pub(crate) async fn run(self, global: &Global, output: &Output) -> Result<(), Failure> {
         let operator = connect(global)?;
         match self {
-            Self::New { root, another } => allow_new(root, another, &operator, output).await,
+            Self::New { root, another, accept_loss } => {
+                allow_new(root, another, accept_loss, &operator, output).await
+            }
             Self::AcceptLoss { root } => accept_loss(root, &operator, output).await,
             Self::AllowCleanup { root, milvus_storage, accept_loss } => {
                 let check = Check { storage: milvus_storage, accepts_loss: accept_loss };
@@ -70,6 +75,7 @@ async fn describe(operator: &Operator) -> Result<DescribeKeySpaceResponse, Failu
 async fn allow_new(
     root: Option<String>,
     another: bool,
+    accept_loss: bool,
     operator: &Operator,
     output: &Output,
 ) -> Result<(), Failure> {
@@ -84,8 +90,8 @@ async fn allow_new(
         );
         return Err(Failure::new(Code::Conflict, reason));
     }
-    let asked =
-        AllowNewMilvusRequest { write: None, another, root_path: root.clone().map(Into::into) };
+    let root_path = root.clone().map(Into::into);
+    let asked = AllowNewMilvusRequest { write: None, another, root_path, accept_loss };
     operator.allow_new_milvus(asked).await.map_err(refused)?;
     let accepted = accepted(before.losses, operator).await?;
     let roots = Vec::from_iter(before.milvus_roots.iter().map(|root| shown(root)));

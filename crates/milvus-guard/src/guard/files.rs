@@ -53,6 +53,9 @@ pub trait Storage: Debug + Send + Sync {
     /// Only files that were stored by `until_ms` count. `is_alone`: there is no other Milvus.
     async fn look(&self, core: &Core, root: &[u8], until_ms: u64, is_alone: bool) -> Look;
 
+    /// How many files of a Milvus it has that belong to no Milvus of this group.
+    async fn files_without_keys(&self, core: &Core) -> Result<u64, String>;
+
     /// The error says why none was found.
     async fn log_folders(&self) -> Result<Folders, String>;
 }

@@ -137,6 +137,19 @@ impl Door for Guard {
         self.files.as_ref().map(|it| it.storage.location())
     }
 
+    async fn objection_to_new_milvus(&self, core: &Core) -> Option<String> {
+        let storage = &self.files.as_ref()?.storage;
+        let location = storage.location();
+        match storage.files_without_keys(core).await {
+            Ok(0) => None,
+            Ok(1) => Some(format!("{location} has 1 file of a Milvus")),
+            Ok(count) => Some(format!("{location} has {count} files of a Milvus")),
+            Err(why) => {
+                Some(format!("{location} may have files of a Milvus, and cannot be read ({why})"))
+            }
+        }
+    }
+
     fn duty(&self, core: &Arc<Core>, term: &Arc<LeaderTerm>) -> Option<BoxFuture<'static, ()>> {
         Some(Box::pin(monitor::keep(Arc::clone(core), Arc::clone(term), self.config.revoking)))
     }

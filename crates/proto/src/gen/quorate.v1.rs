@@ -12477,6 +12477,9 @@ pub struct AllowNewMilvusRequest {
     /// Only the Milvus with this etcd.rootPath may start; `another` is then not needed. Level 10.
     #[prost(bytes = "bytes", optional, tag = "3")]
     pub root_path: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Consent although the group's milvus.storage has files that no key knows, or cannot be read.
+    #[prost(bool, tag = "4")]
+    pub accept_loss: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AllowCleanupRequest {

@@ -26,6 +26,12 @@ errors! {
         "The message names the cause and the next step. An import needs a group without keys. See \
          [if something fails](migrate.md#if-something-fails).";
 
+    "MILVUS_HAS_FILES" FailedPrecondition:
+        "A new Milvus was to be allowed, but `milvus.storage` has files that it would delete, or \
+         cannot be read.",
+        "Restore or import the metadata of those files. To give them up, add `--accept-loss`. See \
+         [a new Milvus](milvus-files.md#a-new-milvus).";
+
     "IMPORT_SUPERSEDED" FailedPrecondition:
         "Another command has taken over this import, or has aborted it.",
         "Check with `quorate etcd status`, and make sure that only one import runs at a time.";

@@ -113,3 +113,23 @@ fn a_start_before_the_storage_has_answered_hides_no_old_disk() {
     wait_for("the finding", || !findings(group, "milvus_keys_outdated").is_empty());
     assert!(findings(group, "milvus_cleanup_off")[0].contains("allow-cleanup"));
 }
+
+#[test]
+fn files_contradict_every_form_of_consent_to_a_new_milvus() {
+    let group = &mut with_storage(&[1]);
+    // They are those of the Milvus that the group has.
+    group.must("milvus new --root second");
+    group.member(1).kill();
+    shell(group, "rm -r 1", 0, "");
+    group.start(&[1]);
+    let found = format!("member bootstrap {}", group.listed(&[1]));
+    wait_for("the group to be founded", || group.run(&found).status.success());
+    let consent = printed(&run(group, ROOT, 2).refusal(), "milvus new");
+    for line in [&*consent, "q milvus new", "q milvus new --another"] {
+        shell(group, line, 4, "has 1 file of a Milvus");
+    }
+    shell(group, "mv storage away && touch storage && q milvus new", 4, "cannot be read");
+    run(group, ROOT, 2).refusal();
+    shell(group, &format!("{consent} --accept-loss"), 0, "may start");
+    assert_eq!(run(group, ROOT, 2), Answer::Collects);
+}
