@@ -9,7 +9,7 @@ use state::State;
 use state::keys::command::{Operand, Operation, Put, Transaction};
 use state::keys::milvus::consent::is_under;
 use state::keys::milvus::lost_logs::LogKey;
-use state::keys::milvus::{collector_root, meta_root, queue_type_path, root_path};
+use state::keys::milvus::{QUEUE_TYPE, collector_root, meta_root, root_path};
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 use tracing::{info, warn};
@@ -26,6 +26,9 @@ use crate::{advice, deleted_pause, missed, reserve, standstill, waiting};
 const BACKUP_WAIT: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const REFUSED_READ_DELAY: Duration = Duration::from_secs(1);
+/// The settings that Milvus is known to pin, the second from 3.0.1 on. Any other name could be of
+/// another program, so it is accepted; on its own it blocks no import and begins no backup.
+const PINNED: [&[u8]; 2] = [QUEUE_TYPE, b"config/kafkaproducermessagemaxbytes"];
 
 /// A put that belongs to a start.
 enum Begin<'a> {
@@ -35,8 +38,8 @@ enum Begin<'a> {
     Id(&'a [u8], &'a [u8]),
     /// A coordinator becomes active. A standby reads the segments only then.
     Coordinator(&'a Put),
-    /// From 2.6.14 on it pins its message queue under this root path before anything else.
-    QueueType(&'a [u8]),
+    /// From 2.6.14 on it pins settings under this root path before anything else.
+    Setting(&'a [u8]),
     /// Woodpecker creates a key, also under a running Milvus whose channel moves.
     Log(&'a [u8]),
 }
@@ -74,8 +77,8 @@ impl Guard {
                 }
                 super::coordinators::admit(port, put).await
             }
-            Begin::QueueType(path) => {
-                // Were it refused only afterwards, this key would override a corrected `mq.type`.
+            Begin::Setting(path) => {
+                // Were it refused only afterwards, this key would override a corrected setting.
                 let state = port.fresh().await?.state;
                 if state.keys().milvus_roots().any(|root| is_under(root, path)) {
                     return Ok(());
@@ -226,6 +229,7 @@ fn begins(transaction: &Transaction) -> impl Iterator<Item = Begin<'_>> {
             return Some(Begin::Coordinator(put));
         }
         let log = || LogKey::of(&put.key).map(|_| Begin::Log(&put.key));
-        queue_type_path(&put.key).map(Begin::QueueType).or_else(log)
+        let path = PINNED.iter().find_map(|name| put.key.strip_suffix(*name));
+        path.filter(|path| path.ends_with(b"/")).map(Begin::Setting).or_else(log)
     })
 }

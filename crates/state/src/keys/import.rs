@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command::KeysCommand;
 use super::events::{KeysEvent, LeaseEnd};
-use super::milvus::queue_type_path;
+use super::milvus::{is_pinned_setting, queue_type_path};
 use super::record::{ChangeId, Entry, KeyRevision, LeaseId, LeaseRef, Owner};
 use super::reject::{ImportRejection, KeysRejection};
 use super::tables::{Counter, Keys, size};
@@ -19,6 +19,7 @@ use super::transact::{delete, write};
 use crate::auth::{self, Accounts};
 use crate::event::Event;
 use crate::legacy;
+use crate::level;
 use crate::limits;
 use crate::octets::Octets;
 use crate::outcome::{Rejection, limit_len};
@@ -148,18 +149,21 @@ impl Keys {
     /// Whether clients have nothing here, so that an import can begin.
     #[must_use]
     pub fn is_vacant(&self, level: u32) -> bool {
-        let has_keys = if legacy::imports_replace_a_left_setting(level) {
+        let has_keys = if level >= level::PINNED_SETTINGS {
             self.has_data()
         } else {
-            self.entries().any(|(_, entry)| !entry.is_held())
+            let is_replaced = |key: &[u8]| {
+                legacy::imports_replace_a_left_setting(level) && queue_type_path(key).is_some()
+            };
+            self.entries().any(|(key, entry)| !entry.is_held() && !is_replaced(key))
         };
         self.lease_count() == 0 && !has_keys
     }
 
-    /// Whether clients have any key but the setting of a Milvus that got no further.
+    /// Whether clients have any key but the settings of a Milvus that got no further.
     #[must_use]
     pub fn has_data(&self) -> bool {
-        self.entries().any(|(key, entry)| !entry.is_held() && queue_type_path(key).is_none())
+        self.entries().any(|(key, entry)| !entry.is_held() && !is_pinned_setting(key))
     }
 
     /// The first revision from which a watch misses nothing.

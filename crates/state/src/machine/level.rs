@@ -95,6 +95,8 @@ pub const OUTAGES: u32 = 10;
 pub(crate) const ORDERED_SESSIONS: u32 = 10;
 /// From here on a restored group lists no garbage before somebody consents.
 pub(crate) const GARBAGE_CONSENT: u32 = 10;
+/// From here on an import replaces every setting that a refused Milvus has pinned.
+pub(crate) const PINNED_SETTINGS: u32 = 11;
 
 /// The highest level this program knows.
 pub const KNOWN: u32 = 11;

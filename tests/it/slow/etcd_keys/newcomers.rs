@@ -25,7 +25,9 @@ fn create(group: &mut Group, key: &str) -> Result<(), String> {
 #[test]
 fn a_refused_milvus_does_not_pin_its_queue() {
     let group = &mut Group::alone();
-    assert!(create(group, QUEUE_TYPE).unwrap_err().contains("quorate milvus new"));
+    for key in [QUEUE_TYPE, "by-dev/config/kafkaproducermessagemaxbytes"] {
+        assert!(create(group, key).unwrap_err().contains("quorate milvus new"));
+    }
     assert_eq!(group.must("etcd status")["keys"], 0);
     group.must("milvus new");
     // The last is from a root path that was configured with a slash at its end.
@@ -33,6 +35,23 @@ fn a_refused_milvus_does_not_pin_its_queue() {
         create(group, key).unwrap();
     }
     assert!(create(group, "by/config/mqtype").unwrap_err().contains("milvus new --root by`"));
+}
+
+#[test]
+fn a_setting_that_a_later_milvus_pins_blocks_no_import_and_other_keys_do() {
+    for (key, code) in [
+        ("by-dev/config/pulsarmaxmessagesize", 0),
+        ("by-dev/config/dataCoord.enableGarbageCollection", 4),
+        ("app/config/port", 4),
+    ] {
+        let group = &mut Group::alone();
+        create(group, key).unwrap();
+        let log = etcd_file::forge::log_of(&[]);
+        let database = etcd_file::forge::database(3).unwrap();
+        etcd_file::forge::directory(&group.folder.path().join("etcd/member"), &database, &log)
+            .unwrap();
+        shell(group, "q etcd import --file etcd", code, "");
+    }
 }
 
 #[test]

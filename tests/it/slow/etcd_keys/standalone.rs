@@ -120,6 +120,7 @@ impl Machine {
 fn what_a_refused_milvus_left_does_not_bar_the_right_volume() {
     let mut machine = Machine::new(Group::default());
     machine.start();
+    assert!(machine.put("by-dev/config/kafkaproducermessagemaxbytes"));
     assert!(machine.put("by-dev/config/mqtype") && !machine.put(MILVUS));
     // A backup that is skipped leaves no trace, so another machine shows when two were due.
     let mut control = Machine::new(Group::default());

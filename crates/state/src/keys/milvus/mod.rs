@@ -48,6 +48,23 @@ pub fn queue_type_path(key: &[u8]) -> Option<&[u8]> {
     key.strip_suffix(QUEUE_TYPE).filter(|path| path.ends_with(b"/"))
 }
 
+/// The sections of milvus.yaml, as Milvus spells them in a setting that it pins.
+const SECTIONS: &str = "common datacoord datanode etcd indexcoord indexnode kafka localstorage \
+    metastore minio mq msgchannel proxy pulsar querycoord querynode rocksmq rootcoord streaming \
+    woodpecker";
+
+/// Whether Milvus may have pinned this key at a start that went no further. It writes such names in
+/// small letters without separators, unlike a person whose setting must not be replaced.
+#[must_use]
+pub fn is_pinned_setting(key: &[u8]) -> bool {
+    let name = key.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+    let folder = key.strip_suffix(name).and_then(|it| it.strip_suffix(CONFIG));
+    let is_in = |section: &str| name.len() > section.len() && name.starts_with(section.as_bytes());
+    folder.is_some_and(|path| path.ends_with(b"/"))
+        && name.iter().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
+        && SECTIONS.split(' ').any(is_in)
+}
+
 /// `by-dev/meta`, if this is the first key that a Milvus writes under that meta root.
 #[must_use]
 pub fn meta_root(key: &[u8]) -> Option<&[u8]> {
