@@ -5,6 +5,7 @@ mod variants;
 
 use std::io::{Seek, Write};
 use std::process::Output;
+use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 use tests::harness::Group;
@@ -74,6 +75,51 @@ async fn a_put_and_its_dry_run_tell_created_changed_unchanged_and_removed_apart(
     expect(&put(&group, "--dry-run", &next), 4, "other content");
     next["segments"] = Value::Null;
     expect(&put(&group, "--prune", &next), 0, "collections: 0 created, 0 changed, 1 unchanged");
+    end(group).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_prune_spares_what_is_newer_than_its_file_unless_it_is_told() {
+    let group = Group::start(1).await;
+    let folder = tempfile::tempdir().unwrap();
+    let prune = |ids: &[u64], modified: SystemTime, flags: &str| {
+        let path = folder.path().join("catalog.json");
+        let mut file = std::fs::File::create(&path).unwrap();
+        write!(file, "{}", json!({"collections": [with_segments(ids.to_vec())]})).unwrap();
+        file.set_modified(modified).unwrap();
+        ask(&group, format!("collection put --prune --file {} {flags}", path.display()).trim_end())
+    };
+    let early = SystemTime::now() - Duration::from_secs(60);
+    let late = SystemTime::now() + Duration::from_secs(3_600);
+    expect(&put(&group, "", &with_segments([1, 2, 3])), 0, "3 created");
+    expect(&put(&group, "", &with_segments([4])), 0, "1 created");
+    let newer = "segment 4 of collection 7 with 1 rows, which may be newer than the file";
+    expect(&prune(&[1, 2], early, "--dry-run"), 0, newer);
+    expect(&prune(&[1, 2], early, ""), 4, &format!("would remove {newer}. Nothing was changed"));
+    expect(&prune(&[1, 2, 4], early, ""), 0, "removed: segment 3 of");
+    expect(&prune(&[1, 5], late, ""), 0, "2 segments removed");
+
+    let allocated = 1 << 32;
+    expect(&put(&group, "", &with_segments([allocated])), 0, "1 created");
+    expect(&prune(&[1, 5], late, ""), 4, &format!("segment {allocated} of"));
+    expect(&prune(&[1, 5], late, "--yes"), 0, "1 segments removed");
+    end(group).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_segment_is_given_up_after_its_rows_were_shown() {
+    let group = Group::start(1).await;
+    let mut file = with_segments([1, 2, 3]);
+    file["segments"][0]["rows"] = json!(1_100);
+    file["segments"][1]["level"] = json!("L0");
+    expect(&put(&group, "", &file), 0, "3 created");
+    let remove = |words: &str| ask(&group, &format!("collection remove-segment a {words}"));
+    expect(&remove("1"), 4, "has 1100 rows, which no search would find");
+    expect(&remove("2"), 4, "has 1 deletions");
+    expect(&remove("1 --yes"), 0, "1 removed");
+    expect(&remove("1 --yes"), 3, "has no segment 1 of");
+    let left = json(&ask(&group, "collection segments a -o json"));
+    assert_eq!(Vec::from_iter(left.as_array().unwrap().iter().map(|it| &it["segment_id"])), [2, 3]);
     end(group).await;
 }
 

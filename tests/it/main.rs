@@ -49,6 +49,7 @@ mod query_scenarios;
 mod query_sessions;
 mod query_sim;
 mod query_watch;
+mod rewrites;
 mod roles;
 mod sessions;
 mod shard_views;

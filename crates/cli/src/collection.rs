@@ -72,6 +72,8 @@ pub(crate) enum Collection {
         #[arg(long)]
         current: bool,
     },
+    /// Give up one damaged segment, after showing the rows that are lost with it.
+    RemoveSegment(edits::RemoveSegment),
     /// Rebuild the next target from the catalogue.
     Refresh {
         /// Id or name of the collection.
@@ -120,6 +122,7 @@ impl Collection {
             | Self::Load(loads::Load { collection, .. })
             | Self::Release(loads::Release { collection, .. })
             | Self::Update(loads::Update { collection, .. })
+            | Self::RemoveSegment(edits::RemoveSegment { collection, .. })
             | Self::Rename(edits::Rename { collection, .. })
             | Self::Drop(edits::Drop { collection, .. }) => Some(collection),
             Self::Suspects { collection } | Self::Alias(edits::Alias { collection, .. }) => {
@@ -174,6 +177,7 @@ pub(crate) async fn run(
             operator.retry_quarantined(request).await?.receipt
         }
         Collection::OnDemand(mark) => mark.run(&operator, global).await?,
+        Collection::RemoveSegment(remove) => remove.run(&operator, global, output).await?,
         Collection::Rename(rename) => rename.run(&operator, global).await?,
         Collection::Alias(alias) => alias.run(&operator, global).await?,
         Collection::Drop(drop) => drop.run(&operator, global, output).await?,

@@ -11,6 +11,7 @@ mod cleaner;
 mod collection;
 mod completions;
 mod config;
+mod confirm;
 mod database;
 mod drain;
 mod events;

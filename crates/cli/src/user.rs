@@ -1,7 +1,7 @@
 //! `user`: who may call the group, and in which role.
 
 use std::fs::File;
-use std::io::{IsTerminal, Write, stderr, stdin};
+use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -191,15 +191,7 @@ async fn confirm_if_last(name: &str, operator: &Operator, output: &Output) -> Re
     output.note(&format!(
         "warning: {name} is the last administrator; only a member's certificate can add another"
     ));
-    if !(stdin().is_terminal() && stderr().is_terminal()) {
-        return Ok(());
-    }
-    output.note("continue? [y/N]");
-    let answer = stdin().lines().next().and_then(Result::ok).unwrap_or_default();
-    match answer.trim().to_lowercase().as_str() {
-        "y" | "yes" => Ok(()),
-        _ => Err(Failure::new(Code::Conflict, "nothing was changed")),
-    }
+    if crate::confirm::can_ask() { crate::confirm::ask(output) } else { Ok(()) }
 }
 
 fn request(name: &str, role: Option<Role>) -> PutUserRequest {

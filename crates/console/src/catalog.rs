@@ -5,6 +5,7 @@ mod bounds;
 mod comparison;
 mod json;
 mod messages;
+mod pruning;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,7 @@ use self::json::Field;
 use crate::{Code, Failure};
 
 pub use comparison::{Comparison, Counts, Difference};
+pub use pruning::Pruned;
 
 /// Largest file that is read.
 const FILE_BYTES_MAX: u64 = 1 << 30;

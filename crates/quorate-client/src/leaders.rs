@@ -137,7 +137,7 @@ impl LeaderWatch {
 /// While nobody serves the watch, or the leader renews no lease, every question is asked anew.
 #[derive(Debug)]
 pub struct ShardLeaderCache {
-    operator: Operator,
+    pub(crate) operator: Operator,
     kept: Mutex<Kept>,
     demands: Demands,
     clock: Clock,

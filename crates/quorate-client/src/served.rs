@@ -92,14 +92,22 @@ impl Error {
     }
 }
 
+impl Refused {
+    /// Why this client has waited in vain, although no coordinator has refused anything.
+    pub(crate) fn unavailable(reason: &str, message: String) -> Error {
+        Error::Refused(Box::new(Self {
+            code: tonic::Code::Unavailable,
+            message,
+            reason: reason.into(),
+            metadata: BTreeMap::new(),
+            violations: Vec::new(),
+            address: String::new(),
+        }))
+    }
+}
+
 fn unserved(after: Duration, why: &str) -> Error {
-    let last = Error::Refused(Box::new(Refused {
-        code: tonic::Code::Unavailable,
-        message: format!("the change is stored, but searches may not see it yet: {why}"),
-        reason: "COLLECTION_NOT_FULLY_LOADED".into(),
-        metadata: BTreeMap::new(),
-        violations: Vec::new(),
-        address: String::new(),
-    }));
+    let message = format!("the change is stored, but searches may not see it yet: {why}");
+    let last = Refused::unavailable("COLLECTION_NOT_FULLY_LOADED", message);
     Error::Deadline { after, last: Some(Box::new(last)) }
 }

@@ -48,7 +48,8 @@ class Consumer:
         sealed = [await self.write(*it) for it in zip(ids, parts, strict=True) if len(it[1])]
         # Until here they are only files. A writer that has lost the channel gets no further.
         grow = [GrowingSpec(segment_id=next_id, partition_id=1)]
-        await self.channel.publish(b"%d" % end, put=sealed, remove=growing, grow=grow)
+        began = b"%d" % start if start else b""
+        await self.channel.publish(b"%d" % end, start=began, put=sealed, remove=growing, grow=grow)
 
     async def compact(self, sealed: list[Segment]) -> None:
         self.compaction = self.compaction or await self.merge(sealed)

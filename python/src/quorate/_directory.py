@@ -135,6 +135,11 @@ class Directory:
             return known, True
         raise error or silent
 
+    def distrust(self, entry: Entry) -> None:
+        """Has its leaders read again, because a node knows more than the watch has told."""
+        if entry.known:
+            self._unwatch(entry)
+
     def _silence(self, entry: Entry, deadline: float) -> Unavailable:
         if deadline - self._crowded_at < CROWDED_SECONDS:
             message = f"the router has too many names to look up; {entry.collection} had to wait"

@@ -67,3 +67,8 @@ def shortened(text: str, bytes_max: int = 256) -> str:
     """One printable line, as coordinators take it for a reason."""
     line = "".join(letter if letter.isprintable() else " " for letter in text[:bytes_max])
     return line.encode()[:bytes_max].decode(errors="ignore")
+
+
+def view_behind(channel: str) -> Unavailable:
+    message = f"the leader of {channel} does not know yet that rows have moved"
+    return Unavailable(message, "VIEW_BEHIND")

@@ -145,7 +145,8 @@ class Operator:
     ) -> None:
         """Makes all of these changes or none, and waits until no search can miss them.
 
-        After a timeout they are stored, and the call can be repeated.
+        After a timeout they are stored, and the call can be repeated. Raises SEGMENT_GONE if they
+        add segments in place of one that somebody else has removed.
         """
         revision = await self._catalog.put(changes)
         parts = [(it.collection, it.segments, it.drop_partition) for it in changes]

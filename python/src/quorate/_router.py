@@ -11,7 +11,7 @@ from ._client import Client
 from ._deaths import ask
 from ._demand import WAITS, Use
 from ._directory import Directory
-from ._errors import InvalidQuery, QuorateError, Unavailable
+from ._errors import InvalidQuery, QuorateError, Unavailable, view_behind
 from ._runtime import Tasks, all_of, first_alone, now
 from ._search_pb2 import SearchResponse, SearchShardRequest
 from ._suspects import Attempt, Query, Suspects
@@ -71,29 +71,22 @@ class Router:
     ) -> Answer:
         """Searches every shard, or raises. Tries other replicas and leaders for `timeout` seconds.
 
+        Rows that have moved between shards are found once: a shard that is behind is asked again.
         A collection that is loaded on demand is loaded first, within the same time.
         It raises at once if all replicas of a shard are overloaded, or if the query ends nodes.
         `accept_stale` has an effect only within the group's setting `stale_read_ms`.
         """
         _forks.refuse_if_forked()
         tries, asked = _Tries(timeout), Query(collection, query)
-        # By channel, each with the collection and replica that it is from.
-        answers: dict[str, tuple[tuple[int, int], SearchResponse]] = {}
+        answers = _Answers()
 
         async def cover(shard: pb.ShardLeaders, attempt: Attempt) -> None:
-            # Between two tries the name may go to another collection, even one with the same id
-            # and channels. Its replicas are others in any case.
-            collection_id = attempt.collection_id
-            sources = [(collection_id, it.replica_id) for it in shard.leaders]
-            if shard.channel not in answers or answers[shard.channel][0] not in sources:
-                request = SearchShardRequest(collection_id=collection_id, care=attempt.care)
-                request.channel, request.query = shard.channel, query
-                request.accept_stale = accept_stale
-                answer = await self._search_shard(shard, request, attempt, tries.deadline)
-                answers[shard.channel] = (collection_id, request.replica_id), answer
-
-        def is_open(shard: pb.ShardLeaders) -> bool:
-            return shard.channel not in answers
+            request = SearchShardRequest(collection_id=attempt.collection_id, care=attempt.care)
+            request.channel, request.query = shard.channel, query
+            request.accept_stale = accept_stale
+            request.layout_version_min = answers.layout_version()
+            answer = await self._search_shard(shard, request, attempt, tries.deadline)
+            answers.add(request, answer)
 
         deadline = tries.deadline
         with self._directory.searching(collection) as entry, self._use.search() as uses:
@@ -102,10 +95,13 @@ class Router:
                     known, stale = await self._directory.leaders(entry, accept_stale, deadline)
                     uses(known)
                     async with self._suspects.attempt(asked, known.collection_id, deadline) as it:
-                        due = sorted(known.shards, key=is_open, reverse=True)
                         run = first_alone if it.care else all_of
-                        await run(cover(shard, it) for shard in due)
-                    if _is_same(known, entry.known) or _is_same(known, entry.released):
+                        await run(cover(shard, it) for shard in answers.missing(known))
+                    if behind := answers.missing(known):
+                        raise view_behind(behind[0].channel)
+                    if answers.layout_shards() > len(known.shards):
+                        self._directory.distrust(entry)
+                    elif _is_same(known, entry.known) or _is_same(known, entry.released):
                         break
                     message = f"{collection} changed during the search"
                     raise Unavailable(message, "COLLECTION_CHANGED")
@@ -113,7 +109,7 @@ class Router:
                     if is_overload(error):  # to ask again would add to the load
                         raise
                     await tries.failed(error)
-        shards = {it.channel: answers[it.channel][1] for it in known.shards}
+        shards = {it.channel: answers.of(it.channel) for it in known.shards}
         return Answer(
             [part for it in shards.values() for part in it.parts],
             {channel: it.position for channel, it in shards.items()},
@@ -169,7 +165,7 @@ class Router:
                     continue
                 # One collection's bad queries must not crowd all others onto the other replica.
                 # Nor must its release.
-                is_own = error.reason in ("SEARCH_FAILED", "NOT_SHARD_LEADER")
+                is_own = error.reason in ("SEARCH_FAILED", "NOT_SHARD_LEADER", "VIEW_BEHIND")
                 channel = shard.channel if is_own else ""
                 self._failed_at[leader.address, channel] = now()
                 is_broken = error.reason == "UNREACHABLE"
@@ -179,6 +175,42 @@ class Router:
         # A query that made an engine raise is not repeated: that would count against the node.
         errors.sort(key=lambda it: (isinstance(it, Unavailable), it.reason != "OVERLOADED"))
         raise errors[0] if errors else _nobody(shard)
+
+
+class _Answers:
+    """What the shards have answered in the tries of one search."""
+
+    def __init__(self) -> None:
+        # By channel, each with the collection and replica that it is from.
+        self._found: dict[str, tuple[tuple[int, int], SearchResponse]] = {}
+
+    def add(self, request: SearchShardRequest, answer: SearchResponse) -> None:
+        self._found[request.channel] = (request.collection_id, request.replica_id), answer
+
+    def of(self, channel: str) -> SearchResponse:
+        return self._found[channel][1]
+
+    def layout_version(self) -> int:
+        return max((it.layout_version for _, it in self._found.values()), default=0)
+
+    def layout_shards(self) -> int:
+        return max((it.layout_shards for _, it in self._found.values()), default=0)
+
+    def missing(self, known: pb.GetShardLeadersResponse) -> list[pb.ShardLeaders]:
+        """Forgets the answers that cannot be joined with the others, and says whom to ask."""
+        # Between two tries the name may go to another collection, even one with the same id and
+        # channels. Its replicas are others in any case.
+        sources = {
+            (shard.channel, (known.collection_id, leader.replica_id))
+            for shard in known.shards
+            for leader in shard.leaders
+        }
+        self._found = {key: it for key, it in self._found.items() if (key, it[0]) in sources}
+        newest = self.layout_version()
+        for channel, (_, answer) in list(self._found.items()):
+            if answer.HasField("layout_version") and answer.layout_version < newest:
+                del self._found[channel]
+        return [it for it in known.shards if it.channel not in self._found]
 
 
 class _Tries:

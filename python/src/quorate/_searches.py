@@ -10,7 +10,7 @@ from ._client import generation_of
 from ._copies import Copy, Key, Sealed, Shard, pinned
 from ._deaths import ask, pass_on
 from ._engine import Growing, View
-from ._errors import InvalidQuery, QuorateError, Unavailable
+from ._errors import InvalidQuery, QuorateError, Unavailable, view_behind
 from ._holdings import Holdings
 from ._runtime import all_of, ends_within, first_alone, log, now
 from ._search_pb2 import Care, SearchResponse, SearchSegmentsRequest, SearchShardRequest
@@ -50,6 +50,8 @@ class Searches[S]:
             if view.missing or not view.target_version:
                 message = f"{request.channel} lacks {view.missing or 'its'} segments"
                 raise Unavailable(message, "VIEW_INCOMPLETE")
+            if view.layout_version < request.layout_version_min:
+                raise view_behind(request.channel)
             common = SearchSegmentsRequest(
                 collection_id=view.collection_id,
                 replica_id=request.replica_id,
@@ -59,7 +61,9 @@ class Searches[S]:
             )
             deletions = [self._sealed(common, it.segment_id) for it in routes if it.level_zero]
             seen = View(view.position, [it.loaded for it in deletions], tuple(view.growing))
-            answer = SearchResponse()
+            answer = SearchResponse(
+                layout_version=view.layout_version, layout_shards=view.layout_shards
+            )
 
             def lead(query: bytes) -> float:
                 began = time.thread_time()

@@ -12,7 +12,8 @@ from ._session import Session
 from .v1 import collection_pb2, common_pb2
 from .v1 import node_pb2 as pb
 
-FINAL = ("NOT_OWNER", "DROPPED", "UNKNOWN_CHANNEL", "OUT_OF_SEQUENCE")
+FINAL = ("NOT_OWNER", "DROPPED", "UNKNOWN_CHANNEL", "OUT_OF_SEQUENCE", "WRONG_POSITION")
+HARMLESS = ("GARBAGE_FULL", "SEGMENT_GONE")
 STOP_SECONDS = 5.0
 
 
@@ -31,6 +32,7 @@ class OwnedChannel:
         self._operator = Operator(duties.client)
         self._publishing = asyncio.Lock()
         self._sequence = 0
+        self._published = directive.positions
         self._checked_at = now()
         self._is_started = False
         self._lost = ""
@@ -61,6 +63,7 @@ class OwnedChannel:
         self,
         position: bytes,
         *,
+        start: bytes | None = None,
         put: Sequence[NewSegment] = (),
         remove: Sequence[int] = (),
         grow: Sequence[collection_pb2.GrowingSpec] = (),
@@ -68,8 +71,11 @@ class OwnedChannel:
         """Changes segments and position, all or none, if this writer still owns the channel.
 
         Afterwards the sealed segments must hold exactly what the channel has before `position`.
+        `start` is where you began to read these rows, so that the group refuses a gap or an
+        overlap; the default is the last published position.
         If the call fails or is cancelled, the term is over: the next owner sees what came of it.
-        Only after GARBAGE_FULL does it go on. Keep the new files then, and publish them later.
+        It goes on only after two refusals. After GARBAGE_FULL, keep the new files and publish them
+        later. After SEGMENT_GONE, another job has replaced a segment: list them, and begin again.
         """
         request = collection_pb2.PublishSegmentsRequest(
             channel=self.name,
@@ -84,16 +90,17 @@ class OwnedChannel:
         call, response = self._duties.client.call, collection_pb2.PublishSegmentsResponse
         async with self._publishing:
             request.sequence = self._sequence = self._sequence + 1
+            request.start_position = self._published if start is None else start
             try:
                 await self._insist(lambda: call(request, response))
             except BaseException as error:
-                if isinstance(error, QuorateError) and error.reason == "GARBAGE_FULL":
+                if isinstance(error, QuorateError) and error.reason in HARMLESS:
                     # If a delayed copy of this request gets in first, the next is out of sequence.
                     self._sequence -= 1
                 else:
                     self._lost = self._lost or f"a publication ended with {error!r}"
                 raise
-            self.position = position
+            self.position = self._published = position
 
     async def _insist[T](self, call: Callable[[], Awaitable[T]]) -> T:
         told = None

@@ -49,6 +49,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("database/lock", Light, "database test_lock.py"),
     ("database/names", Light, "database test_names.py"),
     ("database/imports", Light, "database test_imports.py"),
+    ("database/moves", Light, "database test_moves.py --seeds 1-2"),
     ("database/poison", Heavy, "database test_poison.py"),
     ("database/poisoned-tenants", Heavy, "database test_poisoned_tenants.py"),
     ("database/crowd", Heavy, "database test_crowd_seeds.py --seeds 1-30 -n 2"),

@@ -1,11 +1,14 @@
 //! The requests that change the catalogue, as commands. Names are looked up before the log, as a
-//! read would find them; all else is judged by apply.
+//! read would find them; nearly all else is judged by apply.
 
 use proto::v1;
 use state::catalog::CatalogChange;
 use state::catalog::edit::CollectionEdit;
+use state::command::Command;
 use state::ids::{CollectionId, RequestId};
+use state::outcome::Rejection;
 use state::serving::command::QueryCommand;
+use state::{State, level};
 use tonic::Status;
 
 use super::Collections;
@@ -23,13 +26,42 @@ impl Collections {
             CatalogChange::Collection(spec) => state.collection(spec.collection).is_some(),
             other => matches!(other, CatalogChange::DropCollection { .. }),
         });
+        let is_checked_by_apply = state.level() >= level::REWRITES;
         drop(state);
-        let put = QueryCommand::PutCatalog { changes };
+        let put = if is_checked_by_apply {
+            QueryCommand::ChangeCatalog { changes }
+        } else {
+            // A compaction can still slip in between this check and the log.
+            self.check(|state| state.check_rewrite(&changes)).await?;
+            QueryCommand::PutCatalog { changes }
+        };
         if may_rename {
             self.write_names(request.write, put).await
         } else {
             self.write(request.write, put).await
         }
+    }
+
+    pub(super) async fn publish(&self, mut request: v1::PublishSegmentsRequest) -> Receipt {
+        let write = request.write.take();
+        let start = request.start_position.take();
+        let publication = catalog::publication(request)?;
+        if let Some(start) = start {
+            let start = convert::positions("start_position", &start)?;
+            self.0.writes.leader_term().await?;
+            self.check(|state| state.check_start(&publication, &start)).await?;
+        }
+        let command = Command::Query(QueryCommand::Publish(Box::new(publication)));
+        self.0.writes.write(write, command).await.map(Some)
+    }
+
+    /// This member's view may lack the last write, so only a linearizable read can refuse.
+    async fn check(&self, rule: impl Fn(&State) -> Result<(), Rejection>) -> Result<(), Status> {
+        if rule(&self.0.core.views.now().state).is_ok() {
+            return Ok(());
+        }
+        let state = self.0.reads.view(None).await?.state;
+        rule(&state).map_err(|rejection| status::rejection_in(&state, &rejection))
     }
 
     pub(super) async fn create(&self, request: v1::CreateCollectionRequest) -> Receipt {

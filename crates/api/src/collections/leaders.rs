@@ -135,6 +135,7 @@ pub fn view(
         growing.shard == shard && target.is_some_and(|target| target.has_growing(growing))
     });
     let position = target.and_then(|target| state.position((collection, shard), target));
+    let layout = target.map(|target| state.layout(collection, target)).unwrap_or_default();
     Ok(v1::GetShardViewResponse {
         header: None,
         collection_id: collection.0,
@@ -144,6 +145,8 @@ pub fn view(
         nodes: nodes(state, &routes),
         missing: routes.iter().map(|route| u64::from(route.node_id == NOBODY.0)).sum(),
         position: position.unwrap_or_default().to_vec().into(),
+        layout_version: layout.version.0,
+        layout_shards: layout.shards.try_into().unwrap_or(u32::MAX),
         routes,
     })
 }

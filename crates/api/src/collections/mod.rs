@@ -220,10 +220,7 @@ impl CollectionService for Collections {
         &self,
         request: Request<v1::PublishSegmentsRequest>,
     ) -> Result<Response<v1::PublishSegmentsResponse>, Status> {
-        let mut request = request.into_inner();
-        let write = request.write.take();
-        let command = QueryCommand::Publish(Box::new(catalog::publication(request)?));
-        let receipt = Some(self.0.writes.write(write, Command::Query(command)).await?);
+        let receipt = self.publish(request.into_inner()).await?;
         Ok(Response::new(v1::PublishSegmentsResponse { receipt }))
     }
 

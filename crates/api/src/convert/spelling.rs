@@ -67,7 +67,7 @@ impl<'a> Spelling<'a> {
 
     pub fn command(&self, command: &mut QueryCommand) -> Result<(), Status> {
         match command {
-            QueryCommand::PutCatalog { changes } => {
+            QueryCommand::PutCatalog { changes } | QueryCommand::ChangeCatalog { changes } => {
                 changes.iter_mut().try_for_each(|change| self.change(change))
             }
             QueryCommand::CreateGroup { name, config } => self.configured(name, config),

@@ -133,6 +133,8 @@ const fn code(rejection: &QueryRejection) -> Code {
         | QueryRejection::Catalog { .. }
         | QueryRejection::ChannelTaken { .. } => Code::InvalidArgument,
         QueryRejection::CollectionNotLoaded { .. }
+        | QueryRejection::SegmentGone { .. }
+        | QueryRejection::WrongPosition { .. }
         | QueryRejection::GroupNodesNotEnough { .. }
         | QueryRejection::GroupInUse { .. }
         | QueryRejection::StillLoaded { .. }

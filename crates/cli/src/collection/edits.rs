@@ -1,16 +1,18 @@
-//! `collection rename`, `alias`, `drop` and `on-demand`. Each looks its collection up first, so
-//! that a request which is repeated after a lost answer still means the same one.
+//! `collection rename`, `alias`, `drop`, `remove-segment` and `on-demand`. Each looks its
+//! collection up first, so that a request which is repeated still means the same one.
 
 use clap::Args;
 use client::proto::catalog_change::Change;
 use client::proto::{
-    CatalogChange, DescribeChannelRequest, DropCollectionRequest, PutCatalogRequest,
-    RenameCollectionRequest, SetAliasRequest, SetOnDemandRequest, WriteOptions, WriteReceipt,
+    CatalogChange, DescribeChannelRequest, DropCollectionRequest, ListSegmentsRequest,
+    PutCatalogRequest, RenameCollectionRequest, SegmentChange, SegmentLevel, SetAliasRequest,
+    SetOnDemandRequest, WriteOptions, WriteReceipt,
 };
 use client::{Operator, collection_numbered};
-use console::{Failure, Global, Output};
+use console::{Code, Failure, Global, Output};
 
 use super::collection_ref;
+use crate::confirm;
 use crate::names::Names;
 
 type Receipt = Result<Option<WriteReceipt>, Failure>;
@@ -47,6 +49,18 @@ pub(crate) struct Drop {
     with_channels: bool,
 }
 
+/// Arguments of `collection remove-segment`.
+#[derive(Debug, Args)]
+pub(crate) struct RemoveSegment {
+    /// Id or name of the collection.
+    pub(super) collection: String,
+    /// Id of the segment.
+    segment: u64,
+    /// Do not ask; without a terminal, nothing is removed unless this is given.
+    #[arg(long)]
+    yes: bool,
+}
+
 /// Arguments of `collection on-demand`.
 #[derive(Debug, Args)]
 pub(crate) struct OnDemand {
@@ -71,6 +85,39 @@ impl OnDemand {
             request.collection = Some(collection_numbered(id));
         }
         Ok(operator.set_on_demand(request).await?.receipt)
+    }
+}
+
+impl RemoveSegment {
+    pub(super) async fn run(
+        self,
+        operator: &Operator,
+        global: &Global,
+        output: &Output,
+    ) -> Receipt {
+        let collection = Names::new(operator, global).collection(&self.collection).await?;
+        let collection_id = collection.collection_id;
+        // A request that names the segment is refused while no node serves it.
+        let request = ListSegmentsRequest {
+            collection: Some(collection_numbered(collection_id)),
+            ..Default::default()
+        };
+        let listed = operator.all_segments(request).await?.into_iter();
+        let named = format!("segment {} of {:?}", self.segment, collection.name);
+        let mut present = listed.filter(|it| it.until_revision == 0).filter_map(|it| it.spec);
+        let Some(spec) = present.find(|it| it.segment_id == self.segment) else {
+            return Err(Failure::new(Code::NotFound, format!("the catalogue has no {named}")));
+        };
+        let loss = match spec.level() {
+            SegmentLevel::L0 => "deletions, whose rows searches would find again",
+            _ => "rows, which no search would find any more",
+        };
+        let stake = format!("{named}, in channel {:?}, has {} {loss}", spec.channel, spec.rows);
+        confirm::require(&stake, self.yes, output)?;
+        let remove =
+            SegmentChange { collection_id, remove: vec![self.segment], ..Default::default() };
+        let changes = vec![CatalogChange { change: Some(Change::Segments(remove)) }];
+        Ok(operator.store_catalog(PutCatalogRequest { write: None, changes }).await?.receipt)
     }
 }
 

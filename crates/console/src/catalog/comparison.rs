@@ -9,7 +9,7 @@ use client::proto::{CollectionSpec, DatabaseSpec, PutCatalogRequest, SegmentSpec
 use serde::Serialize;
 
 use super::stored::{Stored, StoredCollection};
-use super::{CatalogFile, Collection, Growing, Segment};
+use super::{CatalogFile, Collection, Growing, Pruned, Segment};
 use crate::{Code, Failure};
 
 /// A file held against the catalogue of a group.
@@ -22,7 +22,9 @@ pub struct Comparison {
     pub segments: Counts,
     /// The collections that are created or changed.
     pub differences: Vec<Difference>,
-    /// Segments to remove, by collection.
+    /// The segments that `--prune` removes.
+    pub pruned: Vec<Pruned>,
+    /// Their ids, by collection.
     #[serde(skip)]
     pub stale: BTreeMap<u64, Vec<u64>>,
     /// Collection and id of the segments that the catalogue knows in another form, or may have had.
@@ -145,8 +147,10 @@ impl Comparison {
             listed.filter_map(|one| Some((one.spec.as_ref()?.segment_id, one))).collect();
         let sealed = new.sealed().iter().map(Segment::spec).map(|spec| (spec, false));
         let mut differ = false;
+        let mut newest_listed = 0;
         for (spec, growing) in sealed.chain(new.growing.iter().map(|one| (as_listed(one), true))) {
             let same = left.remove(&spec.segment_id).map(|old| {
+                newest_listed = newest_listed.max(old.since_revision);
                 (old.spec.as_ref(), old.growing, old.until_revision) == (Some(&spec), growing, 0)
             });
             self.segments.count(same);
@@ -163,6 +167,8 @@ impl Comparison {
             return differ;
         }
         self.segments.removed += left.len();
+        self.pruned
+            .extend(left.values().map(|it| Pruned::new(new.collection_id, it, newest_listed)));
         self.stale.insert(new.collection_id, left.into_keys().collect());
         true
     }

@@ -99,7 +99,7 @@ fn of_keys(command: &KeysCommand) -> bool {
 
 fn of_query(command: &QueryCommand) -> bool {
     match command {
-        QueryCommand::PutCatalog { changes } => changes.iter().any(|change| match change {
+        QueryCommand::PutCatalog { changes } | QueryCommand::ChangeCatalog { changes } => changes.iter().any(|change| match change {
             CatalogChange::Database { .. }
             | CatalogChange::Collection(_)
             | CatalogChange::Metadata { .. }

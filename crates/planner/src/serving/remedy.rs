@@ -62,11 +62,12 @@ pub(super) fn after_failure(
         return None;
     }
     let lost = match key.item {
-        Item::Channel(_) => "",
-        Item::Segment(_) => {
-            "; a segment that is not in the storage is put back there, or taken out of the \
-             catalogue (`quorate collection put --file FILE --prune`)"
-        }
+        Item::Channel(_) => String::new(),
+        Item::Segment(segment) => format!(
+            "; a segment that is not in the storage is put back there, or given up with its rows \
+             (`quorate collection remove-segment id:{} {}`)",
+            replica.collection.0, segment.0
+        ),
     };
     let (node, reason) = (trouble.node, &trouble.reason);
     Some(format!("what failed on {node} is mended ({reason}), and the next try succeeds{lost}"))

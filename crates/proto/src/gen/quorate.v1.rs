@@ -4789,7 +4789,8 @@ pub struct SegmentChange {
     pub put: ::prost::alloc::vec::Vec<SegmentSpec>,
     #[prost(message, repeated, tag = "3")]
     pub grow: ::prost::alloc::vec::Vec<GrowingSpec>,
-    /// Sealed or growing; later targets do not have them. Unknown ones are no error.
+    /// Sealed or growing; later targets do not have them. If the request adds a segment, each of these must still be there, or it is
+    /// refused with SEGMENT_GONE; a repeat of a request that has succeeded changes nothing. Otherwise unknown ones are no error.
     #[prost(uint64, repeated, tag = "4")]
     pub remove: ::prost::alloc::vec::Vec<u64>,
 }
@@ -4961,12 +4962,16 @@ pub struct PublishSegmentsRequest {
     pub put: ::prost::alloc::vec::Vec<SegmentSpec>,
     #[prost(message, repeated, tag = "7")]
     pub grow: ::prost::alloc::vec::Vec<GrowingSpec>,
-    /// Each must be in the catalogue, and of this channel.
+    /// Each must be of this channel, and still in the catalogue: SEGMENT_GONE.
     #[prost(uint64, repeated, tag = "8")]
     pub remove: ::prost::alloc::vec::Vec<u64>,
     /// By id of a segment in `put`: opaque bytes for whoever loads it, such as a path; at most 4,096 each.
     #[prost(map = "uint64, bytes", tag = "9")]
     pub metadata: ::std::collections::HashMap<u64, ::prost::bytes::Bytes>,
+    /// Where the writer began to read the rows of this publication. It is refused with WRONG_POSITION unless that is the position
+    /// of the last publication, or for the first of a term the one in its directive. Unset: not checked.
+    #[prost(bytes = "bytes", optional, tag = "10")]
+    pub start_position: ::core::option::Option<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PublishSegmentsResponse {
@@ -5634,6 +5639,13 @@ pub struct GetShardViewResponse {
     /// channel. Empty: nothing was published up to that target.
     #[prost(bytes = "bytes", tag = "9")]
     pub position: ::prost::bytes::Bytes,
+    /// Rises when a put changes segments of several shards together, and not with publications. The leader sends it with each answer,
+    /// and a router joins only answers that have the same: between two versions, rows may have moved to another shard.
+    #[prost(uint64, tag = "10")]
+    pub layout_version: u64,
+    /// How many shards the collection had at that version. A router that has asked fewer has to get the shard leaders again.
+    #[prost(uint32, tag = "11")]
+    pub layout_shards: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RouteNode {

@@ -91,7 +91,9 @@ impl<W: Worker> DataDuties<W> {
     fn begin(&mut self, actions: Vec<Action>) {
         let Some(node) = self.node else { return };
         for action in actions {
+            let mut position = None;
             if let Action::Watch { directive, .. } = &action {
+                position = Some(directive.positions.clone());
                 let (channel, term) = (directive.channel.clone(), directive.term);
                 self.observer.tell(&AgentEvent::Starting { channel, term });
             }
@@ -100,7 +102,7 @@ impl<W: Worker> DataDuties<W> {
                 guard: Arc::clone(&self.guard),
                 operator: self.operator.clone(),
                 deaths: self.deaths.0.clone(),
-                publisher: Arc::new(Publisher::new(channel, term)),
+                publisher: Arc::new(Publisher::new(channel, term, position.clone())),
             };
             self.operations.begin(action, session);
         }

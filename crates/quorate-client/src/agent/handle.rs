@@ -75,6 +75,7 @@ impl SessionHandle {
             claim: Some(self.claim(term)),
             positions,
         };
+        self.publisher.before_commit().await;
         match self.fenced_operator()?.commit_meta(request).await {
             Ok(answer) => Ok(answer.receipt.unwrap_or_default()),
             Err(_) if !self.may_commit() => Err(Error::Fenced),

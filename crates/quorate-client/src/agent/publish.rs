@@ -10,10 +10,15 @@ use crate::agent::handle::SessionHandle;
 use crate::error::{Error, ErrorKind};
 use crate::proto;
 
+/// After these refusals, only a new term finds out where to go on.
+const FINAL: [&str; 5] =
+    ["NOT_OWNER", "DROPPED", "UNKNOWN_CHANNEL", "OUT_OF_SEQUENCE", "WRONG_POSITION"];
+
 /// Changes to the segments of a channel, and the position up to which they then hold its rows.
 #[derive(Debug, Clone, PartialEq)]
 #[must_use]
 pub struct Publication {
+    start: Option<Bytes>,
     position: Bytes,
     put: Vec<proto::SegmentSpec>,
     grow: Vec<proto::GrowingSpec>,
@@ -25,7 +30,14 @@ impl Publication {
     /// Afterwards the sealed segments hold exactly what the channel has before this position.
     pub fn up_to(position: impl Into<Bytes>) -> Self {
         let (put, grow, remove, metadata) = Default::default();
-        Self { position: position.into(), put, grow, remove, metadata }
+        Self { start: None, position: position.into(), put, grow, remove, metadata }
+    }
+
+    /// Names where the writer began to read these rows, so that the group refuses a gap or an
+    /// overlap. The default is where this term has last published, or else where it was to begin.
+    pub fn starting_at(mut self, position: impl Into<Bytes>) -> Self {
+        self.start = Some(position.into());
+        self
     }
 
     /// Adds a sealed segment. Whoever loads it gets the metadata, such as a path.
@@ -81,13 +93,24 @@ pub(crate) struct Publisher {
 #[derive(Debug, Default)]
 struct Progress {
     accepted: u64,
+    /// Where the next publication begins; none: a commit may have moved that.
+    position: Option<Bytes>,
     pending: Option<Publication>,
     lost: Option<Error>,
 }
 
 impl Publisher {
-    pub(crate) fn new(channel: &str, term: u64) -> Self {
-        Self { channel: channel.to_owned(), term, progress: Mutex::default() }
+    pub(crate) fn new(channel: &str, term: u64, position: Option<Bytes>) -> Self {
+        let progress = Mutex::new(Progress { position, ..Progress::default() });
+        Self { channel: channel.to_owned(), term, progress }
+    }
+
+    /// A commit moves the position of a channel that has not published yet.
+    pub(crate) async fn before_commit(&self) {
+        let mut progress = self.progress.lock().await;
+        if progress.accepted == 0 {
+            progress.position = None;
+        }
     }
 }
 
@@ -107,12 +130,13 @@ impl SessionHandle {
         if pending != publication {
             return Err(PublishError::Pending(Box::new(pending.clone())));
         }
-        let Publication { position, put, grow, remove, metadata } = publication.clone();
+        let Publication { start, position, put, grow, remove, metadata } = publication.clone();
         let request = proto::PublishSegmentsRequest {
             write: None,
             channel: self.publisher.channel.clone(),
             claim: Some(self.claim(self.publisher.term)),
             sequence: progress.accepted + 1,
+            start_position: start.or_else(|| progress.position.clone()),
             position,
             put,
             grow,
@@ -122,6 +146,7 @@ impl SessionHandle {
         match operator.publish_segments(request).await {
             Ok(answer) => {
                 (progress.accepted, progress.pending) = (progress.accepted + 1, None);
+                progress.position = Some(publication.position.clone());
                 Ok(answer.receipt.unwrap_or_default())
             }
             Err(_) if !self.may_commit() => Err(PublishError::Lost(Error::Fenced)),
@@ -134,7 +159,7 @@ impl Progress {
     fn failed(&mut self, error: Error) -> PublishError {
         use ErrorKind::{Conflict, Invalid, NotFound, Precondition};
         match (error.reason(), error.kind()) {
-            (Some("NOT_OWNER" | "DROPPED" | "UNKNOWN_CHANNEL" | "OUT_OF_SEQUENCE"), _) => {
+            (Some(reason), _) if FINAL.contains(&reason) => {
                 self.lost = Some(error.clone());
                 PublishError::Lost(error)
             }

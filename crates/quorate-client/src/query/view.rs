@@ -4,6 +4,7 @@
 use bytes::Bytes;
 
 use crate::proto;
+use crate::scatter::Layout;
 
 /// What the leader of a shard has to know of it.
 #[derive(Debug, Clone, PartialEq)]
@@ -30,6 +31,8 @@ pub struct SearchPlan {
     /// Where in the channel the sealed segments end; empty: nothing was published. After a restore
     /// it can be earlier than that of the view before.
     pub position: Bytes,
+    /// Send it to the router with the answer.
+    pub layout: Layout,
 }
 
 /// Why searches by a view have to fail.
@@ -62,7 +65,8 @@ impl ShardView {
             return Err(IncompleteView::Missing(missing));
         }
         let (growing, position) = (self.view.growing.clone(), self.view.position.clone());
-        Ok(SearchPlan { sealed, deletions, growing, position })
+        let layout = Layout { version: self.view.layout_version, shards: self.view.layout_shards };
+        Ok(SearchPlan { sealed, deletions, growing, position, layout })
     }
 
     /// The sealed segments that searches see, each with the node id to ask. That is 0 if nobody

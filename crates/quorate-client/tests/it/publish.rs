@@ -69,6 +69,25 @@ async fn nothing_takes_the_place_of_a_publication_whose_outcome_is_unknown() {
 }
 
 #[tokio::test]
+async fn a_publication_names_its_start_unless_a_commit_may_have_moved_that() {
+    for has_committed in [false, true] {
+        let (leader, handle, _running) = owner().await;
+        if has_committed {
+            let _whatever_came_of_it = handle.commit_meta("c", 5, "x".into()).await;
+        }
+        let named = Publication::up_to("c").starting_at("own");
+        for publication in [Publication::up_to("a"), Publication::up_to("b"), named] {
+            handle.publish(&publication).await.expect("accepted");
+        }
+        let sent = leader.query().published.lock().expect("no panic").clone();
+        let starts = Vec::from_iter(sent.into_iter().map(|it| it.start_position));
+        let directed = directive("c", 5, 5, DirectiveKind::Watch).positions;
+        let first = Some(directed).filter(|_| !has_committed);
+        assert_eq!(starts, [first, Some("a".into()), Some("own".into())]);
+    }
+}
+
+#[tokio::test]
 async fn a_writer_that_was_suspended_sends_nothing() {
     let (leader, handle, _running) = owner().await;
     skip(TTL_MS).await;

@@ -247,6 +247,8 @@ impl Writer<'_> {
         self.query.take_collection(self.sum, &collection);
         self.query.take_failed(self.sum, &collection);
         self.query.take_retired_ids(self.sum, &collection);
+        self.query.take_layouts(self.sum, &collection);
+        self.query.take_rewrites(self.sum, &collection);
         self.on_demand_set(&crate::loads::demand::Marked::Collection(collection), None);
         self.forget_demand(collection);
         if let Some(found) = found {

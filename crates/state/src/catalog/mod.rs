@@ -6,6 +6,7 @@ mod evolve;
 pub mod publish;
 pub(crate) mod put;
 pub mod retired;
+pub mod rewrite;
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

@@ -8,12 +8,12 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::put::{self, refuse};
-use super::{CatalogChange, GrowingSpec, Opaque, PRESENT, SegmentKey, SegmentSpec, retired};
+use super::{CatalogChange, GrowingSpec, Opaque, SegmentKey, SegmentSpec, retired};
 use crate::command::OwnerClaim;
 use crate::digest::hash128;
 use crate::epoch::{ChannelTerm, Revision};
 use crate::event::Event;
-use crate::ids::{ChannelName, CollectionId, SegmentId, Shard};
+use crate::ids::{ChannelName, CollectionId, SegmentId, Shard, Text};
 use crate::loads::Target;
 use crate::loads::settle::{emit, prepare, settle};
 use crate::outcome::{Rejection, limit_len};
@@ -23,7 +23,7 @@ use crate::serving::reject::{QueryRejection, parameter};
 use crate::serving::tables::IDS;
 use crate::state::State;
 use crate::tx::{ALREADY, Handled, Tx, Verdict};
-use crate::{codec, limits};
+use crate::{codec, level, limits};
 
 /// Lower ids are left to those who number segments themselves.
 const FIRST_ID: u64 = 1 << 32;
@@ -79,6 +79,47 @@ impl State {
         Some(&self.query().published.get(&self.shard_named(channel)?)?.positions.last()?.1.0)
     }
 
+    /// Refuses a publication whose rows do not begin where the channel's segments end. Only the
+    /// publication with this sequence can move that end, so the answer holds until it is applied.
+    ///
+    /// # Errors
+    /// [`QueryRejection::WrongPosition`], or what apply says of its claim and its sequence.
+    pub fn check_start(&self, publication: &Publication, start: &[u8]) -> Result<(), Rejection> {
+        let channel = &publication.channel;
+        let end = self.check_owner(channel, publication.claim)?.positions();
+        if self.next_publication(publication)?.is_none() || start == end {
+            return Ok(());
+        }
+        let shown = |position: &[u8]| Text::cut(&format!("{}", position.escape_ascii()));
+        let channel = channel.clone();
+        Err(QueryRejection::WrongPosition { channel, start: shown(start), end: shown(end) }.into())
+    }
+
+    /// The shard and the id of a publication that is next in its sequence; none: it repeats the last.
+    fn next_publication(
+        &self,
+        publication: &Publication,
+    ) -> Result<Option<((CollectionId, Shard), PublicationId)>, Rejection> {
+        let Publication { ref channel, claim, sequence, .. } = *publication;
+        self.check_owner(channel, claim)?;
+        let unknown =
+            || parameter("channel", channel, "a channel of a collection in the catalogue");
+        let shard = self.shard_named(channel).ok_or_else(unknown)?;
+        let hash = codec::with_encoded(publication, hash128);
+        let id = PublicationId { term: claim.term, sequence, hash };
+        let last = self.query().published.get(&shard).map(|it| it.last);
+        if last == Some(id) {
+            return Ok(None);
+        }
+        let own = last.filter(|it| it.term == claim.term);
+        let expected = own.map_or(1, |it| it.sequence.saturating_add(1));
+        if sequence != expected {
+            let channel = channel.clone();
+            return Err(QueryRejection::OutOfSequence { channel, sequence, expected }.into());
+        }
+        Ok(Some((shard, id)))
+    }
+
     /// The bytes that a sealed segment was added with; empty if there were none.
     #[must_use]
     pub fn segment_metadata(&self, collection: CollectionId, segment: SegmentId) -> &[u8] {
@@ -92,22 +133,14 @@ impl State {
 /// 2. The writer compacts segment 1 into segment 2.
 /// 3. The first request arrives. It would bring segment 1 back, and its rows would count twice.
 pub(crate) fn publish(tx: &mut Tx<'_>, publication: &Publication) -> Handled {
-    let Publication { channel, claim, sequence, position, put, grow, remove, metadata } =
+    let Publication { channel, claim, position, put, grow, remove, metadata, .. } =
         publication.clone();
     limit_len("bytes of the position", position.0.len(), limits::POSITIONS_BYTES_MAX)?;
-    let (state, term) = (tx.state(), claim.term);
-    state.check_owner(&channel, claim)?;
-    let unknown = || parameter("channel", &channel, "a channel of a collection in the catalogue");
-    let (collection, shard) = state.shard_named(&channel).ok_or_else(unknown)?;
-    let id = PublicationId { term, sequence, hash: codec::with_encoded(publication, hash128) };
-    let last = state.query().published.get(&(collection, shard)).map(|it| it.last);
-    if last == Some(id) {
+    let state = tx.state();
+    let term = claim.term;
+    let Some(((collection, shard), id)) = state.next_publication(publication)? else {
         return ALREADY;
-    }
-    let expected = last.filter(|it| it.term == term).map_or(1, |it| it.sequence.saturating_add(1));
-    if sequence != expected {
-        return Err(QueryRejection::OutOfSequence { channel, sequence, expected }.into());
-    }
+    };
     if position.0.is_empty() && state.published_position(&channel).is_some_and(|it| !it.is_empty())
     {
         return Err(parameter("position", "empty", "a compaction repeats the last position"));
@@ -134,11 +167,7 @@ fn check_own_segments(
     (collection, shard): (CollectionId, Shard),
     Publication { channel, put, grow, remove, .. }: &Publication,
 ) -> Result<(), Rejection> {
-    let shard_of = |segment| {
-        let (query, key) = (state.query(), SegmentKey { collection, segment });
-        let growing = query.growing.get(&key).filter(|it| it.until == PRESENT).map(|it| it.shard);
-        query.segments.get(&key).filter(|it| it.is_present()).map(|it| it.shard).or(growing)
-    };
+    let shard_of = |segment| state.query().shard_having(&SegmentKey { collection, segment });
     let added = put.iter().map(|it| (it.segment, &it.channel));
     for (segment, named) in added.chain(grow.iter().map(|it| (it.segment, &it.channel))) {
         if named != channel || shard_of(segment).is_some_and(|other| other != shard) {
@@ -146,6 +175,9 @@ fn check_own_segments(
         }
     }
     match remove.iter().find(|segment| shard_of(**segment) != Some(shard)) {
+        Some(&segment) if shard_of(segment).is_none() && state.level() >= level::REWRITES => {
+            Err(QueryRejection::SegmentGone { collection, segment }.into())
+        }
         Some(gone) => Err(refuse(collection, format!("channel {channel} has no {gone} to remove"))),
         None => Ok(()),
     }

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::put::refuse;
-use super::{CatalogChange, Collection, PRESENT, SegmentKey};
+use super::{CatalogChange, Collection, SegmentKey};
 use crate::epoch::Revision;
 use crate::ids::{ChannelName, CollectionId, SegmentId, Shard};
 use crate::loads::settle::emit;
@@ -143,11 +143,7 @@ fn check_segments(
     mut ids: impl Iterator<Item = SegmentId>,
 ) -> Result<(), Rejection> {
     let Some(retired) = query.retired_ids.get(&collection) else { return Ok(()) };
-    let is_present = |segment| {
-        let key = SegmentKey { collection, segment };
-        query.segments.get(&key).is_some_and(|it| it.is_present())
-            || query.growing.get(&key).is_some_and(|it| it.until == PRESENT)
-    };
+    let is_present = |segment| query.shard_having(&SegmentKey { collection, segment }).is_some();
     let Some(segment) = ids.find(|it| retired.contains(*it) && !is_present(*it)) else {
         return Ok(());
     };

@@ -160,7 +160,7 @@ const fn growth_of_keys(command: &KeysCommand) -> Option<Growth> {
 
 fn growth_of_query(command: &QueryCommand) -> Option<Growth> {
     match command {
-        QueryCommand::PutCatalog { changes } => {
+        QueryCommand::PutCatalog { changes } | QueryCommand::ChangeCatalog { changes } => {
             of_segments(changes.iter().any(adds), changes.iter().any(removes))
         }
         QueryCommand::Publish(it) => {

@@ -97,6 +97,8 @@ pub(crate) const ORDERED_SESSIONS: u32 = 10;
 pub(crate) const GARBAGE_CONSENT: u32 = 10;
 /// From here on an import replaces every setting that a refused Milvus has pinned.
 pub(crate) const PINNED_SETTINGS: u32 = 11;
+/// From here on a put cannot replace a segment that is gone, and views tell when rows have moved.
+pub const REWRITES: u32 = 11;
 
 /// The highest level this program knows.
 pub const KNOWN: u32 = 11;

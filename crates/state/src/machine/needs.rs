@@ -138,6 +138,7 @@ fn of_query(command: &QueryCommand) -> Need {
         QueryCommand::EditCollection(_) => {
             return ("this change of a collection", level::COLLECTION_EDITS);
         }
+        QueryCommand::ChangeCatalog { .. } => return ("a checked put", level::REWRITES),
         QueryCommand::RetryQuarantined { .. } => return QUARANTINE,
         QueryCommand::OnDemand(it) => return ("loading on demand", it.needs_level()),
         QueryCommand::Arrange(it) if it.steps.iter().any(is_about_a_suspect) => return QUARANTINE,

@@ -122,6 +122,9 @@ pub enum QueryCommand {
     ReportStored { segments: Vec<(SegmentKey, Opaque)> },
     /// Collections are marked, or loaded or released on demand; level 9.
     OnDemand(DemandCommand),
+    /// As `PutCatalog`, which copies a catalogue that is kept elsewhere, for callers that change
+    /// this one: a segment that is replaced must still be there; level 11.
+    ChangeCatalog { changes: Vec<CatalogChange> },
 }
 
 impl QueryCommand {

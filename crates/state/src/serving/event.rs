@@ -211,6 +211,10 @@ pub enum QueryEvent {
     ChannelsSuspected { death: Arc<Death>, channels: Vec<ChannelName>, status: SuspectStatus },
     /// These data channels may be tried again at once.
     ChannelsRetried { channels: Vec<ChannelName> },
+    /// The put with this hash has replaced segments, so a repeat of it is no error.
+    SegmentsRewritten { collection: CollectionId, hash: [u8; 16] },
+    /// Segments of several shards have changed together, so rows may have moved between them.
+    LayoutChanged { collection: CollectionId },
 }
 
 /// What was found unneeded of a channel.
@@ -276,6 +280,8 @@ impl QueryEvent {
             Self::ChannelNamesRetired { .. } => "ChannelNamesRetired",
             Self::ChannelsSuspected { .. } => "ChannelsSuspected",
             Self::ChannelsRetried { .. } => "ChannelsRetried",
+            Self::SegmentsRewritten { .. } => "SegmentsRewritten",
+            Self::LayoutChanged { .. } => "LayoutChanged",
         }
     }
 

@@ -94,6 +94,10 @@ impl Writer<'_> {
                 self.channels_suspected(death, channels, *status);
             }
             QueryEvent::ChannelsRetried { channels } => self.channels_retried(channels),
+            QueryEvent::SegmentsRewritten { collection, hash } => {
+                self.segments_rewritten(*collection, *hash);
+            }
+            QueryEvent::LayoutChanged { collection } => self.layout_changed(*collection),
         }
     }
 

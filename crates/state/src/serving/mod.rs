@@ -16,7 +16,7 @@ pub(crate) use evolve::Writer;
 pub(crate) use invariants::{OF_CONSEQUENCES, OF_SERVING};
 pub(crate) use tables::{Records, Serving};
 
-use crate::catalog::{edit, publish, put};
+use crate::catalog::{edit, publish, put, rewrite};
 use crate::garbage;
 use crate::groups::{arrange, configure};
 use crate::items::{ack, activity, capacity, place, reservation, suspects};
@@ -73,5 +73,6 @@ pub(crate) fn handle(tx: &mut Tx<'_>, command: &QueryCommand) -> Handled {
         }
         QueryCommand::ReportStored { segments } => garbage::report_stored(tx, segments),
         QueryCommand::OnDemand(command) => demand::handle(tx, command),
+        QueryCommand::ChangeCatalog { changes } => rewrite::change_catalog(tx, changes),
     }
 }

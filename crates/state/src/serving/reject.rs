@@ -163,6 +163,18 @@ pub enum QueryRejection {
          any that are listed, or raise the setting garbage_max"
     )]
     GarbageFull { max: u64 },
+    /// 1100: a change would replace a segment that somebody else has replaced or removed.
+    #[error(
+        "{collection} has no {segment} any more, so the rows that replace it could count twice; \
+         list its segments, and begin again"
+    )]
+    SegmentGone { collection: CollectionId, segment: SegmentId },
+    /// 1100: a publication would skip or repeat rows of its channel.
+    #[error(
+        "the publication begins at \"{start}\", but the segments of channel {channel} end at \
+         \"{end}\", so rows would be lost or count twice"
+    )]
+    WrongPosition { channel: ChannelName, start: Text, end: Text },
 }
 
 impl QueryRejection {
@@ -195,6 +207,8 @@ impl QueryRejection {
             | Self::CollectionExists { .. }
             | Self::NotGarbage { .. }
             | Self::GarbageFull { .. }
+            | Self::SegmentGone { .. }
+            | Self::WrongPosition { .. }
             | Self::PlanGone { .. }
             | Self::PlanStale { .. } => 1100,
         }
@@ -239,6 +253,8 @@ impl QueryRejection {
             Self::CollectionExists { .. } => "COLLECTION_EXISTS",
             Self::NotGarbage { .. } => "NOT_GARBAGE",
             Self::GarbageFull { .. } => "GARBAGE_FULL",
+            Self::SegmentGone { .. } => "SEGMENT_GONE",
+            Self::WrongPosition { .. } => "WRONG_POSITION",
         }
     }
 }

@@ -44,6 +44,8 @@ pub(crate) const GARBAGE_AGED_AT: u8 = 4;
 pub(crate) const GARBAGE_RESTORED_AT: u8 = 5;
 
 type Periods = Vec<(Revision, Revision)>;
+type Versions = Vec<Revision>;
+type Hashes = Vec<[u8; 16]>;
 type Trial = (ItemKey, AssignmentEpoch);
 
 /// Of which loads a change of a table may change what [`crate::State::changed_loads`] compares.
@@ -227,7 +229,7 @@ macro_rules! tables {
 
 impl Tags {
     /// Those of the catalogue and its garbage, but for the sealed segments.
-    pub(crate) const fn of_catalogue(&self) -> [Table; 10] {
+    pub(crate) const fn of_catalogue(&self) -> [Table; 12] {
         let Self { databases, collections, growing, metadata, published, .. } = *self;
         let Self { removed, former_indexes, trims, retired_ids, retired_channels, .. } = *self;
         [
@@ -241,6 +243,8 @@ impl Tags {
             trims,
             retired_ids,
             retired_channels,
+            self.layouts,
+            self.rewrites,
         ]
     }
 }
@@ -361,6 +365,12 @@ tables! {
     /// Data channels whose owners died soon after they got them.
     suspect_channels: OrdMap<ChannelName, Suspect> in Arc, SUSPECT_CHANNELS = 60, tag 57,
         planned false, loads None, [put_suspect_channel, take_suspect_channel];
+    /// Ascending versions of the layout of each collection: those of its targets, and the newest.
+    layouts: OrdMap<CollectionId, Versions>, LAYOUTS = 61, tag 58,
+        planned false, loads None, [put_layouts, take_layouts];
+    /// Hashes of the last puts that replaced segments of each collection, newest first.
+    rewrites: OrdMap<CollectionId, Hashes> in Arc, REWRITES = 62, tag 59,
+        planned false, loads None, [put_rewrites, take_rewrites];
 }
 
 impl Serving {

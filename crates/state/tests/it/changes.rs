@@ -64,7 +64,7 @@ fn all(before: &State, after: &State) -> Vec<String> {
         troubles leaving views capacities exhausted switches pins pauses plans usages counters
         metadata published staged reservations item_loads trends
         removed former_indexes trims suspects trials demand_marks decided hot retired_ids
-        retired_channels suspect_channels;);
+        retired_channels suspect_channels layouts rewrites;);
     compare!(out, KeysRecords, &before.keys, &after.keys;
         entries changes leases counters notes staged lost; lean_changes earlier beside);
     out

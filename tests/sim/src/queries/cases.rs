@@ -204,6 +204,8 @@ pub(super) fn count(event: &QueryEvent, seen: &mut Coverage) {
         | QueryEvent::GarbageConfirmed { .. }
         | QueryEvent::GarbageForgotten { .. }
         | QueryEvent::SegmentIdsRetired { .. }
+        | QueryEvent::SegmentsRewritten { .. }
+        | QueryEvent::LayoutChanged { .. }
         | QueryEvent::ChannelNamesRetired { .. }
         | QueryEvent::OrphansFound { .. }
         | QueryEvent::OnDemandSet { .. }

@@ -137,6 +137,8 @@ fn query(event: &QueryEvent, person: bool) -> bool {
         | QueryEvent::GarbageConfirmed { .. }
         | QueryEvent::GarbageForgotten { .. }
         | QueryEvent::SegmentIdsRetired { .. }
+        | QueryEvent::SegmentsRewritten { .. }
+        | QueryEvent::LayoutChanged { .. }
         | QueryEvent::ChannelNamesRetired { .. }
         | QueryEvent::OrphansFound { .. }
         | QueryEvent::DemandDecided { .. }

@@ -173,6 +173,17 @@ errors! {
         "Do not retry it. Read the channel's segments and position again, to learn what was \
          published, before you write more.";
 
+    "WRONG_POSITION" FailedPrecondition = 1100:
+        "A writer's [publication of segments](rows.md#seal) does not begin where the channel's \
+         segments end, so rows would be lost or count twice.",
+        "Do not retry it. Correct the writer: it must read from the position in its directive, and \
+         then from the one that it has last published.";
+
+    "SEGMENT_GONE" FailedPrecondition = 1100:
+        "A put or a publication would [replace a segment](rows.md#rewrite-or-move-rows) that \
+         somebody else has removed, so its rows could count twice. Nothing was changed.",
+        "List the segments again, and repeat the work on those that are there now.";
+
     "PLAN_GONE" NotFound = 1100:
         "The group no longer keeps this plan. It was applied, is over an hour old, or a setting \
          that it names has changed.",

@@ -33,7 +33,10 @@ fn a_segment_that_is_not_in_the_storage_asks_for_no_further_node() {
     for _ in 0..5 {
         cluster.pass_ms(5_000);
         for told in advice(&cluster) {
-            assert!(told.contains("--prune") && !told.contains("resource group"), "{told}");
+            assert!(
+                told.contains("remove-segment id:1 99`") && !told.contains("resource group"),
+                "{told}"
+            );
         }
     }
     let (put, grow, remove) = (Vec::new(), Vec::new(), [SegmentId(99)].into());

@@ -404,6 +404,10 @@ fn fmt_of_level_9(event: &QueryEvent, f: &mut fmt::Formatter<'_>) -> fmt::Result
         QueryEvent::ChannelsRetried { channels } => {
             write!(f, "ChannelsRetried {}", Some3(channels))
         }
+        QueryEvent::SegmentsRewritten { collection, .. } => {
+            write!(f, "SegmentsRewritten {collection}")
+        }
+        QueryEvent::LayoutChanged { collection } => write!(f, "LayoutChanged {collection}"),
         QueryEvent::ChannelNamesRetired { of, channels } => {
             write!(f, "ChannelNamesRetired {of} {}", Some3(channels))
         }
@@ -415,6 +419,7 @@ impl fmt::Display for QueryCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::PutCatalog { changes } => write!(f, "PutCatalog {}", Some3(changes)),
+            Self::ChangeCatalog { changes } => write!(f, "ChangeCatalog {}", Some3(changes)),
             Self::CreateGroup { name, config } => write!(f, "CreateGroup {name} {config}"),
             Self::UpdateGroups { configs } => {
                 f.write_str("UpdateGroups")?;

@@ -171,6 +171,7 @@ fn a_snapshot_of_level_4_keeps_its_bytes() {
                 &crate::query::publishing::TABLES[..],
                 &crate::query::level_9::TABLES,
                 &crate::query::retired::TABLES,
+                &crate::query::rewrites::TABLES,
             ]
             .concat()
     };

@@ -46,6 +46,9 @@ pub(super) fn put(state: &State, dice: &mut Dice) -> QueryCommand {
     for _ in 0..1 + dice.below(2) {
         changes.push(change(state, dice));
     }
+    if state.level() >= state::level::REWRITES && state.revision().0.is_multiple_of(2) {
+        return QueryCommand::ChangeCatalog { changes };
+    }
     QueryCommand::PutCatalog { changes }
 }
 

@@ -52,6 +52,7 @@ fn full(state: &State) -> bool {
             || super::publishing::TABLES.contains(table)
             || super::level_9::TABLES.contains(table)
             || super::retired::TABLES.contains(table)
+            || super::rewrites::TABLES.contains(table)
     })
 }
 

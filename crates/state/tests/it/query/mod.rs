@@ -22,6 +22,7 @@ pub(super) mod properties;
 pub(super) mod publishing;
 mod readable;
 pub(super) mod retired;
+pub(super) mod rewrites;
 mod room;
 mod said;
 pub(super) mod samples;

@@ -30,7 +30,8 @@ use state::serving::command::QueryCommand;
 /// `default` is the default resource group. An item is a channel (`c0 of r1`) or a segment (`s10 of
 /// r1`) of a replica; `a7` is the epoch of its assignment. Parts are separated by `;`.
 ///
-/// - `PutCatalog CHANGE; ...`: `collection 1 NAME channels a b partitions 1=x`, `partition 1 2=x`,
+/// - `PutCatalog` or `ChangeCatalog`, with `CHANGE; ...`:
+///   `collection 1 NAME channels a b partitions 1=x`, `partition 1 2=x`,
 ///   `drop_partition 1 2`, `drop_collection 1`, `database replicas 2 groups g`, `segments 1 put
 ///   ID:CHANNEL:PARTITION[:BYTES[:LEVEL[:INDEX]]] grow ... remove ID ...`
 /// - `CreateGroup g requests 1 limits 2 [from g] [to g] [key=value]`; so each of `UpdateGroups`
@@ -51,6 +52,7 @@ pub(crate) fn command(
     defaults: &Defaults,
 ) -> Option<QueryCommand> {
     Some(match kind {
+        "ChangeCatalog" => QueryCommand::ChangeCatalog { changes: each(words, change) },
         "PutCatalog" => QueryCommand::PutCatalog { changes: each(words, change) },
         "CreateGroup" => QueryCommand::CreateGroup { name: group(words), config: config(words) },
         "UpdateGroups" => {

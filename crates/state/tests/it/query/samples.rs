@@ -184,6 +184,7 @@ pub(crate) const fn command_place(command: &QueryCommand) -> u8 {
         QueryCommand::ConfirmGarbage { .. } => 26,
         QueryCommand::ReportStored { .. } => 27,
         QueryCommand::OnDemand(_) => 28,
+        QueryCommand::ChangeCatalog { .. } => 29,
     }
 }
 
@@ -327,5 +328,7 @@ pub(crate) const fn event_place(event: &QueryEvent) -> u8 {
         QueryEvent::ChannelNamesRetired { .. } => 45,
         QueryEvent::ChannelsSuspected { .. } => 46,
         QueryEvent::ChannelsRetried { .. } => 47,
+        QueryEvent::SegmentsRewritten { .. } => 48,
+        QueryEvent::LayoutChanged { .. } => 49,
     }
 }
