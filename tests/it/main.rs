@@ -57,6 +57,7 @@ mod sim;
 #[cfg(feature = "slow")]
 mod slow;
 mod stack;
+mod surroundings;
 mod terminals;
 mod users;
 mod values;

@@ -96,6 +96,7 @@ WITHOUT_COMMAND = """
     milvus_channel_stuck milvus_broadcast_stuck milvus_checkpoint_held milvus_checkpoint_stalled
     milvus_recovering hand_off_slow disk_was_stalled caller_turned_away milvus_absent
     milvus_unencrypted on_demand_waiting on_demand_refused leases_low sessions_refused memory_full
+    log_lines_dropped
 """
 
 # These change nothing.

@@ -17,7 +17,7 @@ from catch_up import catch_up
 from harness.backups import until_backed_up
 from harness.cgroups import MIB, Confined
 from harness.omission import LeftOut
-from harness.paths import TOOLS
+from harness.paths import TOOLS, quorate_binary
 from harness.processes import Processes
 from harness.remedies import finished
 from harness.standalone import Single
@@ -271,3 +271,32 @@ def test_a_full_volume_is_restored_within_its_limit_and_names_it_within_less(
     single.terminate(1)
     member.limits[1].resize(128 * MIB)
     start(single)
+
+
+def test_a_command_in_the_cgroup_of_a_member_names_the_memory_and_kills_nobody(
+    single: Single, member: Confined, work: Path
+) -> None:
+    def beside(*words: str | Path) -> subprocess.CompletedProcess[str]:
+        line = member.limits[1].around([quorate_binary(), "--coordinators", single.client(1), *words])
+        return subprocess.run(line, capture_output=True, text=True, check=False, timeout=PATIENCE)
+
+    single.order("backup", "save", str(work / "small"))
+    assert beside("backup", "verify", work / "small").returncode == 0
+    fill_with(single, "k", 100_000, 4)
+    before = json.loads(single.ask("status", "-o", "json").stdout)["revision"]
+    ctl(single.endpoints, "del", "k/0000000")
+    until_backed_up(lambda: single.ask("status", "-o", "json").stdout, PATIENCE)
+    continuous = single.backups / "continuous"
+    for harmless in (["status"], ["keys", "list"], ["backup", "save", str(work / "file")]):
+        done = beside(*harmless)
+        assert done.returncode == 0, done.stderr
+    for large in (
+        ["backup", "verify", str(work / "file")],
+        ["backup", "verify", str(continuous)],
+        ["undo", "--to", str(before), "--prefix", "k/", "--backup", str(continuous)],
+        # It does not know beforehand what it needs.
+        ["collection", "put", "--file", "/dev/zero"],
+    ):
+        done = beside(*large)
+        assert done.returncode > 0 and "of its cgroup" in done.stderr + done.stdout, done
+    assert single.writable()

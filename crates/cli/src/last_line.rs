@@ -1,12 +1,12 @@
 //! The line with which the process fails. A coordinator that logs JSON writes it as JSON too, even
 //! if it fails before it has a log: a collector would drop the one line that matters.
 
-use std::io::Write;
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
 use clap::CommandFactory;
-use console::render;
+use console::{render, stream};
 use serde_json::json;
 use server::config::LogFormat;
 
@@ -16,11 +16,20 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 
 static IS_JSON: OnceLock<bool> = OnceLock::new();
 
-/// The coordinator's configuration is known. A panic is told in its format as well.
+/// The coordinator's configuration is known.
 pub(crate) fn follow(format: &LogFormat) {
-    if *IS_JSON.get_or_init(|| matches!(format, LogFormat::Json)) {
-        std::panic::set_hook(Box::new(|panic| write(&panic.to_string())));
-    }
+    IS_JSON.get_or_init(|| matches!(format, LogFormat::Json));
+}
+
+/// The default hook would write past the log's format, and wait for a reader that hangs.
+pub(crate) fn tell_panics() {
+    std::panic::set_hook(Box::new(|panic| {
+        let trace = Backtrace::capture();
+        match trace.status() {
+            BacktraceStatus::Captured => write(&format!("{panic}\n{trace}")),
+            _ => write(&panic.to_string()),
+        }
+    }));
 }
 
 /// Writes it on standard error, whatever the filter of the log says.
@@ -37,8 +46,7 @@ pub(crate) fn write(reason: &str) {
     } else {
         format!("quorate: {reason}")
     };
-    // A closed standard error leaves nobody to tell; the exit code still does.
-    let _unheard = writeln!(std::io::stderr(), "{}", input::visible(&line));
+    stream::say(&input::visible(&line));
 }
 
 /// The format that `serve` was given, where the rest of what it was given cannot be read.

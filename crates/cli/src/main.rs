@@ -53,6 +53,7 @@ mod snapshot;
 mod spokesman;
 mod standalone;
 mod status;
+mod surroundings;
 mod timeline;
 mod user;
 mod variables;
@@ -77,6 +78,7 @@ fn main() -> ExitCode {
     if !matches!(arguments.command, Command::Cert(_)) {
         server::private::create_for_owner();
     }
+    surroundings::prepare(&arguments.command);
     let ran = runtimes::start(&arguments.command).and_then(|it| it.block_on(run(arguments)));
     let result = match ran {
         Ok(result) => result,
@@ -137,6 +139,7 @@ async fn run(mut arguments: Arguments) -> Result<(), Failure> {
 }
 
 fn finish(result: Result<(), Failure>) -> ExitCode {
+    surroundings::flush();
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {

@@ -63,8 +63,8 @@ pub(crate) fn start(command: &Command) -> io::Result<Runtimes> {
         net::aside::set(callers.handle().clone());
         aside = Some(callers);
     }
-    // A member's budget decides that by its size.
-    huge_pages::allow(aside.is_none());
+    // A member's budget decides that by its size, and beside a member they would be wasted.
+    huge_pages::allow(aside.is_none() && !memory::guest::has_neighbours());
     let main = main.enable_all().build()?;
     // A thread that is always busy never parks.
     (0..main.metrics().num_workers()).for_each(|_| drop(main.spawn(heap::follow())));

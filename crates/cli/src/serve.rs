@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use clap::Args;
+use console::stream::STDERR;
 use console::{Code, Failure, stop};
 use futures::StreamExt;
 use server::config::{Config, LogConfig, LogFormat};
@@ -65,7 +66,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Lines go to standard error, each written at once.
+/// Lines go to standard error. Those that it does not take are dropped.
 fn log_to_stderr(config: &LogConfig) -> Result<FilterHandle, Failure> {
     crate::last_line::follow(&config.format);
     let filter = EnvFilter::try_new(&config.filter)
@@ -85,12 +86,13 @@ struct VisibleLines;
 
 impl Write for VisibleLines {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        io::stderr().write_all(input::visible(&String::from_utf8_lossy(line)).as_bytes())?;
+        // A line that is lost is counted. The logger would tell of an error on standard error.
+        let _counted = STDERR.write(input::visible(&String::from_utf8_lossy(line)).as_bytes());
         Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
+        Ok(())
     }
 }
 

@@ -16,6 +16,7 @@ mod record;
 pub mod render;
 pub mod roll;
 pub mod stop;
+pub mod stream;
 mod text_ids;
 mod time;
 pub mod waiting;

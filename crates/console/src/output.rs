@@ -1,13 +1,11 @@
 //! The one place that writes to standard output: tables for people, JSON for machines. A reader
 //! that went away ends the command quietly. Used by every command.
 
-use std::io::Write;
-
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::{Failure, Format, Global, text_ids};
+use crate::{Failure, Format, Global, stream, text_ids};
 
 const USUAL_COLUMNS: u16 = 120;
 
@@ -75,15 +73,12 @@ impl Output {
     /// Says something beside the answer, to people: on standard error, so that programs that read
     /// the answer find in it what they expect.
     pub fn note(&self, text: &str) {
-        // Without anybody to read it, the answer counts.
-        let _unheard = writeln!(std::io::stderr(), "quorate: {}", input::visible(text));
+        stream::say(&format!("quorate: {}", input::visible(text)));
     }
 
     /// Writes `bytes` as they are.
     pub fn bytes(&self, bytes: &[u8]) -> Result<(), Failure> {
-        let mut out = std::io::stdout().lock();
-        let written = out.write_all(bytes).and_then(|()| out.flush());
-        written.map_err(|error| match error.kind() {
+        stream::STDOUT.write(bytes).map_err(|error| match error.kind() {
             std::io::ErrorKind::BrokenPipe => Failure::Unread,
             _ => Failure::failed(format!("cannot write to standard output: {error}")),
         })

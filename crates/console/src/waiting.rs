@@ -1,6 +1,6 @@
 //! No command waits in silence: what is final is told at once, anything else after a second.
 
-use std::io::{IsTerminal, Write};
+use std::io::IsTerminal;
 use std::sync::Once;
 
 use client::{Delay, Listener, Operator, Options};
@@ -24,14 +24,10 @@ pub fn not_for(refusal: &'static str, operator: Operator) -> Operator {
 
 /// Says what a command is waiting for.
 pub fn say(what: &str) {
-    let mut errors = std::io::stderr();
     // A spinner may be on this line.
-    let clear = if errors.is_terminal() { "\r\x1b[K" } else { "" };
-    let _unheard = writeln!(
-        errors,
-        "{clear}quorate: still waiting: {}",
-        crate::render::moments(&input::visible(what))
-    );
+    let clear = if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" };
+    let what = crate::render::moments(&input::visible(what));
+    crate::stream::say(&format!("{clear}quorate: still waiting: {what}"));
 }
 
 fn advised(delay: &Delay) -> String {

@@ -273,7 +273,7 @@ fn read_within(
 }
 
 pub(crate) fn too_large(shortage: Shortage) -> String {
-    format!("{shortage}: give this process more memory")
+    format!("{shortage}: {}", memory::guest::advice())
 }
 
 /// Joins what can go wrong on the side of the state with what can on the side of the file.

@@ -63,6 +63,9 @@ impl Budget {
             return Ok(None);
         }
         let (running, stopped) = mpsc::sync_channel(0);
+        if System::default().anonymous_bytes().is_none() {
+            warn!("this system does not tell how much memory is used, so no limit is kept");
+        }
         let mut rounds = Rounds::new(self.clone(), System::default(), follows_system);
         let keep = move || {
             let mut tended: Option<Instant> = None;

@@ -6,6 +6,7 @@ mod account;
 mod brake;
 mod budget;
 mod fragments;
+pub mod guest;
 pub mod heap;
 pub mod huge_pages;
 mod keeper;

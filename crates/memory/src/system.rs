@@ -28,19 +28,27 @@ pub fn resident_bytes() -> Option<u64> {
 impl System {
     pub(crate) fn limit_bytes(&self) -> Option<u64> {
         let machine = self.kib("proc/meminfo", "MemTotal:")?;
-        let limits = self.groups().into_iter().flat_map(|group| {
+        self.limited_groups().into_iter().map(|(_, limit)| limit).chain([machine]).min()
+    }
+
+    /// The control groups around this process that have less than the machine, with their limits.
+    pub(crate) fn limited_groups(&self) -> Vec<(PathBuf, u64)> {
+        let machine = self.kib("proc/meminfo", "MemTotal:").unwrap_or(u64::MAX);
+        let limited = self.groups().into_iter().filter_map(|group| {
             // Above `memory.high` the kernel throttles a process, which is as bad for a member.
             let own = ["memory.max", "memory.high", "memory.limit_in_bytes"]
                 .map(|file| read_to_string(group.join(file)).ok()?.trim().parse().ok());
             // It includes the parents that a container cannot see.
-            own.into_iter().chain([number(&group.join("memory.stat"), "hierarchical_memory_limit")])
+            let inherited = number(&group.join("memory.stat"), "hierarchical_memory_limit");
+            let limit: u64 = own.into_iter().chain([inherited]).flatten().min()?;
+            (limit < machine).then_some((group, limit))
         });
-        limits.flatten().chain([machine]).min()
+        limited.collect()
     }
 
-    /// What the kernel cannot take back from this process.
+    /// What the kernel cannot take back from this process. gVisor tells only all that is resident.
     pub(crate) fn anonymous_bytes(&self) -> Option<u64> {
-        self.kib("proc/self/status", "RssAnon:")
+        ["RssAnon:", "VmRSS:"].into_iter().find_map(|name| self.kib("proc/self/status", name))
     }
 
     /// Version 2 of control groups counts the buffers of sockets against the limit. The nearest
@@ -71,6 +79,19 @@ impl System {
     fn kib(&self, file: &str, name: &str) -> Option<u64> {
         Some(number(&self.0.join(file), name)?.saturating_mul(1_024))
     }
+}
+
+/// What the kernel cannot take back from all processes of a control group and those below it.
+pub(crate) fn held_by_group(group: &Path) -> u64 {
+    let text = read_to_string(group.join("memory.stat")).unwrap_or_default();
+    // Version 1 has `shmem` too, for the group without those below it.
+    let names: &[&str] = match text.contains("total_rss") {
+        true => &["total_rss", "total_shmem"],
+        false => &["anon", "shmem", "sock"],
+    };
+    let pairs = text.lines().filter_map(|line| line.split_once(' '));
+    let held = pairs.filter(|(name, _)| names.contains(name));
+    held.filter_map(|(_, bytes)| bytes.parse().ok()).fold(0, u64::saturating_add)
 }
 
 /// The word after this one.

@@ -78,6 +78,36 @@ fn every_kind_of_limit_is_seen_also_when_it_changes() {
 }
 
 #[test]
+fn a_command_gets_what_the_others_leave_of_the_tightest_group() {
+    let stat = |name: &str, mib: usize| format!("cache 999999999\n{name} {}\n", mib * MIB);
+    for (group, statistics, left_mib) in [
+        ("pod/member", stat("anon", 11), None),
+        ("pod/member", stat("anon", 110), Some(140)),
+        ("pod/member", stat("anon", 60) + &stat("shmem", 50), Some(140)),
+        ("pod/member", stat("total_rss", 110) + &stat("shmem", 50), Some(140)),
+        ("pod/member", stat("anon", 250), Some(16)),
+        ("pod", stat("anon", 410), Some(92)),
+        ("", stat("anon", 20_000), None),
+    ] {
+        let machine = Machine::new();
+        machine.write("proc/self/status", "RssAnon: 10240 kB\n");
+        machine.write("sys/fs/cgroup/pod/memory.max", "536870912\n");
+        machine.write(&format!("sys/fs/cgroup/{group}/memory.stat"), &statistics);
+        let system = System(machine.folder.path().into());
+        let room = crate::guest::Room::tightest(&system, &system.limited_groups());
+        assert_eq!(room.map(|it| it.bytes() >> 20), left_mib, "{group}: {statistics}");
+    }
+}
+
+#[test]
+fn a_kernel_that_tells_no_anonymous_memory_is_measured_by_what_is_resident() {
+    let machine = Machine::new();
+    machine.write("proc/self/status", "VmRSS: 102400 kB\n");
+    machine.rounds(false).look(machine.begun);
+    assert_eq!(machine.budget.usage().used_bytes, 100 << 20);
+}
+
+#[test]
 fn the_buffers_of_sockets_count_where_the_kernel_counts_them() {
     let machine = Machine::new();
     machine.write("sys/fs/cgroup/pod/member/memory.stat", "anon 1\nsock 10485760\n");

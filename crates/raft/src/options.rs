@@ -86,6 +86,10 @@ pub struct Options {
     pub level: Arc<AtomicU32>,
     /// Reads the wall clock in milliseconds since 1970, only to compare it with the others'.
     pub wall_ms: fn() -> u64,
+    /// Reads how many log lines the process has dropped; 0: none lately.
+    pub dropped_lines: fn() -> u64,
+    /// From this level on, the other members are told of that.
+    pub dropped_lines_level: u32,
     /// None: members speak plain TCP.
     pub tls: Option<Arc<MemberTls>>,
     /// Where the log lives.
@@ -163,6 +167,8 @@ impl Options {
             service_addresses: BTreeMap::new(),
             known_level: 0,
             oldest_level: 0,
+            dropped_lines: || 0,
+            dropped_lines_level: 0,
             refuses_unreachable_growth: false,
             auto_rejoin: false,
             level: Arc::new(u32::MAX.into()),

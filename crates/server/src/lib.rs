@@ -10,6 +10,7 @@ use tracing::{error, warn};
 pub mod config;
 mod continuous;
 mod descriptors;
+pub mod dropped_lines;
 mod empty_member;
 mod error;
 #[doc(hidden)]

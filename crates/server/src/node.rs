@@ -87,6 +87,8 @@ fn options(config: &Config, client: SocketAddr, backend: BackendKind) -> Options
     options.budget = Budget::new(config.memory_bytes);
     options.headroom_level = state::level::HEADROOM;
     options.cache_bytes = options.cache_bytes.min(options.budget.buffer_bytes());
+    options.dropped_lines = crate::dropped_lines::total_if_recent;
+    options.dropped_lines_level = state::level::DROPPED_LINES;
     options.known_level = state::level::KNOWN;
     options.oldest_level = state::level::SERVED;
     options.wall_ms = coordinator::clock::wall_ms;

@@ -102,6 +102,7 @@ fn memory(page: &mut Page, budget: &memory::Budget) {
         ("closed", usage.connections_closed),
     ];
     page.values(clients::MEMORY_SHORTAGES, shortages);
+    page.value(clients::LOG_LINES_DROPPED, crate::dropped_lines::total());
 }
 
 fn raft(page: &mut Page, api: &ApiContext) {

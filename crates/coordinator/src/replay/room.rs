@@ -11,7 +11,7 @@ const MIB: u64 = 1 << 20;
 const READING_BYTES: u64 = 16 * MIB;
 
 /// To read it for each entry would take longer than to apply that.
-static LIMIT_BYTES: LazyLock<Option<u64>> = LazyLock::new(memory::system::limit_bytes);
+static LIMIT_BYTES: LazyLock<Option<u64>> = LazyLock::new(memory::guest::limit_bytes);
 /// The memory is that of the whole process, so this is too: the bytes of a state that is held, and
 /// what another has lacked beside it.
 static HELD: Mutex<(u64, Option<Shortage>)> = Mutex::new((0, None));
@@ -36,9 +36,10 @@ impl Held {
         let Some(Shortage { needed, present }) = HELD.lock().1 else { return Ok(()) };
         Err(format!(
             "this restore has to compare its source with another state, and needs at least {} MiB \
-             of memory, and the limit is {} MiB: give this process more memory",
+             of memory, and the limit is {} MiB: {}",
             needed.0 / MIB,
-            present.0 / MIB
+            present.0 / MIB,
+            memory::guest::advice()
         ))
     }
 }

@@ -56,6 +56,11 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
         verdict.add(Reason::DiskLow, || (text, remedy));
     }
     replaced(&answers.probed, verdict);
+    for (member, lines) in &answers.probed.dropped_lines {
+        let text = format!("member {member} has dropped {lines} log lines, which nobody took");
+        let remedy = "repair what reads its standard error, such as the container's log driver";
+        verdict.add(Reason::LogLinesDropped, || (text, remedy));
+    }
     for (member, ahead_s) in &answers.probed.clock_skews_s {
         let (by, how) = (ahead_s.unsigned_abs(), if *ahead_s > 0 { "ahead of" } else { "behind" });
         let text = format!("the clock of member {member} is {by} s {how} that of the asked member");

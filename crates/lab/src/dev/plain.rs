@@ -22,6 +22,7 @@ pub(super) async fn run(group: &mut Group, output: &Output) -> Result<(), Failur
         say(output, &format!("member {} at {}", coordinator.member, coordinator.client_address))?;
     }
     say(output, &format!("etcd clients at {}", group.etcd_address()))?;
+    console::stream::STDOUT.detach(console::stream::Losses::default());
     say(output, &group.page())?;
     for line in group.secrets.iter().flat_map(|secrets| secrets.exports("".as_ref())) {
         say(output, &line)?;

@@ -57,6 +57,8 @@ pub struct Probed {
     pub older: BTreeMap<u64, u32>,
     /// How much memory each member may use, as far as it tells.
     pub memory_bytes: BTreeMap<u64, u64>,
+    /// How many log lines the members have dropped that have lately dropped any.
+    pub dropped_lines: BTreeMap<u64, u64>,
     /// Members without data that have too little memory for it: their bytes, and those needed.
     pub too_small: BTreeMap<u64, (u64, u64)>,
 }
@@ -119,6 +121,8 @@ pub(crate) fn probed(replica: &Replica) -> Probed {
     probed.has_low_disk |= replica.disk.is_low();
     probed.memory_bytes.extend(replica.options.budget.limit().map(|it| (replica.me.member, it)));
     probed.disk_stalls.extend(disk_stall(replica).map(|stall| (replica.me.member, stall)));
+    let dropped = (replica.options.dropped_lines)();
+    probed.dropped_lines.extend((dropped > 0).then_some((replica.me.member, dropped)));
     probed.old_members.extend(replica.old_members());
     probed.old_members.sort_by_key(|old| (old.cluster_id.clone(), old.member));
     probed.old_members.dedup_by_key(|old| (old.cluster_id.clone(), old.member));
@@ -212,6 +216,9 @@ async fn round(replica: &Replica) {
         let is_older = told.known_level < replica.options.known_level;
         probed.older.extend(is_older.then_some((member, told.known_level)));
         probed.has_low_disk |= told.disk_low;
+        probed
+            .dropped_lines
+            .extend((told.dropped_lines > 0).then_some((member, told.dropped_lines)));
         probed.memory_bytes.extend((told.memory_bytes > 0).then_some((member, told.memory_bytes)));
         probed.disk_full.extend((told.disk_low && !told.has_room).then_some(member));
         probed.disk_stalls.extend(told.disk_stall.map(|stall| (member, stall)));

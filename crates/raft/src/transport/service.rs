@@ -386,6 +386,10 @@ impl Service {
             incarnation: self.replica.dir.incarnation(),
             ..pb::ProbeResponse::default()
         };
+        let options = &self.replica.options;
+        if options.level.load(std::sync::atomic::Ordering::Relaxed) >= options.dropped_lines_level {
+            told.dropped_lines = (options.dropped_lines)();
+        }
         if self.replica.options.auto_rejoin && !told.has_data {
             told.rejoins_for_ms = self.replica.started.elapsed().as_millis().try_into().ok();
         }

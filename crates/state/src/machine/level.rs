@@ -99,6 +99,8 @@ pub(crate) const GARBAGE_CONSENT: u32 = 10;
 pub(crate) const PINNED_SETTINGS: u32 = 11;
 /// From here on a put cannot replace a segment that is gone, and views tell when rows have moved.
 pub const REWRITES: u32 = 11;
+/// Members tell each other of log lines that they have dropped.
+pub const DROPPED_LINES: u32 = 11;
 
 /// The highest level this program knows.
 pub const KNOWN: u32 = 11;

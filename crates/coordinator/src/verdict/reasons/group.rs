@@ -160,6 +160,13 @@ crate::reasons! {
         advice: "Synchronise the clocks of all members, for example with NTP.",
     }
 
+    LogLinesDropped "log_lines_dropped" Warning {
+        meaning: "Within the last five minutes, a member has dropped log lines, because its \
+            standard error is closed, full, or 1 MiB behind. It goes on serving.",
+        advice: "Repair what reads the member's standard error, such as the container's log \
+            driver or journald. The log then says how many lines are missing.",
+    }
+
     Learner "learner" Warning {
         meaning: "A member receives the log but has no vote yet, so it does not count towards the \
             majority. That is normal while it is being added or replaced.",

@@ -106,6 +106,10 @@ metrics! {
         "If it keeps rising, `quorate health` names a caller that was refused. Fix that caller, or \
          add memory.";
 
+    LOG_LINES_DROPPED = Counter "quorate_log_lines_dropped_total":
+        "Log lines that this member has dropped, because its standard error did not take them.",
+        "If it rises, check what collects the log. The member goes on serving.";
+
     INSECURE_CALLS = Counter "quorate_insecure_calls_total":
         "Calls and messages that were served without TLS or without a known caller.",
         "In a group without TLS, it always rises. While you [enable \
