@@ -165,6 +165,37 @@ fn a_member_at_a_new_address_says_so_and_is_updated() {
 }
 
 #[test]
+fn one_command_gives_all_members_new_addresses_and_changes_nothing_else() {
+    let mut group = Group::found(None, |_| {});
+    group.must("channel add --collection 1 kept");
+    let cluster_id = |group: &mut Group| group.status(1).unwrap().header.unwrap().cluster_id;
+    let before = cluster_id(&mut group);
+    let restart = |group: &mut Group, moves: bool| {
+        for number in MEMBERS {
+            group.member(number).kill();
+            if moves {
+                group.relocate(number);
+            }
+        }
+        group.start(&MEMBERS);
+    };
+    restart(&mut group, true);
+    let own = format!("member update {}", group.listed(&[1]));
+    complains(&mut group, 1, &format!("`quorate {own} 2=PEER,CLIENT 3=PEER,CLIENT`"));
+    let mixed_up = group.listed(&[3]).replacen('3', "2", 1);
+    group.says(&format!("{own} {mixed_up}"), 4, "member 3 answers");
+    let update = format!("member update {}", group.listed(&MEMBERS));
+    assert_eq!(group.must(&update)["changed"], true);
+    assert_eq!(group.must(&update)["changed"], false);
+    group.agreed();
+    restart(&mut group, false);
+    group.agreed();
+    group.must("channel add --collection 1 later");
+    assert_eq!(group.must("channel list").as_array().unwrap().len(), 2);
+    assert_eq!(cluster_id(&mut group), before);
+}
+
+#[test]
 fn changes_that_would_do_harm_are_refused_with_their_reason() {
     let mut group = Group::found(None, |_| {});
     group.start(&[4]);

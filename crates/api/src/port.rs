@@ -32,7 +32,7 @@ const WHILE_FENCED: &str = "Identify GetVersion GetCaller GetStatus ListMembers 
 
 /// What `member` and a restore need besides, while the group waits for the raise of its level.
 const BELOW_LEVEL: &str = "GetSettings ChangeMembers TransferLeader RaiseLevel GetOrigin LogIn
-    Bootstrap BootstrapBesideBackup FindBackups Restore";
+    Bootstrap BootstrapBesideBackup FindBackups Restore LocateMembers";
 
 /// Serves the client port until the core stops.
 pub async fn serve(listener: Listener, api: Arc<ApiContext>) {

@@ -42,7 +42,8 @@ const TABLE: Table = &[
         // Has to answer where the caller's token is unknown: in another group, or in none.
         (Needs::Nothing, "Identify"),
         (OPERATE, "Backup"),
-        (ADMINISTER, "ChangeMembers Restore FindBackups BootstrapBesideBackup GetOrigin Unfence"),
+        (ADMINISTER, "ChangeMembers Restore FindBackups BootstrapBesideBackup GetOrigin Unfence
+            LocateMembers"),
     ]),
     ("quorate.v1.MilvusService", &[
         (READ, "DescribeMilvus ListMilvusProcesses ListMilvusChannels ListMilvusCollections

@@ -58,6 +58,17 @@ impl Operator {
         self.call(proto::UnfenceRequest {}, Repeat::Untouched, ask).await
     }
 
+    /// Tells one member where others have moved to: ask each through `pinned`.
+    pub async fn locate_members(
+        &self,
+        request: proto::LocateMembersRequest,
+    ) -> Result<proto::LocateMembersResponse, Error> {
+        let ask = |channel, request| async move {
+            MaintenanceServiceClient::new(channel).locate_members(request).await
+        };
+        self.call(request, Repeat::Always, ask).await
+    }
+
     /// Changes the members, and waits until a new one has caught up. Not repeated when its outcome
     /// is unknown.
     pub async fn change_members(

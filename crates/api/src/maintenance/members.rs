@@ -15,6 +15,7 @@ use crate::{ApiContext, status};
 
 const CATCH_UP_MS_DEFAULT: u64 = 600_000;
 const CATCH_UP_MS_MAX: u64 = 86_400_000;
+const LOCATED_MAX: usize = 15;
 const ADDRESS_BYTES_MAX: usize = 300;
 
 pub(crate) fn member(listed: v1::MemberAddress) -> raft::Member {
@@ -82,6 +83,14 @@ pub(super) async fn change(
         members.iter().filter(|one| one.voter == voter).map(|one| one.member.member).collect()
     };
     Ok(v1::ChangeMembersResponse { changed, voters: numbers(true), learners: numbers(false) })
+}
+
+pub(super) async fn locate(api: &ApiContext, listed: Vec<v1::MemberAddress>) -> Result<(), Status> {
+    crate::convert::catalog::at_most("members", listed.len(), LOCATED_MAX)?;
+    let moved = listed.into_iter().map(checked).collect::<Result<Vec<_>, _>>()?;
+    api.core.raft.locate_members(&moved).await.map_err(|error| change_error(&error))?;
+    info!(?moved, "members are looked for at new addresses");
+    Ok(())
 }
 
 fn change_error(error: &MembershipError) -> Status {

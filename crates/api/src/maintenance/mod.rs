@@ -50,6 +50,14 @@ impl MaintenanceService for Maintenance {
         members::change(&self.0, request.into_inner()).await.map(Response::new)
     }
 
+    async fn locate_members(
+        &self,
+        request: Request<v1::LocateMembersRequest>,
+    ) -> Result<Response<v1::LocateMembersResponse>, Status> {
+        members::locate(&self.0, request.into_inner().members).await?;
+        Ok(Response::new(v1::LocateMembersResponse {}))
+    }
+
     async fn backup(
         &self,
         request: Request<v1::BackupRequest>,

@@ -1,16 +1,23 @@
 //! `member add`, `remove`, `replace` and `update`. The leader judges whether a change is safe.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use client::Operator;
 use client::proto::change_members_request::Change as Wire;
-use client::proto::{ChangeMembersRequest, MemberAddress, Replacement};
+use client::proto::{
+    ChangeMembersRequest, ChangeMembersResponse, LocateMembersRequest, MemberAddress, Replacement,
+};
 use console::parse::duration;
 use console::{Code, Failure, Global, Output, Progress, connect_to};
+use futures::future::try_join_all;
 use restore::destination::founders::warn_if_fragile;
 use serde::Serialize;
 
 use super::member_address;
+
+const UNCHANGED: &str = "is there with its data; nothing was changed";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Change {
@@ -42,11 +49,11 @@ pub(crate) enum Change {
         #[command(flatten)]
         catch_up: CatchUp,
     },
-    /// Tell the group the new addresses of a member, once it runs there with its data.
+    /// Tell the group the new addresses of members, once they run there with their data.
     Update {
-        /// The member, as NUMBER=PEER_ADDRESS,CLIENT_ADDRESS.
-        #[arg(value_parser = member_address, value_name = "N=PEER,CLIENT")]
-        member: MemberAddress,
+        /// All members that have moved, each as NUMBER=PEER_ADDRESS,CLIENT_ADDRESS.
+        #[arg(value_parser = member_address, value_name = "N=PEER,CLIENT", required = true)]
+        members: Vec<MemberAddress>,
     },
 }
 
@@ -66,10 +73,10 @@ struct Changed {
 
 pub(super) async fn run(change: Change, global: &Global, output: &Output) -> Result<(), Failure> {
     let mut addresses = global.coordinators.clone();
-    if let Change::Update { member } = &change {
-        // It may lead, and nobody else knows yet where it is.
-        addresses.retain(|address| *address != member.client_address);
-        addresses.push(member.client_address.clone());
+    if let Change::Update { members } = &change {
+        // One of them may lead, and nobody else knows yet where it is.
+        addresses.retain(|address| members.iter().all(|it| it.client_address != *address));
+        addresses.extend(members.iter().map(|it| it.client_address.clone()));
     }
     let operator = console::waiting::aloud(connect_to(&addresses, global)?);
     let is_leaving = matches!(change, Change::Remove { .. } | Change::Replace { .. });
@@ -84,9 +91,7 @@ pub(super) async fn run(change: Change, global: &Global, output: &Output) -> Res
         Change::Replace { member, by, catch_up } => {
             (member, "was replaced", Wire::Replace(Replacement { member, by }), Some(catch_up))
         }
-        Change::Update { member } => {
-            (member.member, "has its new addresses", Wire::Update(member), None)
-        }
+        Change::Update { members } => return update(&operator, members, output).await,
     };
     let ms = |given: CatchUp| u64::try_from(given.duration.as_millis()).unwrap_or(u64::MAX).max(1);
     let (change, catch_up_ms) = (Some(change), catch_up.map_or(0, ms));
@@ -101,12 +106,55 @@ pub(super) async fn run(change: Change, global: &Global, output: &Output) -> Res
              the CA",
         );
     }
-    let shown =
-        Changed { changed: answer.changed, voters: answer.voters, learners: answer.learners };
-    output.show(&shown, |Changed { changed, voters, learners }| {
-        let done = if *changed { done } else { "is there with its data; nothing was changed" };
+    let done = if answer.changed { done } else { UNCHANGED };
+    show(&format!("member {number} {done}\n"), answer, output)
+}
+
+async fn update(
+    operator: &Operator,
+    members: Vec<MemberAddress>,
+    output: &Output,
+) -> Result<(), Failure> {
+    if BTreeSet::from_iter(members.iter().map(|it| it.member)).len() < members.len() {
+        return Err(Failure::usage("a member is named twice"));
+    }
+    let progress = Progress::spinner(output, "changing the members");
+    // One that has moved alone reaches the others, which have a quorum without it or with it.
+    if members.len() > 1 {
+        try_join_all(members.iter().map(|asked| locate(operator, asked, &members))).await?;
+    }
+    let mut lines = String::new();
+    let mut last = ChangeMembersResponse::default();
+    for member in members {
+        let number = member.member;
+        let request =
+            ChangeMembersRequest { change: Some(Wire::Update(member)), ..Default::default() };
+        let answer = operator.change_members(request).await.map_err(unanswered)?;
+        let done = if answer.changed { "has its new addresses" } else { UNCHANGED };
+        lines += &format!("member {number} {done}\n");
+        last = ChangeMembersResponse { changed: last.changed || answer.changed, ..answer };
+    }
+    drop(progress);
+    warn_if_fragile(last.voters.len(), output);
+    show(&lines, last, output)
+}
+
+async fn locate(
+    operator: &Operator,
+    asked: &MemberAddress,
+    moved: &[MemberAddress],
+) -> Result<(), Failure> {
+    let member =
+        operator.pinned(&asked.client_address).map_err(|it| Failure::usage(it.to_string()))?;
+    member.locate_members(LocateMembersRequest { members: moved.to_vec() }).await?;
+    Ok(())
+}
+
+fn show(lines: &str, answer: ChangeMembersResponse, output: &Output) -> Result<(), Failure> {
+    let ChangeMembersResponse { changed, voters, learners } = answer;
+    output.show(&Changed { changed, voters, learners }, |Changed { voters, learners, .. }| {
         let rows = [("voters", super::numbers(voters)), ("learners", super::numbers(learners))];
-        format!("member {number} {done}\n{}", console::pairs(rows))
+        format!("{lines}{}", console::pairs(rows))
     })
 }
 

@@ -240,7 +240,7 @@ pub(super) fn level(state: &State, answers: &Answers, verdict: &mut Verdict) {
         let remedy = format!(
             "once you will not roll back any more, run `quorate member raise-level {known}`"
         );
-        verdict.add(Reason::LevelCanRise, || (text, remedy));
+        needing_quorum(Reason::LevelCanRise, text, remedy, verdict);
     }
 }
 

@@ -37,7 +37,8 @@ pub(crate) async fn look(replica: &Replica, member: &Member, deadline: Duration)
     if replica.peers.faults.is_refused(replica.me.member, member.member) {
         return Look::Refused;
     }
-    let reached = replica.peers.names.connect(&member.peer_address);
+    let address = replica.peers.relocations.address_of(member);
+    let reached = replica.peers.names.connect(&address);
     match tokio::time::timeout(deadline, reached).await {
         Ok(Ok(stream)) => Look::Reached(stream),
         Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => Look::Refused,

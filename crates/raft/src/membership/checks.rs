@@ -15,6 +15,7 @@ use crate::error::MembershipError;
 use crate::member::Member;
 use crate::member_status::Seat;
 use crate::membership::bootstrap::check_address;
+use crate::replica::Replica;
 
 /// Voters and learners together; the leader sends every entry to each.
 const MEMBERS_MAX: usize = 15;
@@ -40,32 +41,38 @@ async fn is_elsewhere(address: &str) -> bool {
         && tokio::net::lookup_host(address).await.is_ok_and(|mut found| found.all(is_foreign))
 }
 
-impl Leader<'_> {
-    /// What a member says, if it answers where it should and advertises these addresses.
-    pub(super) async fn identify(&self, member: &Member) -> Result<ProbeResponse, MembershipError> {
-        let Member { member: number, peer_address, client_address } = member;
-        let told = self.replica.peers.probe(member, None, PROBE_DEADLINE).await;
-        let told = told.map_err(|status| unreachable(member, &status))?;
-        if told.member != *number {
-            let found = told.member;
-            return refused(format!("member {found} answers at {peer_address}, not {number}"));
-        }
-        check_address(*number, client_address, &told.client_address).or_else(refused)?;
-        Ok(told)
+/// What a member says, if it answers where it should and advertises these addresses.
+pub(super) async fn identify(
+    replica: &Replica,
+    member: &Member,
+) -> Result<ProbeResponse, MembershipError> {
+    let Member { member: number, peer_address, client_address } = member;
+    let told = replica.peers.probe(member, None, PROBE_DEADLINE).await;
+    let told = told.map_err(|status| unreachable(member, &status))?;
+    if told.member != *number {
+        let found = told.member;
+        return refused(format!("member {found} answers at {peer_address}, not {number}"));
     }
+    check_address(*number, client_address, &told.client_address).or_else(refused)?;
+    Ok(told)
+}
 
-    pub(super) async fn check_has_data(&self, member: &Member) -> Result<(), MembershipError> {
-        let (told, number) = (self.identify(member).await?, member.member);
-        if self.replica.peers.is_ours(member, &told) {
-            return Ok(());
-        }
-        refused(format!(
-            "member {member} has no data of this group: start it on an empty directory and run \
+pub(super) async fn check_has_data(
+    replica: &Replica,
+    member: &Member,
+) -> Result<(), MembershipError> {
+    let (told, number) = (identify(replica, member).await?, member.member);
+    if replica.peers.is_ours(member, &told) {
+        return Ok(());
+    }
+    refused(format!(
+        "member {member} has no data of this group: start it on an empty directory and run \
              `quorate member replace {number} --by {number}={},{}`",
-            member.peer_address, member.client_address
-        ))
-    }
+        member.peer_address, member.client_address
+    ))
+}
 
+impl Leader<'_> {
     /// Adding a member again is fine, if it is the very same.
     pub(super) async fn check_same(
         &self,
@@ -79,7 +86,7 @@ impl Leader<'_> {
                 seat.member
             ));
         }
-        self.check_has_data(new).await
+        check_has_data(self.replica, new).await
     }
 
     /// Whether one member can take the seat of another in one step.
@@ -135,7 +142,7 @@ impl Leader<'_> {
         {
             return refused(format!("member {other} has that number or address"));
         }
-        let told = self.identify(new).await?;
+        let told = identify(self.replica, new).await?;
         let is_free = told.cluster_id.is_empty() || self.replica.peers.is_of_group(new, &told);
         if told.has_data || !is_free {
             let group = told.cluster_id;
@@ -170,7 +177,7 @@ impl Leader<'_> {
         loop {
             // A process that has only just started has not been called yet.
             sleep(probing::EVERY).await;
-            let group = self.identify(new).await?.claimed_by;
+            let group = identify(self.replica, new).await?.claimed_by;
             if group.is_empty() || Some(&group) == ours.as_ref() {
                 return Ok(());
             }

@@ -9,6 +9,7 @@ pub(crate) mod probing;
 pub(crate) mod recovery;
 pub(crate) mod rejoin;
 pub(crate) mod releases;
+pub(crate) mod relocation;
 pub(crate) mod trouble;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -173,7 +174,9 @@ impl Leader<'_> {
     ) -> Result<bool, MembershipError> {
         let old = self.seat(member)?;
         let new = by.unwrap_or_else(|| old.member.clone());
-        if new == old.member && self.replica.peers.is_ours(&new, &self.identify(&new).await?) {
+        if new == old.member
+            && self.replica.peers.is_ours(&new, &checks::identify(self.replica, &new).await?)
+        {
             // It has its data, or this is repeated.
             return self.add(&new, requirements).await;
         }
@@ -210,7 +213,7 @@ impl Leader<'_> {
         if seat.member == moved {
             return Ok(false);
         }
-        self.check_has_data(&moved).await?;
+        checks::check_has_data(self.replica, &moved).await?;
         self.commit(set_node(&moved, seat.tenure)).await?;
         Ok(true)
     }

@@ -137,7 +137,11 @@ impl Leader<'_> {
         let _step = self.replica.change_step.lock().await;
         self.begin().await?;
         let (seat, options) = (self.seat(member)?.member, &self.replica.options);
-        let found = Directory::of(self.replica, &seat, &self.identify(&seat).await?);
+        let found = Directory::of(
+            self.replica,
+            &seat,
+            &super::checks::identify(self.replica, &seat).await?,
+        );
         let found = found.map(|it| (member, it)).into_iter().collect();
         let level = options.level.load(Ordering::Relaxed);
         let now = judge(&self.replica.status.seats(), &found, (options.wall_ms)());

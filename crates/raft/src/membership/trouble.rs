@@ -50,6 +50,8 @@ pub enum Trouble {
         here: Member,
         /// What the group has in its place.
         expected: String,
+        /// The other members that do not answer, if there can be no quorum without them.
+        missing: Vec<u64>,
     },
     /// Another group has taken the place of its own.
     Fenced {
@@ -82,7 +84,7 @@ impl Trouble {
                 format!("member {member} runs on an old volume, which its group has replaced")
             }
             Self::Removed { member } => format!("member {member} was removed from its group"),
-            Self::Moved { here, expected } => {
+            Self::Moved { here, expected, .. } => {
                 format!("the group expects member {} at another address, {expected}", here.member)
             }
             Self::Fenced { member, successor, .. } => format!(
@@ -113,9 +115,7 @@ impl Trouble {
                 "stop it; to add it again, empty its directory and run `quorate member add \
                  {member}=PEER,CLIENT`"
             ),
-            Self::Moved { here: Member { member, peer_address, client_address }, .. } => {
-                format!("run `quorate member update {member}={peer_address},{client_address}`")
-            }
+            Self::Moved { here, missing, .. } => update(here, missing),
             Self::Fenced { old, .. } => format!(
                 "stop the old members {old:?}, then start them on empty directories and run \
                  `quorate member add N=PEER,CLIENT` for each; if the new group is a mistake, stop \
@@ -123,6 +123,19 @@ impl Trouble {
             ),
         }
     }
+}
+
+/// The update of one member needs a quorum. That of several forms it first.
+fn update(here: &Member, missing: &[u64]) -> String {
+    let own = format!("{}={},{}", here.member, here.peer_address, here.client_address);
+    if missing.is_empty() {
+        return format!("run `quorate member update {own}`");
+    }
+    let others = String::from_iter(missing.iter().map(|it| format!(" {it}=PEER,CLIENT")));
+    format!(
+        "start the other members, and run `quorate member update {own}{others}` with the \
+         addresses at which they run"
+    )
 }
 
 impl Replica {
@@ -225,10 +238,12 @@ pub(crate) async fn joined(replica: &Replica) {
 
 async fn find(replica: &Replica) -> Option<Trouble> {
     let here = &replica.me;
-    let moved = |expected: &str, advertised: &str| {
+    let moved = |expected: &str, advertised: &str, missing: &[u64]| {
         let expected = Some(expected).filter(|expected| !is_advertised(expected, advertised))?;
-        Some(Trouble::Moved { here: here.clone(), expected: expected.to_owned() })
+        let missing = missing.to_vec();
+        Some(Trouble::Moved { here: here.clone(), expected: expected.to_owned(), missing })
     };
+    let mut missing = Vec::new();
     if replica.place().leader.is_none() {
         let answers = replica.peers.survey(&replica.others().0, ASK_DEADLINE).await;
         if answers.iter().any(|told| told.caller_incarnation > replica.dir.incarnation()) {
@@ -238,15 +253,22 @@ async fn find(replica: &Replica) -> Option<Trouble> {
         if let Some(told) = answers.iter().find(|told| told.leader == told.member) {
             return match told.caller_address.as_str() {
                 "" => Some(Trouble::Removed { member: here.member }),
-                expected => moved(expected, &here.peer_address),
+                expected => moved(expected, &here.peer_address, &[]),
             };
+        }
+        let voters = replica.status.seats().into_iter().filter(|seat| seat.voter);
+        let is_there =
+            |it: &u64| *it == here.member || answers.iter().any(|told| told.member == *it);
+        let (there, silent): (Vec<u64>, _) = voters.map(|it| it.member.member).partition(is_there);
+        if there.len() <= silent.len() {
+            missing = silent;
         }
     }
     let known = replica.status.member(here.member)?;
-    moved(&known.client_address, &here.client_address).or_else(|| {
+    moved(&known.client_address, &here.client_address, &missing).or_else(|| {
         // The others may reach it by a name that it does not know, unless it advertises one.
         let is_doubtful =
             replica.place().leader.is_none() || !replica.options.peer_address.is_empty();
-        moved(&known.peer_address, &here.peer_address).filter(|_| is_doubtful)
+        moved(&known.peer_address, &here.peer_address, &missing).filter(|_| is_doubtful)
     })
 }

@@ -23,6 +23,7 @@ use crate::election::rules::stay::Audience;
 use crate::log::data_dir::DataDir;
 use crate::member::{ClusterId, Member};
 use crate::member_status::MemberStatus;
+use crate::membership::relocation::Relocations;
 use crate::simulation::{self, Defect};
 use crate::space::followers::Followers;
 use crate::succession::fence::Successor;
@@ -71,6 +72,7 @@ pub(crate) struct Peers {
     status: Arc<MemberStatus>,
     dial: Dial,
     pub(crate) names: Names,
+    pub(crate) relocations: Relocations,
     /// Raft's own. A connection stays on the runtime that made it, and callers have another.
     runtime: Option<Handle>,
     /// Of this member as the leader of a term.
@@ -96,6 +98,7 @@ impl Peers {
             status: Arc::default(),
             dial: Box::new(|endpoint, names| names.channel(endpoint)),
             names: Names::default(),
+            relocations: Relocations::default(),
             runtime: Handle::try_current().ok(),
             audience: Mutex::default(),
             faults,
@@ -183,7 +186,7 @@ impl Peers {
         if self.faults.is_cut(self.me, to.member) {
             return Err(Status::unavailable("the link is cut"));
         }
-        let key = (to.peer_address.clone(), purpose);
+        let key = (self.relocations.address_of(to), purpose);
         let mut channels = self.channels.lock();
         let channel = match channels.get(&key) {
             Some(channel) => channel.clone(),
@@ -192,7 +195,7 @@ impl Peers {
                 if simulation::has(Defect::ForgetsAddresses) {
                     self.names.forget(&to.peer_address);
                 }
-                let channel = (self.dial)(&endpoint(&to.peer_address, purpose)?, &self.names);
+                let channel = (self.dial)(&endpoint(&key.0, purpose)?, &self.names);
                 channels.insert(key, channel.clone());
                 channel
             }
@@ -288,11 +291,12 @@ impl Peers {
 
     /// The next call of this purpose makes a new connection.
     pub(crate) fn reconnect(&self, to: &Member, purpose: Purpose) {
-        self.channels.lock().remove(&(to.peer_address.clone(), purpose));
+        self.channels.lock().remove(&(self.relocations.address_of(to), purpose));
     }
 
     /// Forgets all but these members.
     pub(crate) fn retain(&self, members: &[Member]) {
+        self.relocations.retain(members);
         self.disconnect(|address| members.iter().all(|member| member.peer_address != address));
         self.names.retain(|address| members.iter().any(|member| member.peer_address == address));
         let is_member = |number| members.iter().any(|member| member.member == number);
