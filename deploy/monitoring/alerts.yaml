@@ -78,10 +78,10 @@ groups:
           summary: "{{ $labels.instance }} will soon refuse connections. Raise its open-file limit."
       # QuorateWarning comes first, `tls.warn_days` ahead.
       - alert: QuorateCertificateEnds
-        expr: quorate_tls_certificate_expiry_seconds - time() < 3 * 86400
+        expr: quorate_tls_renewal_overdue_seconds < time()
         labels: {severity: critical}
         annotations:
-          summary: "Renew the certificate of {{ $labels.instance }}: it expires within three days."
+          summary: "Renew the certificate of {{ $labels.instance }}: it is about to expire."
       - alert: QuorateInsecureCalls
         expr: rate(quorate_insecure_calls_total[5m]) > 0 and quorate_tls_certificate_expiry_seconds
         for: 15m

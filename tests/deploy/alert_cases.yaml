@@ -129,11 +129,12 @@ tests:
       - expr: *firing
         eval_time: 6m
         exp_samples: [{labels: '{alertname="QuorateOpenFiles"}', value: 1}]
-  - name: a certificate has three days and a minute left
+  - name: the renewal of a certificate that lasts a day is overdue in a minute
     interval: 1m
     input_series:
       - {series: 'up{job="quorate",instance="a"}', values: 1x30}
-      - {series: 'quorate_tls_certificate_expiry_seconds{instance="a"}', values: 259260x9}
+      - {series: 'quorate_tls_certificate_expiry_seconds{instance="a"}', values: 14460x9}
+      - {series: 'quorate_tls_renewal_overdue_seconds{instance="a"}', values: 60x9}
     promql_expr_test:
       - {expr: *firing, eval_time: 1m}
       - expr: *firing

@@ -79,6 +79,21 @@ async fn a_put_and_its_dry_run_tell_created_changed_unchanged_and_removed_apart(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_name_with_a_space_that_only_looks_plain_is_the_same_name() {
+    let group = Group::start(1).await;
+    for (id, space) in (1..).zip(['\u{a0}', '\u{202f}', '\u{2009}']) {
+        let database = json!({"name": format!("my{space}shop"), "replica_number": 2});
+        let collection =
+            json!({"collection_id": id, "name": format!("c{id}"), "database": "my shop"});
+        let file = json!({"databases": [database], "collections": [collection]});
+        expect(&piped(&group, "collection put --file -", &file.to_string()), 0, "1 collections");
+    }
+    let databases = json(&ask(&group, "collection databases -o json"));
+    assert_eq!(databases.as_array().unwrap().len(), 1, "{databases}");
+    end(group).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_prune_spares_what_is_newer_than_its_file_unless_it_is_told() {
     let group = Group::start(1).await;
     let folder = tempfile::tempdir().unwrap();

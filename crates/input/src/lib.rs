@@ -35,14 +35,19 @@ pub fn visible(text: &str) -> Cow<'_, str> {
     text.chars().map(shown).collect()
 }
 
-/// The name that is meant, if it is not the given one: trimmed, and with composed accents (NFC).
-/// A name that `is_stored` exactly as given always means itself.
+/// Whether it looks like a plain space, as those do that come with text copied from a page.
+pub fn is_odd_space(char: char) -> bool {
+    matches!(char, '\u{a0}' | '\u{2000}'..='\u{200a}' | '\u{202f}' | '\u{205f}')
+}
+
+/// The name that is meant, if it is not the given one: trimmed, with plain spaces, and with composed
+/// accents (NFC). A name that `is_stored` exactly as given always means itself.
 pub fn respelt(given: &str, is_stored: impl FnOnce() -> bool) -> Option<String> {
     let trimmed = trim(given);
     if trimmed.len() == given.len() && given.is_ascii() {
         return None;
     }
-    let clean: String = trimmed.nfc().collect();
+    let clean: String = trimmed.nfc().map(|it| if is_odd_space(it) { ' ' } else { it }).collect();
     (clean != given && !is_stored()).then_some(clean)
 }
 

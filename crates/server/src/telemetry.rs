@@ -86,6 +86,7 @@ fn health(page: &mut Page, verdict: &Verdict) {
 fn access(page: &mut Page, gate: &Gate) {
     if let Some(tls) = &gate.tls {
         page.value(clients::TLS_CERTIFICATE_EXPIRY_SECONDS, tls.ends_s());
+        page.value(clients::TLS_RENEWAL_OVERDUE_SECONDS, tls.renewal_overdue_s());
     }
     page.value(clients::INSECURE_CALLS, gate.insecure_calls.load(Ordering::Relaxed));
     let counts = gate.refused.iter().map(|count| count.load(Ordering::Relaxed));

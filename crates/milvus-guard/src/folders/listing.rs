@@ -22,17 +22,21 @@ impl Folders {
     /// # Errors
     /// When it lacks the size of a local file, or shows that it is not whole.
     pub fn of_listing(text: &str) -> Result<Self, String> {
-        let (mut folders, mut tree, mut directory) = (Self::default(), Tree::default(), "");
+        let mut folders = Self::default();
+        let mut tree = Tree::default();
+        let mut directory = String::new();
         let mut blocks = BTreeSet::new();
         for (number, line) in (1_u64..).zip(text.lines()) {
+            let line = without_colours(line);
+            let line = from_mode(&line);
             if line.starts_with("ls: ") {
                 return Err(format!(
                     "line {number} is an error of ls, so the listing is not whole"
                 ));
             }
             if let Some(name) = line.trim().strip_suffix(':') {
-                directory = name.trim_matches(QUOTES).trim_end_matches('/');
-                tree.listed.extend(is_of_log(directory).then(|| directory.to_owned()));
+                name.trim_matches(QUOTES).trim_end_matches('/').clone_into(&mut directory);
+                tree.listed.extend(is_of_log(&directory).then(|| directory.clone()));
                 // `ls` may have been cut off before the files of its last folder.
                 folders.add(&format!("{directory}/"), 0, 0);
                 continue;
@@ -84,6 +88,27 @@ impl Folders {
     }
 }
 
+/// Without the escape sequences of `ls --color`, each of which ends with a letter.
+fn without_colours(line: &str) -> String {
+    let mut pieces = line.split('\u{1b}');
+    let first = pieces.next();
+    let letter = |char: char| char.is_ascii_alphabetic();
+    first.into_iter().chain(pieces.filter_map(|it| Some(it.split_once(letter)?.1))).collect()
+}
+
+/// Without the inode and the blocks that `ls -i` and `ls -s` put before the mode.
+fn from_mode(line: &str) -> &str {
+    let is_mode = |word: &str| {
+        let rights = word.get(1..10).is_some_and(|it| it.chars().all(|it| "rwxsStT-".contains(it)));
+        rights && word.starts_with(['-', 'd', 'l'])
+    };
+    let mut rest = line.trim_start();
+    while rest.starts_with(|char: char| char.is_ascii_digit()) {
+        rest = rest.split_once(' ').unwrap_or_default().1.trim_start();
+    }
+    if is_mode(rest) { rest } else { line }
+}
+
 /// Whether this folder is that of a log, or of a segment.
 fn is_of_log(folder: &str) -> bool {
     ["/", "/0/"].iter().any(|rest| parts(&format!("{folder}{rest}")).is_some())
@@ -112,6 +137,15 @@ mod tests {
     #[test]
     fn the_listings_of_usual_programs_are_read() {
         assert_eq!(read(&ls()).unwrap(), [(7, false), (8, true)]);
+        let numbered = |before: &str| {
+            ls().replace("\ndrw", &format!("\n{before}drw"))
+                .replace("\n-rw", &format!("\n{before}-rw"))
+        };
+        let coloured =
+            ls().replace("10:00 ", "10:00 \u{1b}[0m\u{1b}[01;34m").replace('\n', "\u{1b}[K\n");
+        for text in [numbered("131 "), numbered(" 131 4.0K "), coloured] {
+            assert_eq!(read(&text).unwrap(), [(7, false), (8, true)], "{text}");
+        }
         for bucket in ["2027-01-06 10:00:00   70 files/wp/3/7/0.blk", "my/a/files/wp/3/7/m_0.blk"] {
             assert_eq!(read(bucket).unwrap(), [(7, false)]);
         }

@@ -26,6 +26,8 @@ pub struct Identity {
     pub dns_names: Vec<String>,
     /// When it ends, in seconds since 1970.
     pub ends_s: u64,
+    /// From its beginning to its end.
+    pub lifetime_s: u64,
 }
 
 impl Identity {
@@ -43,11 +45,24 @@ impl Identity {
             GeneralName::DNSName(name) => Some((*name).to_owned()),
             _ => None,
         });
+        let validity = parsed.validity();
         Some(Self {
             common_name: common.unwrap_or_default().to_owned(),
             dns_names: dns_names.collect(),
-            ends_s: parsed.validity().not_after.timestamp().try_into().unwrap_or(0),
+            ends_s: validity.not_after.timestamp().try_into().unwrap_or(0),
+            lifetime_s: (validity.not_after.timestamp() - validity.not_before.timestamp())
+                .try_into()
+                .unwrap_or(0),
         })
+    }
+
+    /// Issuers renew when a third is left, so a short-lived certificate is not late before a sixth.
+    /// `chain_ends_s` is earlier than its own end if a CA ends first.
+    pub(crate) fn renewal_overdue_s(&self, chain_ends_s: u64) -> u64 {
+        const MARGIN_S: u64 = 3 * 86_400;
+        let is_first_to_end = self.ends_s <= chain_ends_s;
+        let margin_s = if is_first_to_end { MARGIN_S.min(self.lifetime_s / 6) } else { MARGIN_S };
+        chain_ends_s.saturating_sub(margin_s)
     }
 
     pub(crate) fn is_among(&self, names: &[String]) -> bool {
@@ -147,5 +162,23 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, FileError> 
         Ok(found) if found.is_empty() => Err(FileError::new(path, "holds no certificate in PEM")),
         Ok(found) => Ok(found),
         Err(_) => Err(FileError::new(path, "is cut short, or not valid PEM")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_renewal_is_overdue_three_days_before_the_end_or_in_the_last_sixth() {
+        const HOUR_S: u64 = 3_600;
+        let ends_s = 100_000 * HOUR_S;
+        for (hours, ca_hours_earlier, margin_hours) in [(24, 0, 4), (8_760, 0, 72), (24, 1, 73)] {
+            let lifetime_s = hours * HOUR_S;
+            let own =
+                Identity { common_name: String::new(), dns_names: Vec::new(), ends_s, lifetime_s };
+            let overdue_s = own.renewal_overdue_s(ends_s - ca_hours_earlier * HOUR_S);
+            assert_eq!(overdue_s, ends_s - margin_hours * HOUR_S);
+        }
     }
 }

@@ -79,6 +79,7 @@ struct Configs {
     http: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
     ends_s: u64,
+    overdue_s: u64,
 }
 
 impl MemberTls {
@@ -117,6 +118,11 @@ impl MemberTls {
     /// When the certificate in use or its chain expires, in seconds since 1970.
     pub fn ends_s(&self) -> u64 {
         self.configs.get().ends_s
+    }
+
+    /// From when on its renewal is overdue, in seconds since 1970.
+    pub fn renewal_overdue_s(&self) -> u64 {
+        self.configs.get().overdue_s
     }
 
     /// Whether connections without TLS count, too.
@@ -234,6 +240,7 @@ impl Configs {
             verify_server_name(&parsed, &name).map_err(unfit)?;
         }
         let ends_s = authorities.chain_ends_s(&parsed, &own.cert, now);
+        let overdue_s = Identity::of(leaf).map_or(ends_s, |own| own.renewal_overdue_s(ends_s));
         let server = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(unfit)?
@@ -245,6 +252,6 @@ impl Configs {
         let mut both = grpc.clone();
         both.alpn_protocols.push(b"http/1.1".to_vec());
         let client = Arc::new(client_config(&authorities, Some(own)).map_err(unfit)?);
-        Ok(Self { grpc: Arc::new(grpc), both: Arc::new(both), http, client, ends_s })
+        Ok(Self { grpc: Arc::new(grpc), both: Arc::new(both), http, client, ends_s, overdue_s })
     }
 }

@@ -24,11 +24,19 @@ pub(super) fn table(path: &Path) -> Result<toml::Table, ConfigError> {
         } else {
             // A curly quote or a no-break space looks right in an editor.
             let odd = written.chars().find(|char| !char.is_ascii() && !char.is_alphabetic());
-            let odd = odd.map(|odd| format!("; the line has {odd:?}")).unwrap_or_default();
+            let odd = odd.map(|odd| format!("; the line has {}", named(odd))).unwrap_or_default();
             error.message().replace('\n', " ") + &odd
         };
         ConfigError::Syntax { path: path.to_owned(), line, message }
     })
+}
+
+fn named(odd: char) -> String {
+    let code = u32::from(odd);
+    match odd {
+        _ if input::is_odd_space(odd) => format!("a no-break or typographic space (U+{code:04X})"),
+        _ => format!("{odd:?}"),
+    }
 }
 
 /// The value in the one form that its key knows.
@@ -54,4 +62,17 @@ fn text(path: &Path) -> io::Result<String> {
         (true, None) => read().map(|bytes| STDIN.get_or_init(|| bytes).clone())?,
     };
     input::file::text(&bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_space_that_is_none_is_named_wherever_it_stands() {
+        for line in ["member\u{a0}= 1", "member =\u{202f}1", "member = 1\u{a0}"] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, line).unwrap();
+            let said = super::table(file.path()).unwrap_err().to_string();
+            assert!(said.contains("a no-break or typographic space (U+"), "{said}");
+        }
+    }
 }

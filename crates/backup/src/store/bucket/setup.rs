@@ -96,9 +96,16 @@ impl Setup {
                          http://HOST:PORT";
         let given = given.or(setting("endpoint_url"));
         let endpoint = given.map(|text| endpoint(&text).ok_or(malformed)).transpose()?;
-        let region = address.region.clone().or(value(&Key::Region)).or(setting("region"));
+        let unquoted = |text: String| text.trim_matches(['"', '\'']).to_owned();
+        let region =
+            address.region.clone().or(value(&Key::Region)).or(setting("region").map(unquoted));
         let region = Some(region.unwrap_or("us-east-1".into())).filter(|name| is_plain(name));
-        let region = region.ok_or("AWS_REGION is not the name of a region")?;
+        let region = region.ok_or(if value(&Key::Region).is_some() {
+            "AWS_REGION is not the name of a region"
+        } else {
+            "`region` of the profile, in AWS' file of credentials or of configuration, is not the \
+             name of a region"
+        })?;
         let addressing = address
             .addressing
             .or(setting("addressing_style").and_then(|it| Addressing::named(&it)));

@@ -119,6 +119,11 @@ metrics! {
     TLS_CERTIFICATE_EXPIRY_SECONDS = Gauge "quorate_tls_certificate_expiry_seconds":
         "The Unix time at which this member's certificate or its CA expires. It is absent without \
          TLS.",
-        "Subtract `time()`, and alert some days ahead. See [renew \
+        "Subtract `time()` for what is left. See [renew \
          certificates](security.md#renew-certificates).";
+
+    TLS_RENEWAL_OVERDUE_SECONDS = Gauge "quorate_tls_renewal_overdue_seconds":
+        "The Unix time from which that renewal is overdue: three days before the end, or a sixth \
+         of the lifetime of a certificate that lasts less than 18 days.",
+        "Alert once `time()` has passed it.";
 }
