@@ -101,6 +101,7 @@ test("a wrong token is refused, and a right one shows what its role may see", as
     await page.keyboard.press("Enter");
   };
 
+  assert.doesNotMatch(await page.locator("main").innerText(), /--token-file/);
   await logIn(`rita.${"0".repeat(64)}`);
   await shows(page.getByRole("alert"), "Token refused");
   assert.deepEqual(await flaws(page), []);
@@ -114,6 +115,30 @@ test("a wrong token is refused, and a right one shows what its role may see", as
   await group.run("user remove rita");
   await shows(page.getByRole("alert"), "Token refused");
   assert.equal(await page.getByText("query-1").count(), 0);
+  await eventually(async () => {
+    const refused = (await group.run("events")).match(/.*CallRefused.*/g)?.join("\n") ?? "";
+    assert.match(refused, /wrong/);
+    assert.doesNotMatch(refused, /GetCaller.*needs a token/);
+  });
+});
+
+test("without a quorum, an unknown token leaves the form, and a known one works", async (context) => {
+  const group = new Group();
+  context.after(group.stop);
+  await group.start(2, "--auth-require-login");
+  const { token } = await group.json("user add anna --role administer");
+  const page = await open(browser, group.url(1));
+  await page.getByLabel("Token").fill(token);
+  await page.keyboard.press("Enter");
+  await shows(page.locator("body"), "anna (administer)");
+  group.signal("member-2", "SIGKILL");
+  await page.getByRole("button", { name: "Log out" }).click();
+  await page.getByLabel("Token").fill(`anna.${"0".repeat(64)}`);
+  await page.keyboard.press("Enter");
+  await shows(page.getByRole("alert"), "cannot be checked now");
+  await page.getByLabel("Token").fill(token);
+  await page.keyboard.press("Enter");
+  await shows(page.locator("body"), "anna (administer)");
 });
 
 test("a role that is too low is refused, and not shown as an outage", async (context) => {

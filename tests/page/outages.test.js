@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, describe, test } from "node:test";
 import { setTimeout } from "node:timers/promises";
-import { card, closeTabs, follow, go, launch, open, shows } from "./harness/browser.js";
+import { card, closeTabs, follow, go, launch, open, ready, shows } from "./harness/browser.js";
 import { Group } from "./harness/group.js";
 import { eventually } from "./harness/wait.js";
 
@@ -72,6 +72,20 @@ const loseTwo = async (context, signal) => {
   await events.locator(".event", { hasText: "had no quorum" }).getByRole("link").first().click();
   await follow(page, "Overview");
   await shows(main, "The group was unhealthy", "There was no quorum then");
+  await page.getByLabel("Previous event").click();
+  await shows(page.locator("h1"), "The group was healthy");
+  await ready(page);
+  assert.doesNotMatch(await main.innerText(), /no quorum/);
+  await page.getByLabel("Next event").click();
+  await shows(main, "The group was unhealthy", "There was no quorum then");
+  const during = page.url();
+  await page.getByLabel("Next event").click();
+  await eventually(() => assert.notEqual(page.url(), during));
+  await ready(page);
+  assert.doesNotMatch(await main.innerText(), /no quorum then/);
+  await page.goto(during.replace("overview", "timeline"));
+  await follow(events.locator(".event", { hasText: "had no quorum" }), "Compare");
+  await shows(card(page, "What changed"), "Nothing differs");
   await page.evaluate((at) => location.assign(`#/overview?at=${at}`), earlier);
   await shows(page.locator("h1"), "The group was healthy");
   await page.evaluate((at) => location.assign(`#/overview?at=${at}`), inside);

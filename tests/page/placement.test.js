@@ -35,9 +35,20 @@ test("segments that wait for room are in the headline, with sizes that can be re
   const page = await open(browser, `${group.url()}#/map`);
   const waiting = card(page, "Waiting");
   await shows(waiting, "it needs 512 MiB");
+  assert.doesNotMatch(await waiting.innerText(), /^(\w+: )?collection 1000/m);
   await eventually(async () => assert.match(await page.locator("h1").innerText(), /1\d\d items/));
   assert.doesNotMatch(await waiting.innerText(), /\d{7} (free|bytes)|: and \d+ more wait/);
   await group.run("collection release large");
+});
+
+test("a worker that health calls silent is marked on the map", async () => {
+  const page = await open(browser, `${group.url()}#/map`);
+  await group.run("settings set ttl_ms=12000");
+  group.worker("data", "data-1");
+  await shows(card(page, "Nodes"), "data-1");
+  group.signal("data-1", "SIGSTOP");
+  await shows(page.locator(".tile .badge.warning"), "up, silent");
+  group.signal("data-1", "SIGCONT");
 });
 
 test("Compare beside a death begins before it, and comes into sight on a phone", async () => {
@@ -50,4 +61,9 @@ test("Compare beside a death begins before it, and comes into sight on a phone",
   await shows(changes.locator(".part", { hasText: "Nodes" }).first(), "1 removed", "query-2");
   const top = Number((await changes.boundingBox())?.y);
   assert.ok(top > -5 && top < 300, `it begins at ${top}`);
+  const compared = page.url();
+  await page.goto(`${group.url()}#/map`);
+  await follow(page, "See where its segments went");
+  await shows(changes, "Shards and segments", "on query-2");
+  assert.equal(page.url(), compared);
 });

@@ -261,6 +261,7 @@ pub fn node(state: &State, node: &Node) -> v1::Node {
     v1::Node {
         node_id: node.node.0,
         node_epoch: node.epoch.0,
+        silent: node.is_silent(),
         name: about.name.to_string(),
         address: about.address.to_string(),
         role: self::role(about.role).into(),

@@ -1,5 +1,6 @@
 // Draws the page whenever the address or an answer changes, and while time passes.
 
+import { token, UNAVAILABLE } from "./core/api.js";
 import { contact, presentStatus } from "./core/contact.js";
 import { h, patch } from "./core/dom.js";
 import { view } from "./core/route.js";
@@ -7,8 +8,8 @@ import { askOnce, FORBIDDEN, isPast, isWaiting, loginDemand, track } from "./cor
 import { headline } from "./parts/blocks.js";
 import { contactBanner, pastBanner } from "./shell/banner.js";
 import { applyTheme, bar } from "./shell/bar.js";
-import { closeOnEscape, followDetails } from "./shell/focus.js";
-import { login, notAllowed } from "./shell/login.js";
+import { closeOnEscape, followDetails, leaveScrolling } from "./shell/focus.js";
+import { login, notAllowed, uncheckedLogin } from "./shell/login.js";
 import { beforeMoment } from "./shell/past.js";
 import { scrubber } from "./shell/scrubber.js";
 import { VIEWS } from "./views/all.js";
@@ -37,6 +38,8 @@ const page = () => {
   const caller = askOnce("GetCaller");
   if (!caller.data && !caller.error)
     return { top: bar(false), body: h("p.note", {}, "Connecting…") };
+  if (token() && caller.error?.status === UNAVAILABLE)
+    return { top: bar(false), body: uncheckedLogin() };
   const refusal = presentStatus().error;
   if (refusal?.status === FORBIDDEN) return { top: bar(false), body: notAllowed(refusal.message) };
   const isOutdated = !isPast() && !["live", "connecting"].includes(contact());
@@ -63,7 +66,7 @@ const draw = () => {
   patch(main, body);
   if (drawnView !== view()) scrollTo(0, 0);
   drawnView = view();
-  followDetails();
+  followDetails(isWaiting());
 };
 
 /** A hidden tab is not drawn, and so asks nothing. */
@@ -76,6 +79,7 @@ applyTheme();
 addEventListener("redraw", schedule);
 addEventListener("hashchange", () => track(draw));
 addEventListener("keydown", closeOnEscape);
+for (const gesture of ["wheel", "touchmove"]) addEventListener(gesture, leaveScrolling);
 document.addEventListener("visibilitychange", schedule);
 setInterval(schedule, TICK_MS);
 track(draw);

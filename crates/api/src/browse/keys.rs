@@ -80,12 +80,15 @@ pub(super) fn scan(keys: &Keys, prefix: &[u8], from: &[u8], most: usize) -> v1::
     v1::ScanKeysResponse { header: None, pairs, more }
 }
 
-pub(super) fn describe(keys: &Keys, key: &[u8]) -> v1::DescribeKeyResponse {
+pub(super) fn describe(keys: &Keys, asked: &v1::DescribeKeyRequest) -> v1::DescribeKeyResponse {
+    let key = &*asked.key;
     // The oldest version has no change of its own any more.
     let oldest = keys.history_of(key).next().map_or(keys.get(key), |(_, it)| it.before.as_ref());
     let changed = keys.history_of(key).rev().map(|(at, it)| (at.revision, it.after.as_ref()));
-    let mut all = changed.chain(oldest.map(|entry| (entry.modified, Some(entry))));
-    let limits = [NEWEST_BYTES_MAX].into_iter().chain([OLDER_BYTES_MAX; VERSIONS_MAX - 1]);
+    let all = changed.chain(oldest.map(|entry| (entry.modified, Some(entry))));
+    let mut all = all.skip_while(|(at, _)| (1..at.0).contains(&asked.max_mod_revision));
+    let first = (asked.value_offset.try_into().unwrap_or(usize::MAX), NEWEST_BYTES_MAX);
+    let limits = [first].into_iter().chain([(0, OLDER_BYTES_MAX); VERSIONS_MAX - 1]);
     let versions =
         Vec::from_iter(limits.zip(all.by_ref()).map(|(most, (at, entry))| match entry {
             Some(entry) => version(key, entry, most),
@@ -95,15 +98,26 @@ pub(super) fn describe(keys: &Keys, key: &[u8]) -> v1::DescribeKeyResponse {
     v1::DescribeKeyResponse { header: None, versions, more, kept_from }
 }
 
+/// A text that is cut within a character would pass for a binary value.
+fn cut(value: &[u8], bytes_max: usize) -> &[u8] {
+    let Some(part) = value.get(..bytes_max).filter(|it| it.len() < value.len()) else {
+        return value;
+    };
+    match std::str::from_utf8(part) {
+        Err(error) if error.error_len().is_none() => &part[..error.valid_up_to()],
+        Ok(_) | Err(_) => part,
+    }
+}
+
 /// The only place where this API hands out the bytes of a value: `diff`, events and the plan of an
 /// undo have sizes and decoded fields.
-fn version(key: &[u8], entry: &Entry, bytes_max: usize) -> v1::KeyVersion {
+fn version(key: &[u8], entry: &Entry, (offset, bytes_max): (usize, usize)) -> v1::KeyVersion {
     let masked = milvus_guard::secrets::is_secret(key);
     let shown: &[u8] = if masked { &[] } else { &entry.value };
     v1::KeyVersion {
         mod_revision: entry.modified.0,
         deleted: false,
-        value: Bytes::copy_from_slice(shown.get(..bytes_max).unwrap_or(shown)),
+        value: Bytes::copy_from_slice(cut(shown.get(offset..).unwrap_or_default(), bytes_max)),
         masked,
         value_bytes: entry.value.len().try_into().unwrap_or(u64::MAX),
         create_revision: entry.created.0,

@@ -54,7 +54,7 @@ impl BrowseService for Browse {
         let asked = request.into_inner();
         let view = self.0.reads.view_of(&KeyRange::one(&asked.key), asked.read.as_ref()).await?;
         let header = Some(self.0.reads.header(&view));
-        let read = net::host::spawn_blocking(move || keys::describe(view.state.keys(), &asked.key));
+        let read = net::host::spawn_blocking(move || keys::describe(view.state.keys(), &asked));
         let mut described = read.await.map_err(|_| status::stopping())?;
         self.0.reads.archive.date(&mut described.versions).await;
         Ok(Response::new(v1::DescribeKeyResponse { header, ..described }))

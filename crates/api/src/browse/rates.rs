@@ -50,10 +50,14 @@ impl Rates {
     pub(super) fn between(&self, span_ms: u64, until_ms: u64) -> Vec<RateSample> {
         let span_ms = if span_ms == 0 { SPAN_MS_DEFAULT } else { span_ms };
         let until_ms = if until_ms == 0 { wall_ms() } else { until_ms };
-        let (wanted, step_ms) =
-            (until_ms.saturating_sub(span_ms)..=until_ms, span_ms.div_ceil(POINTS_MAX - 1));
+        let wanted = until_ms.saturating_sub(span_ms)..=until_ms;
+        let samples = self.0.lock();
+        // A young member gets a finer grid, which changes only when its age doubles.
+        let age_ms = samples.front().map_or(0, |first| until_ms.saturating_sub(first.at_ms));
+        let filled_ms = age_ms.checked_next_power_of_two().map_or(span_ms, |it| it.min(span_ms));
+        let step_ms = filled_ms.div_ceil(POINTS_MAX - 1);
         let mut points = Vec::<RateSample>::new();
-        for sample in self.0.lock().iter().filter(|it| wanted.contains(&it.at_ms)) {
+        for sample in samples.iter().filter(|it| wanted.contains(&it.at_ms)) {
             match points.last_mut().filter(|it| it.at_ms / step_ms >= sample.at_ms / step_ms) {
                 None => points.push(*sample),
                 Some(point) => {

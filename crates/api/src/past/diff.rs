@@ -5,12 +5,15 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
+use input::moments::{MOMENTS_MS, time};
 use milvus_guard::{Milvus, decode, shown};
-use proto::v1::{DiffRow, DiffSection};
+use proto::v1::{DecodedValue, DiffRow, DiffSection};
 use state::State;
 use state::ids::NodeId;
 use state::items::{Item, ItemKey, Place};
 use state::keys::record::Entry;
+use state::overrides::pause::Pause;
+use state::overrides::pin::Pin;
 use state::overrides::switch::CHECKERS;
 
 /// A small table in words: what there is, and how it is.
@@ -118,12 +121,35 @@ fn side_by_side<K: Ord, V: PartialEq, I: Iterator<Item = (K, V)>>(
 
 fn value(key: &[u8], entry: &Entry, other: &State) -> String {
     let numbers = format!("version {}, mod revision {}", entry.version, entry.modified.0);
-    let Some(decoded) = decode::value(key, &entry.value) else {
+    let Some(decoded) = with_times(key, &entry.value) else {
         return format!("{}, {numbers}", counted(entry.value.len(), "byte"));
     };
-    let other = other.keys().get(key).and_then(|it| decode::value(key, &it.value));
+    let other = other.keys().get(key).and_then(|it| with_times(key, &it.value));
     let line = decode::line(&decoded, other.as_ref());
     if other == Some(decoded) { format!("{line}; {numbers}") } else { line }
+}
+
+/// A field that is a time is formatted here, since nobody can tell it from a name in the row.
+fn with_times(key: &[u8], value: &[u8]) -> Option<DecodedValue> {
+    let mut decoded = decode::value(key, value)?;
+    for field in &mut decoded.fields {
+        let ms = field.value.strip_suffix(" ms").and_then(|it| it.parse().ok());
+        if let Some(ms) = ms.filter(|it| MOMENTS_MS.contains(it)) {
+            field.value = time(ms);
+        }
+    }
+    Some(decoded)
+}
+
+fn paused(pause: &Pause) -> String {
+    let until = pause.until.map(|at| format!(" until {}", time(at.0))).unwrap_or_default();
+    format!("paused by {:?} {:?}{until}", pause.owner.as_str(), pause.reason.as_str())
+}
+
+fn pinned(pin: &Pin) -> String {
+    let how = if pin.stays { "stay on" } else { "go to" };
+    let by = format!("by {:?} {:?}", pin.owner.as_str(), pin.reason.as_str());
+    format!("{how} {} until {} {by}", pin.worker, time(pin.until.0))
 }
 
 fn name_of(state: &State, id: NodeId) -> String {
@@ -197,7 +223,7 @@ fn settings(state: &State) -> Facts {
     facts.insert("level".into(), state.level().to_string());
     facts.extend(CHECKERS.map(|checker| {
         let switch = || String::from(if state.is_active(checker) { "on" } else { "off" });
-        let how = state.pause(checker).map_or_else(switch, |pause| format!("paused {pause}"));
+        let how = state.pause(checker).map_or_else(switch, |pause| paused(pause));
         (format!("checker {checker}"), how)
     }));
     facts.extend(state.frozen_names().map(|name| (format!("node {name}"), "frozen".into())));
@@ -206,7 +232,7 @@ fn settings(state: &State) -> Facts {
         facts.insert(format!("resource group {name}"), config.to_string());
     }
     for (key, pin) in state.pins() {
-        facts.insert(format!("pin of {}", item_name(state, *key)), pin.to_string());
+        facts.insert(format!("pin of {}", item_name(state, *key)), pinned(pin));
     }
     facts
 }

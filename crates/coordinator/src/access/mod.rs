@@ -452,7 +452,10 @@ impl Gate {
     }
 
     pub(crate) fn refuse(&self, caller: &Caller, refusal: Refusal) -> Refusal {
-        if self.count(&refusal) {
+        // That is how the page finds out that it has to show its login form.
+        let is_prompt = caller.call == "GetCaller"
+            && matches!(refusal, Refusal::Anonymous | Refusal::AuthEnabled { .. });
+        if self.count(&refusal) && !is_prompt {
             self.attempts.note(caller, Some(&refusal));
         }
         if matches!(refusal, Refusal::Memory(_)) {

@@ -4,6 +4,8 @@
 
 /** The status of a call that got no answer from a member. */
 export const UNREACHABLE = 0;
+/** The member answers, but cannot serve the call now. */
+export const UNAVAILABLE = 503;
 const TIMEOUT_MS = 15_000;
 /** For calls that may restore a snapshot, or plan for every segment. */
 const LONG_TIMEOUT_MS = 180_000;

@@ -41,11 +41,11 @@ export const valueText = (base64) => {
   return text && /[^\P{Cc}\t\r\n]|[\u202d\u202e]/u.test(text) ? undefined : text;
 };
 
-/** @type {(base64: string) => string} */
-export const hexDump = (base64) =>
+/** @type {(base64: string, first: number) => string} */
+export const hexDump = (base64, first) =>
   (atob(base64).match(/.{1,8}/gs) ?? [])
     .map((row, index) => {
-      const offset = (index * 8).toString(16).padStart(4, "0");
+      const offset = (first + index * 8).toString(16).padStart(4, "0");
       return `${offset}  ${hex(row).join(" ").padEnd(23)}  ${row.replace(/[^ -~]/g, ".")}`;
     })
     .join("\n");

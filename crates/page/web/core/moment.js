@@ -12,8 +12,31 @@ export const moment = (revision) => askOnce("FindMoment", { revision });
 export const shownMs = () =>
   isPast() ? digits("t") || moment(digits("at")).data?.moment?.at_ms : undefined;
 
-/** Whether a revision comes after the one that is shown. @type {(revision: string) => boolean} */
-export const isLater = (revision) => isPast() && BigInt(revision) > BigInt(digits("at"));
+/** The time that was picked, if the revision alone does not say which moment is meant. */
+const pickedMs = () => Number((isPast() && digits("t")) || -Infinity);
+
+/**
+ * An outage makes no revision. It follows the last write before it, and has that one's revision.
+ * @type {(mark: v1.TimelineMark) => boolean}
+ */
+export const isLater = (mark) =>
+  isPast() &&
+  (mark.revision === digits("at")
+    ? isGroupOutage(mark) && Number(mark.at_ms) > pickedMs()
+    : BigInt(mark.revision) > BigInt(digits("at")));
+
+/** The outage within which the shown moment lies. */
+export const shownOutage = () =>
+  timeline().data?.marks.find(
+    (it) =>
+      isGroupOutage(it) && Number(it.at_ms) <= pickedMs() && pickedMs() <= Number(it.until_ms),
+  );
+
+/** @type {(mark: v1.TimelineMark) => boolean} */
+export const isShown = (mark) => {
+  const outage = shownOutage();
+  return outage ? mark === outage : !isGroupOutage(mark) && mark.revision === digits("at");
+};
 
 /** An outage of the group makes no revision, so only the time tells whether it is meant. */
 export const health = () => ask("ListFindings", { at_ms: (isPast() && digits("t")) || "0" });

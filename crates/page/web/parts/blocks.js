@@ -75,11 +75,15 @@ export const mono = (text) => h("span.mono", {}, text);
 /** @type {(fraction: number) => Child} */
 export const meter = (fraction) => h("span.meter", { "--share": Math.min(1, fraction) });
 
-/** A sentence in which commands stand in backticks. @type {(text: string) => Child} */
+/**
+ * An explanation, in which commands stand in backticks. They and quoted names stay as they are.
+ * @type {(text: string) => Child}
+ */
 export const prose = (text) =>
-  readable(text)
-    .split(/`([^`]+)`/)
-    .map((piece, index) => (index % 2 ? h("code", {}, piece) : piece));
+  text.split(/("(?:[^"\\]|\\.)*"|`[^`]+`)/).map((piece, index) => {
+    if (index % 2 === 0) return readable(piece);
+    return piece.startsWith("`") ? h("code", {}, piece.slice(1, -1)) : piece;
+  });
 
 /** @type {(text: string) => Child} */
 export const note = (text) => h("p.note", {}, prose(text));

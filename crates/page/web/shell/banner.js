@@ -3,7 +3,7 @@
 import { contact, presentStatus } from "../core/contact.js";
 import { h } from "../core/dom.js";
 import { time } from "../core/format.js";
-import { isGroupOutage, shownMs, timeline } from "../core/moment.js";
+import { shownMs, shownOutage } from "../core/moment.js";
 import { atRevision, digits, to } from "../core/route.js";
 import { link, prose } from "../parts/blocks.js";
 
@@ -41,10 +41,6 @@ export const contactBanner = () => {
 /** @type {() => Child} */
 export const pastBanner = () => {
   const [at, ms] = [digits("at"), shownMs()];
-  const isInOutage = timeline().data?.marks.some(
-    (it) =>
-      isGroupOutage(it) && Number(it.at_ms) <= Number(ms) && Number(ms) <= Number(it.until_ms),
-  );
   return (
     at &&
     h(
@@ -56,7 +52,7 @@ export const pastBanner = () => {
         h("strong", {}, "You are looking at the past: "),
         ms && `${time(ms)} UTC, `,
         `revision ${at}`,
-        isInOutage && ". There was no quorum then.",
+        shownOutage() && ". There was no quorum then.",
       ),
       link(to("timeline", { from: at, at: "", t: "" }), "What changed since?"),
       link(atRevision(""), "Back to live"),

@@ -5,9 +5,30 @@ let open = null;
 /** @type {Element | null} */
 let opener = null;
 
-export const followDetails = () => {
+/** What was opened, until its answers have come. They move it. @type {HTMLElement | null} */
+let settling = null;
+
+/** Whoever scrolls meanwhile has taken over. */
+export const leaveScrolling = () => {
+  settling = null;
+};
+
+/** A head at the lower edge is in sight, but nothing of its content. @param {HTMLElement} target */
+const reveal = (target) => {
+  const head = target.querySelector(".detail-head, .card-head");
+  const isLow = head && head.getBoundingClientRect().top > innerHeight / 2;
+  (head ?? target).scrollIntoView({ block: isLow ? "start" : "nearest" });
+};
+
+/** @param {boolean} isLoading */
+export const followDetails = (isLoading) => {
   const now = document.querySelector(".detail, .compared, .login input");
-  if (now === open) return;
+  if (now === open) {
+    if (settling && !isLoading) reveal(settling);
+    if (!isLoading) settling = null;
+    return;
+  }
+  settling = null;
   if (now && document.activeElement !== document.body) opener = document.activeElement;
   open = now;
   // Details also come and go while somebody moves the time line.
@@ -17,7 +38,8 @@ export const followDetails = () => {
   const target = now ?? opener;
   if (!(target instanceof HTMLElement)) return;
   target.focus({ preventScroll: true });
-  (target.querySelector(".detail-head, .card-head") ?? target).scrollIntoView({ block: "nearest" });
+  reveal(target);
+  if (isLoading && now) settling = target;
 };
 
 /** @type {(event: KeyboardEvent) => void} */

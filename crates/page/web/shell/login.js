@@ -5,6 +5,8 @@ import { entered, h } from "../core/dom.js";
 import { forgetAll, redraw } from "../core/store.js";
 import { prose } from "../parts/blocks.js";
 
+/** @import {Child} from "../core/dom.js" */
+
 /** Nothing that one user was shown is left for the next. @type {(value: string) => void} */
 export const switchToken = (value) => {
   keepToken(value);
@@ -20,7 +22,20 @@ const submit = (event) => {
 
 /** @param {import("../core/api.js").Refusal} demand */
 export const login = ({ message, takesToken }) =>
-  takesToken && isPrivate() ? form(message) : noLogin(message);
+  takesToken && isPrivate() ? form(token() && problem("Token refused: ", message)) : noLogin(message);
+
+/** The member does not know this token, and has no quorum to ask. The page keeps trying. */
+export const uncheckedLogin = () =>
+  form(
+    problem(
+      "The token cannot be checked now: ",
+      "this member does not know it, and cannot ask its group. It may be mistyped, or new.",
+    ),
+  );
+
+/** @type {(title: string, text: string) => Child} */
+const problem = (title, text) =>
+  h("p.banner.error", { role: "alert" }, h("strong", {}, title), text);
 
 /** The member answers, but shows this caller nothing. @param {string} message */
 export const notAllowed = (message) =>
@@ -53,15 +68,13 @@ const noLogin = (message) =>
       ),
   );
 
-/** @param {string} message */
-const form = (message) =>
+/** @param {Child} alert */
+const form = (alert) =>
   h(
     "form.card.login",
     { onsubmit: submit },
     h("h1", {}, "Log in"),
-    token()
-      ? h("p.banner.error", { role: "alert" }, h("strong", {}, "Token refused: "), prose(message))
-      : h("p.muted", {}, "The member says: ", prose(message)),
+    alert || h("p.muted", {}, "This group shows nothing without a token."),
     h(
       "label",
       {},
@@ -72,6 +85,9 @@ const form = (message) =>
     h(
       "p.muted",
       {},
-      prose("`quorate user add NAME --role read` creates a token. It stays in this tab only."),
+      prose(
+        "An administrator creates one with `quorate user add NAME --role read`. A user with a " +
+          "password gets one from `quorate user login`. It stays in this tab only.",
+      ),
     ),
   );

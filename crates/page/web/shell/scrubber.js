@@ -2,7 +2,7 @@
 
 import { entered, h } from "../core/dom.js";
 import { share, time } from "../core/format.js";
-import { atMark, isLater, moment, shownMs, timeline } from "../core/moment.js";
+import { atMark, isLater, isShown, moment, shownMs, timeline } from "../core/moment.js";
 import { atRevision, digits, here } from "../core/route.js";
 import { isPast, redraw } from "../core/store.js";
 import { icon } from "../parts/blocks.js";
@@ -101,15 +101,15 @@ const track = (line) => {
   ];
 };
 
-/** @type {(label: string, content: Child, revision: string | undefined) => Child} */
-const jump = (label, content, revision) =>
+/** @type {(label: string, content: Child, address: string | undefined) => Child} */
+const jump = (label, content, address) =>
   h(
     "button.button",
     {
       "aria-label": label,
       title: label,
-      "aria-disabled": revision === undefined,
-      onclick: () => revision !== undefined && location.assign(atRevision(revision)),
+      "aria-disabled": address === undefined,
+      onclick: () => address !== undefined && location.assign(address),
     },
     content,
   );
@@ -119,8 +119,9 @@ const chooseSpan = (event) => location.assign(here({ span: entered(event) }));
 
 export const scrubber = () => {
   const { data, error } = timeline();
-  const revisions = data?.marks.map((mark) => mark.revision) ?? [];
-  const live = isPast() ? "" : undefined;
+  const previous = data?.marks.findLast((it) => !isShown(it) && !isLater(it));
+  const next = data?.marks.find(isLater);
+  const live = isPast() ? atRevision("") : undefined;
   return h(
     "div.scrubber",
     {},
@@ -135,9 +136,9 @@ export const scrubber = () => {
       jump(
         "Previous event",
         icon("M14 6l-6 6 6 6"),
-        revisions.findLast((it) => it !== digits("at") && !isLater(it)),
+        previous && atMark(previous),
       ),
-      jump("Next event", icon("M10 6l6 6-6 6"), revisions.find(isLater) ?? live),
+      jump("Next event", icon("M10 6l6 6-6 6"), next ? atMark(next) : live),
       jump("Now", "Now", live),
       h(
         "select.button",

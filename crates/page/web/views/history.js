@@ -1,11 +1,11 @@
 // What happened, and what differs between two moments, as `quorate diff` says it.
 
 import { entered, h } from "../core/dom.js";
-import { capital, count, plural, readable, time } from "../core/format.js";
-import { atMark, timeline } from "../core/moment.js";
+import { capital, count, plural, time } from "../core/format.js";
+import { atMark, isGroupOutage, isShown, timeline } from "../core/moment.js";
 import { digits, here, param } from "../core/route.js";
 import { askNow, askOnce, isPast } from "../core/store.js";
-import { badge, card, headline, link, note, part, prose, rest, when } from "../parts/blocks.js";
+import { badge, card, headline, link, note, part, rest, when } from "../parts/blocks.js";
 
 /** @import {Child} from "../core/dom.js" */
 
@@ -27,7 +27,7 @@ const isKept = (mark) => BigInt(mark.revision) >= BigInt(timeline().data?.oldest
 export const event = (mark, action) =>
   h(
     "div.event",
-    { key: mark.revision, "aria-current": mark.revision === digits("at") },
+    { key: mark.revision, "aria-current": isShown(mark) },
     h("span.when", {}, isKept(mark) ? link(atMark(mark), time(mark.at_ms)) : time(mark.at_ms)),
     h("span.dot", { class: mark.severity, role: "img", "aria-label": mark.severity }),
     h(
@@ -36,7 +36,7 @@ export const event = (mark, action) =>
       h(
         "p",
         {},
-        prose(mark.text),
+        mark.text,
         mark.ongoing && [" ", badge("error", "ongoing")],
         mark.more !== "0" && h("span.muted", {}, ` (+${count(mark.more)}\u00a0similar)`),
       ),
@@ -54,7 +54,7 @@ export const event = (mark, action) =>
 /** From just before it, so that its own changes show. @type {(mark: v1.TimelineMark) => Child} */
 const compareLink = (mark) => {
   const isOldest = mark.revision === timeline().data?.oldest?.revision;
-  const from = String(BigInt(mark.revision) - (isOldest ? 0n : 1n));
+  const from = String(BigInt(mark.revision) - (isOldest || isGroupOutage(mark) ? 0n : 1n));
   if (from === digits("from")) return badge("info", "Compared");
   return isKept(mark) && h("a.action", { href: here({ from }) }, "Compare");
 };
@@ -91,8 +91,8 @@ const differences = ({ name, added, removed, changed, rows }) => {
         h(
           "p",
           {},
-          was && h("del.error", {}, readable(was)),
-          now && h("ins.good", {}, readable(now)),
+          was && h("del.error", {}, was),
+          now && h("ins.good", {}, now),
         ),
       ),
     ),

@@ -2,8 +2,8 @@
 
 import { hexDump, keyBytes, keyText, valueText } from "../core/binary.js";
 import { entered, h } from "../core/dom.js";
-import { bytes, capital, count, percent, plural, readable, share, time } from "../core/format.js";
-import { here, param, to } from "../core/route.js";
+import { bytes, capital, count, percent, plural, share, time } from "../core/format.js";
+import { digits, here, param, to } from "../core/route.js";
 import { ask, read } from "../core/store.js";
 import {
   badge,
@@ -33,6 +33,9 @@ const FILE = "M6 3h8l4 4v14H6Z";
 
 /** @type {(prefix: string) => string} */
 const folder = (prefix) => to("keys", { prefix, all: prefix ? "" : "1", sort: param("sort") });
+
+/** From its newest version on. @type {(key: string) => string} */
+const opened = (key) => here({ key, version: "", offset: "" });
 
 /** @type {(event: Event) => void} */
 const search = (event) => {
@@ -83,7 +86,7 @@ const rowLink = (row, prefix) => {
   return h(
     "a.path",
     {
-      href: row.folder ? folder(path) : here({ key: path }),
+      href: row.folder ? folder(path) : opened(path),
       "aria-current": !row.folder && path === param("key"),
     },
     icon(row.folder ? FOLDER : FILE),
@@ -97,7 +100,7 @@ const deletedKey = (key) =>
   h(
     "p.note",
     {},
-    link(here({ key }), mono(shortened(visible(key)))),
+    link(opened(key), mono(shortened(visible(key)))),
     " was deleted, and its history is kept.",
   );
 
@@ -159,7 +162,9 @@ const fields = (now, was, isNewest) => {
     const isNew = was && !was.fields.some((it) => it.name === name && it.value === value);
     if (was && !isNew && !isNewest) return [];
     const label = capital(name.replaceAll("_", " ").replace(/\bid(?=s?$)/, "ID"));
-    return [[label, isNew ? h("mark.info", {}, readable(value)) : readable(value)]];
+    const [, ms] = /^(\d{13}) ms$/.exec(value) ?? [];
+    const shown = ms ? time(ms) : value;
+    return [[label, isNew ? h("mark.info", {}, shown) : shown]];
   });
   return rows.length > 0 && facts(Object.fromEntries(rows));
 };
@@ -170,23 +175,43 @@ const keyVersion = (it, index, all) => {
   const title = `Key revision ${mod_revision}${at_ms ? ` · ${time(at_ms)} UTC` : ""}`;
   if (deleted) return part(title, h("p", {}, badge("error", "deleted")));
   const [text, shown] = [valueText(value), atob(value).length];
+  const offset = index === 0 ? Number(digits("offset")) : 0;
+  const hasMore = !it.masked && offset + shown < Number(value_bytes);
   const about = [
     `Version ${version}`,
     bytes(value_bytes),
     decoded?.kind ?? (text === undefined && "binary"),
     lease !== "0" && `lease ${BigInt(lease).toString(16)}`,
-    !it.masked && shown < Number(value_bytes) && `first ${bytes(shown)} shown`,
+    offset > 0 && `${bytes(shown)} shown, from byte ${count(offset)}`,
+    offset === 0 && hasMore && `first ${bytes(shown)} shown`,
   ];
   const raw = it.masked
     ? note("The value is masked, as it may hold credentials.")
-    : value && h("pre", { tabindex: 0 }, text ?? hexDump(value));
+    : value && h("pre", { tabindex: 0 }, text ?? hexDump(value, offset));
+  const further = here({ version: mod_revision, offset: index === 0 ? `${offset + shown}` : "" });
   return part(
     title,
     h("p.muted", {}, about.filter(Boolean).join(" · ")),
     decoded
       ? [fields(decoded, all[index + 1]?.decoded, index === 0), fold("Stored value", [raw])]
       : raw,
+    hasMore && h("p", {}, link(further, "More of this value")),
   );
+};
+
+/** @param {string} key */
+const versionsOf = (key) =>
+  ask("DescribeKey", {
+    read,
+    key: keyBytes(key),
+    max_mod_revision: digits("version") || "0",
+    value_offset: digits("offset") || "0",
+  });
+
+/** @type {(versions: v1.KeyVersion[]) => Child} */
+const olderLink = (versions) => {
+  const version = String(BigInt(versions.at(-1)?.mod_revision ?? 0) - 1n);
+  return h("p", {}, link(here({ version, offset: "" }), "Older versions"));
 };
 
 /** @type {(key: string) => Child} */
@@ -194,12 +219,13 @@ const keyDetail = (key) =>
   detail(
     "Key",
     visible(key),
-    here({ key: "" }),
-    when(ask("DescribeKey", { read, key: keyBytes(key) }), ({ versions, more, kept_from }) => [
+    opened(""),
+    digits("version") && h("p", {}, link(opened(key), "Back to the newest version")),
+    when(versionsOf(key), ({ versions, more, kept_from }) => [
       versions.length
         ? versions.map(keyVersion)
         : note("There is no such key, and no change of it is kept."),
-      more && note("Older versions are kept, but not shown."),
+      more && olderLink(versions),
       BigInt(kept_from) > 1n && note(`Changes before key revision ${kept_from} are compacted.`),
     ]),
   );

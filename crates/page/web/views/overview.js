@@ -28,6 +28,8 @@ import { alerts, blindSpots } from "./milvus/incidents.js";
 
 /** For each reason, so that a hundred symptoms do not bury their cause. */
 const FINDINGS_MAX = 3;
+/** All that a member keeps. */
+const ALL_RATES_MS = "21600000";
 
 /** @type {(finding: v1.Finding) => {tone: Tone, word: string, title: string}} */
 const grade = (finding) => {
@@ -206,7 +208,7 @@ const curves = ({ samples }) => {
 };
 
 const rates = () => {
-  const [span_ms, until_ms] = [digits("span") || "0", shownMs()];
+  const [span_ms, until_ms] = [digits("span") || ALL_RATES_MS, shownMs()];
   if (isPast() && !until_ms) return undefined;
   const answer = (isPast() ? askOnce : askNow)("GetRates", { read, span_ms, until_ms });
   return card("Rates", "As this member counts them", when(answer, curves));
@@ -235,7 +237,7 @@ const members = () =>
 const latest = () =>
   when(timeline(), ({ marks }) => {
     const shown = marks
-      .filter((it) => !isLater(it.revision))
+      .filter((it) => !isLater(it))
       .slice(-4)
       .reverse();
     return shown.length ? shown.map((it) => event(it)) : note("Nothing notable in this time span.");

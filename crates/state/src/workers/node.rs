@@ -125,4 +125,10 @@ impl Node {
     pub fn node_ref(&self) -> NodeRef {
         NodeRef { node: self.node, epoch: self.epoch }
     }
+
+    /// Whether it has a session, and has missed a third of its time to renew that.
+    #[must_use]
+    pub fn is_silent(&self) -> bool {
+        self.status != NodeStatus::Down && self.silent_ms > self.ttl_ms / 3
+    }
 }

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 
 use coordinator::Core;
+use input::moments::time;
 use milvus_guard::Milvus;
 use proto::v1::{MilvusIncident, TimelineMark};
 use state::State;
@@ -39,12 +40,13 @@ impl GroupOutages {
         };
         let ongoing = core.contact.lost_for_ms().map(|lost_ms| {
             let (member, from) = (core.raft.place().member, now_ms.saturating_sub(lost_ms));
-            let text = format!("member {member} has reached no quorum since {}", Timestamp(from));
+            let text = format!("member {member} has reached no quorum since {}", time(from));
             mark(from, now_ms, true, text)
         });
         let over = self.0.iter().map(|(from, until)| {
             let lasted = seconds(until.since(*from));
-            let text = format!("the group had no quorum for {lasted}, from {from} until {until}");
+            let span = format!("from {} until {}", time(from.0), time(until.0));
+            let text = format!("the group had no quorum for {lasted}, {span}");
             mark(from.0, until.0, false, text)
         });
         ongoing.into_iter().chain(over).collect()

@@ -101,6 +101,12 @@ const waitingChannel = (channel) => {
   );
 };
 
+/** It begins with its checker and the ID of its collection, if any. @param {string} line */
+const waitingLine = (line) => {
+  const [, id, why = line] = /^\w+: (?:collection (\d+) )?(.*)$/s.exec(line) ?? [];
+  return [id && [collectionLink(id), " "], prose(why)];
+};
+
 /** @type {(checker: v1.Checker) => Child} */
 const waitingChecker = ({ name, active, owner, reason, until_ms, waiting }) =>
   entry(
@@ -111,7 +117,7 @@ const waitingChecker = ({ name, active, owner, reason, until_ms, waiting }) =>
       until_ms !== "0" && ` until ${time(until_ms)}`,
       reason && `: “${reason}”`,
     ],
-    ...waiting.map((line) => prose(line.replace(`${name} waits: `, ""))),
+    ...waiting.map(waitingLine),
   );
 
 /** @type {(status: v1.GetStatusResponse) => Child} */

@@ -53,7 +53,7 @@ const story = (steps) =>
           "details",
           {},
           h("summary", {}, `Revision ${it.revision}`, it.actor && ` by ${it.actor}`),
-          prose(it.caused_by),
+          it.caused_by,
         ),
       ),
     ),

@@ -2,7 +2,7 @@
 
 import { entered, h } from "../../core/dom.js";
 import { byName, bytes, percent, plural, share, time, variant } from "../../core/format.js";
-import { atRevision, here, param } from "../../core/route.js";
+import { atRevision, here, param, to } from "../../core/route.js";
 import { badge, card, legend, meter, note, part, prose, rest } from "../../parts/blocks.js";
 import { cells } from "../../parts/cells.js";
 import { pager } from "../../parts/table.js";
@@ -23,14 +23,18 @@ const isQuery = (node) => node.role === "ROLE_QUERY";
 const channelCount = (node) => node.watched + node.to_watch + node.to_release;
 
 /** @param {v1.Node} node */
-const tone = ({ status, frozen }) => {
+const tone = ({ status, frozen, silent }) => {
   if (status === "NODE_STATUS_DOWN") return "error";
-  return status === "NODE_STATUS_UP" && !frozen ? "good" : "warning";
+  return status === "NODE_STATUS_UP" && !frozen && !silent ? "good" : "warning";
 };
 
 /** @type {(node: v1.Node) => Child} */
 export const nodeState = (node) =>
-  badge(tone(node), variant(node.status) + (node.frozen ? ", frozen" : ""));
+  badge(tone(node), stateOf(node));
+
+/** @type {(node: v1.Node) => string} */
+const stateOf = ({ status, frozen, silent }) =>
+  [variant(status), frozen && "frozen", silent && "silent"].filter(Boolean).join(", ");
 
 /** @type {(node: v1.Node) => string} */
 export const holdings = (node) =>
@@ -127,7 +131,7 @@ const heatCells = (title, nodes) => {
       key: node.node_id,
       href: select({ node: node.node_id }),
       class: `heat ${tone(node)}`,
-      title: [node.name, variant(node.status), holdings(node), isQuery(node) && memory(node)]
+      title: [node.name, stateOf(node), holdings(node), isQuery(node) && memory(node)]
         .filter(Boolean)
         .join(" · "),
       "aria-current": node.node_id === chosen,
@@ -136,16 +140,20 @@ const heatCells = (title, nodes) => {
   );
 };
 
-/** Leads to the last moment at which it was there. @type {(node: v1.EndedNode) => Child} */
-const goneTile = (node) =>
-  h(
-    "a.tile.lost",
-    { key: node.node_id, href: atRevision(String(BigInt(node.revision) - 1n)) },
+/** @type {(node: v1.EndedNode) => Child} */
+const goneTile = (node) => {
+  const before = String(BigInt(node.revision) - 1n);
+  const held = node.role === "ROLE_QUERY" ? "segments" : "channels";
+  return h(
+    "div.tile.lost",
+    { key: node.node_id },
     h("strong", {}, node.name),
     h("span.row", {}, badge("error", "gone"), h("span.muted", {}, `since ${time(node.ended_ms)}`)),
     h("span.muted", {}, prose(node.reason)),
-    h("span.action", {}, "See the moment before"),
+    h("a.action", { href: atRevision(before) }, "See the moment before"),
+    h("a.action", { href: to("timeline", { from: before }) }, `See where its ${held} went`),
   );
+};
 
 /** @type {(node: v1.Node | v1.EndedNode) => string} */
 const groupOf = (node) => {
@@ -162,7 +170,7 @@ const filter = (event) => location.replace(here({ filter: entered(event) }));
 export const nodeMap = ({ nodes, ended, next_page_token }) => {
   const wanted = param("filter").toLowerCase();
   const shown = nodes
-    .filter((it) => `${it.name} ${it.address} ${variant(it.status)}`.toLowerCase().includes(wanted))
+    .filter((it) => `${it.name} ${it.address} ${stateOf(it)}`.toLowerCase().includes(wanted))
     .sort((a, b) => byName(b.role, a.role) || byName(a.name, b.name));
   const groups = Map.groupBy(shown, groupOf);
   const gone = Map.groupBy(
@@ -209,7 +217,7 @@ export const nodeMap = ({ nodes, ended, next_page_token }) => {
       legend({
         Empty: "heat good",
         Full: "heat good full",
-        "Stopping or frozen": "heat warning",
+        "Stopping, frozen or silent": "heat warning",
         Down: "heat error",
       }),
     pager("nodes", next_page_token),
