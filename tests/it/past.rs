@@ -126,7 +126,8 @@ async fn every_revision_of_a_shared_entry_is_found_without_a_quorum() {
     }
     for pair in records.windows(2).filter(|pair| pair[0].at_ms < pair[1].at_ms) {
         for at_ms in [pair[0].at_ms, pair[1].at_ms - 1] {
-            let found = operator.find_moment(FindMomentRequest { by: Some(By::AtMs(at_ms)) }).await;
+            let asked = FindMomentRequest { by: Some(By::AtMs(at_ms)), ..Default::default() };
+            let found = operator.find_moment(asked).await;
             assert_eq!(found.unwrap().moment.unwrap().revision, pair[0].revision);
         }
     }

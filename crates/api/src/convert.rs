@@ -226,13 +226,16 @@ pub fn channel(state: &State, channel: &Channel) -> v1::Channel {
         owner: channel.phase.owner().map(|node| owner(state, node)),
         term: channel.term.0,
         op: channel.phase.op().map(|op| op.0).unwrap_or_default(),
-        deadline_ms: state.deadline(channel).map(|due| due.0).unwrap_or_default(),
+        deadline_ms: state.deadline(channel).map_or(0, |due| state.time_of_day(due)),
         attempts: channel.attempts,
         last_failure: channel.last_failure.to_string(),
         cooldowns: channel
             .cooldowns
             .iter()
-            .map(|(node, until)| v1::Cooldown { node_id: node.0, until_ms: until.0 })
+            .map(|(node, until)| v1::Cooldown {
+                node_id: node.0,
+                until_ms: state.time_of_day(*until),
+            })
             .collect(),
         former_owners: channel.former_owners.iter().map(|each| former(state, each)).collect(),
         dropping: matches!(channel.phase, Phase::ToRelease { dropping: true, .. }),
@@ -279,7 +282,7 @@ pub fn node(state: &State, node: &Node) -> v1::Node {
         }
         .into(),
         frozen: state.is_frozen(&about.name),
-        registered_ms: node.registered_at.0,
+        registered_ms: state.time_of_day(node.registered_at),
         silent_ms: node.silent_ms,
         to_watch: counts.to_watch,
         watched: counts.watched,
@@ -291,7 +294,9 @@ pub fn node(state: &State, node: &Node) -> v1::Node {
         memory_bytes: capacity.map_or(0, |capacity| capacity.bytes),
         cpus: capacity.map_or(0, |capacity| capacity.cpus),
         resource_group: group.map(ToString::to_string).unwrap_or_default(),
-        exhausted_until_ms: state.exhausted_until(node.node).map_or(0, |until| until.0),
+        exhausted_until_ms: state
+            .exhausted_until(node.node)
+            .map_or(0, |until| state.time_of_day(until)),
         capacity_ignored: String::new(),
         overhead_bytes: state.overhead_bytes(node.node),
         reported_used_bytes: state.usage(node.node).map_or(0, |usage| usage.used),
@@ -314,7 +319,7 @@ fn event(event: &Event) -> v1::Event {
     }
 }
 
-/// An event record for the wire.
+/// An event record for the wire, still in log time.
 pub fn record(recorded: &Recorded) -> v1::EventRecord {
     let record = &recorded.record;
     v1::EventRecord {

@@ -147,6 +147,7 @@ fn segments(
             metadata: removed.metadata.0.clone().into(),
             channel: removed.segment.as_ref().map(|it| it.1.to_string()).unwrap_or_default(),
             unneeded_since_ms: at.0,
+            unneeded_at_ms: state.time_of_day(at),
         })
     });
     let (found, more) = pages::page(rows, found);
@@ -177,6 +178,7 @@ fn channels(
             position: mark.position.clone().unwrap_or_default().0.into(),
             dropped: mark.position.is_none(),
             unneeded_since_ms: mark.unneeded_at.0,
+            unneeded_at_ms: state.time_of_day(mark.unneeded_at),
         })
     });
     let (found, more) = pages::page(rows, found);

@@ -16,6 +16,7 @@ mod browse;
 pub mod channels;
 pub mod collections;
 pub mod convert;
+mod dated;
 mod elements;
 pub mod events;
 pub mod garbage;

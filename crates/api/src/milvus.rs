@@ -13,6 +13,7 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
+use crate::dated::Dated;
 use crate::read::page_rows;
 use crate::{ApiContext, limits, pages, past, status};
 
@@ -79,7 +80,8 @@ impl MilvusService for Inspector {
     ) -> Answer<v1::DescribeMilvusResponse> {
         let v1::DescribeMilvusRequest { read, root } = request.into_inner();
         let answer = self.inspect(read, root, |header, state, all| {
-            let clusters = all.iter().map(|milvus| milvus.checkup().overview).collect();
+            let mut clusters = Vec::from_iter(all.iter().map(|milvus| milvus.checkup().overview));
+            clusters.iter_mut().for_each(|it| it.incidents.date(&state.calendar()));
             Ok(v1::DescribeMilvusResponse { header, clusters, remarks: remarks(state) })
         });
         answer.await
@@ -95,6 +97,7 @@ impl MilvusService for Inspector {
         let answer = self.inspect(asked.read, asked.root, move |header, state, all| {
             let (processes, next_page_token) =
                 page.fill(all, |milvus, _| milvus.processes(asked.ended));
+            let processes = processes.dated(&state.calendar());
             let mut remarks = remarks(state);
             // The diary has a stall only once it is over.
             for (member, stall) in core.raft.probed().disk_stalls {
@@ -127,6 +130,7 @@ impl MilvusService for Inspector {
                 let text = format!("Milvus has no channel {name}; see `quorate milvus channels`");
                 return Err(status::not_found("UNKNOWN_CHANNEL", text));
             }
+            let channels = channels.dated(&state.calendar());
             let remarks = remarks(state);
             Ok(v1::ListMilvusChannelsResponse { header, channels, next_page_token, remarks })
         });

@@ -72,7 +72,7 @@ impl UserService for Users {
             name: name.to_string(),
             role: wire(user.role),
             credential: user.credential.to_string(),
-            changed_ms: user.changed_at.0,
+            changed_ms: view.state.time_of_day(user.changed_at),
             etcd_roles: view.state.auth().roles_of(name).map(ToString::to_string).collect(),
         });
         let header = Some(self.0.reads.header(&view));

@@ -18,6 +18,7 @@ use state::serving::event::{PlacedItem, QueryEvent};
 use tonic::Status;
 
 use super::status::query::{self, REPLICA_NOT_FOUND};
+use crate::dated::Dated;
 use crate::placement::{distribution, transfers};
 use crate::{ApiContext, collections, convert, nodes, status};
 
@@ -64,7 +65,7 @@ pub async fn explain(
     };
     answer.header = Some(api.reads.header(&view));
     answer.revision = state.revision().0;
-    Ok(answer)
+    Ok(answer.dated(&state.calendar()))
 }
 
 struct Asked<'a> {

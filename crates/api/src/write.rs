@@ -165,7 +165,9 @@ fn receipt(outcome: Outcome, index: u64, views: &Views) -> Result<v1::WriteRecei
             receipt.set_outcome(v1::WriteOutcome::Accepted);
             receipt.revision = accepted.record.revision.0;
             let events = &accepted.record.events;
-            receipt.events = pages::lines(events.iter().map(ToString::to_string));
+            let calendar = views.now().state.calendar();
+            receipt.events =
+                pages::lines(events.iter().map(|it| calendar.in_text(&it.to_string())));
             let is_reason =
                 |it: &Event| matches!(it, Event::Balance(BalanceEvent::ReasonGiven { .. }));
             receipt.reason_recorded = Some(events.iter().any(is_reason));

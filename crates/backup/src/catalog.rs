@@ -107,7 +107,7 @@ fn only<'a>(
         } else {
             String::new()
         };
-        format!("{name} (last write {} ms{descent})", it.end().unwrap_or_default().time_ms)
+        format!("{name} (last write {} ms{descent})", it.written_ms())
     };
     match found.as_slice() {
         [] => Err(Error::OutOfReach(if_none.to_owned())),

@@ -113,7 +113,7 @@ pub fn sample() -> Vec<(u8, Vec<u8>)> {
         (SNAPSHOT, snapshot(third.end(), state)),
         (NAME, b"s3://bucket/prefix?endpoint=http://localhost:1&region=r".into()),
     ];
-    if let Ok((object, content)) = third.pack("0") {
+    if let Ok((object, content)) = third.pack("0", 1) {
         let sizes = [object.after(), object.raw_bytes()].map(u64::to_le_bytes).concat();
         parts.push((COMPRESSED, [numbers(object.end), sizes, content.into()].concat()));
         parts.push((NAME, format!("{}.gz", object.name).into()));
@@ -128,7 +128,7 @@ fn object(kind: u8, mut bytes: &[u8]) -> Option<(String, (Bytes, u64))> {
     let group = (kind / KINDS).to_string();
     let (name, content) = match kind % KINDS {
         PIECE => {
-            let (object, content) = Piece::decode(bytes.to_vec().into())?.pack(&group).ok()?;
+            let (object, content) = Piece::decode(bytes.to_vec().into())?.pack(&group, 1).ok()?;
             (object.name, content)
         }
         NOTE => (ORIGIN.into(), bytes.to_vec().into()),
@@ -144,7 +144,7 @@ fn object(kind: u8, mut bytes: &[u8]) -> Option<(String, (Bytes, u64))> {
                 SNAPSHOT => Kind::Snapshot { revision: end.index },
                 _ => Kind::Piece { after: next()?, raw_bytes: next()? },
             };
-            (Object::new(&group, kind, end, bytes).name, bytes.to_vec().into())
+            (Object::new(&group, kind, (end, end.time_ms), bytes).name, bytes.to_vec().into())
         }
     };
     Some((format!("{FOLDER}/g{group}-{group}/{name}"), (content, 0)))

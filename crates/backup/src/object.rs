@@ -36,6 +36,8 @@ pub(crate) struct Object {
     pub(crate) name: String,
     pub(crate) kind: Kind,
     pub(crate) end: Point,
+    /// The time of day at its end.
+    pub(crate) day_ms: u64,
     pub(crate) bytes: u64,
     checksum: u64,
     /// By the clock of the store.
@@ -43,7 +45,7 @@ pub(crate) struct Object {
 }
 
 impl Object {
-    pub(crate) fn new(cluster_id: &str, kind: Kind, end: Point, content: &[u8]) -> Self {
+    pub(crate) fn new(cluster_id: &str, kind: Kind, end: (Point, u64), content: &[u8]) -> Self {
         Self::named(cluster_id, kind, end, Sum::of(content))
     }
 
@@ -59,24 +61,35 @@ impl Object {
             Kind::Piece { after: next(10).filter(|it| *it < end.index)?, raw_bytes: next(10)? }
         };
         let sum = Sum { bytes: next(10)?, checksum: next(16)? };
-        let object = Self::named(cluster_id, kind, end, sum);
+        // The last field is the seal.
+        let day_ms = fields.next().filter(|_| fields.next().is_some()).map(str::parse);
+        let object =
+            Self::named(cluster_id, kind, (end, day_ms.unwrap_or(Ok(end.time_ms)).ok()?), sum);
         name.starts_with(&object.name).then_some(object)
     }
 
-    pub(crate) fn named(cluster_id: &str, kind: Kind, end: Point, sum: Sum) -> Self {
+    /// The name has the time of day only where that is not the log time.
+    pub(crate) fn named(
+        cluster_id: &str,
+        kind: Kind,
+        (end, day_ms): (Point, u64),
+        sum: Sum,
+    ) -> Self {
         let Sum { bytes, checksum } = sum;
         let (own, ending) = match kind {
             Kind::Snapshot { revision } => (revision.to_string(), "snap"),
             Kind::Piece { after, raw_bytes } => (format!("{after}-{raw_bytes}"), "log"),
         };
         let Point { index, mark, time_ms } = end;
-        let stem = format!("{index:020}-{time_ms}-{mark:016x}-{own}-{bytes}-{checksum:016x}");
+        let mut stem = format!("{index:020}-{time_ms}-{mark:016x}-{own}-{bytes}-{checksum:016x}");
+        stem.extend((day_ms != time_ms).then(|| format!("-{day_ms}")));
         // An object that was renamed, or copied from another group, is known by its name alone.
         let seal = xxh3_64(format!("{cluster_id}/{stem}").as_bytes()) >> 32;
         Self {
             name: format!("{stem}-{seal:08x}.{ending}"),
             kind,
             end,
+            day_ms,
             bytes,
             checksum,
             stored_ms: 0,

@@ -42,11 +42,11 @@ impl Piece {
         wide(self.entries.iter().flat_map(|it| &it.body).map(Bytes::len).sum())
     }
 
-    pub(crate) fn pack(&self, cluster_id: &str) -> std::io::Result<(Object, Bytes)> {
+    pub(crate) fn pack(&self, cluster_id: &str, day_ms: u64) -> std::io::Result<(Object, Bytes)> {
         let raw = self.encode();
         let content = zstd::bulk::compress(&raw, ZSTD_LEVEL)?;
         let kind = Kind::Piece { after: self.after.index, raw_bytes: wide(raw.len()) };
-        Ok((Object::new(cluster_id, kind, self.end(), &content), content.into()))
+        Ok((Object::new(cluster_id, kind, (self.end(), day_ms), &content), content.into()))
     }
 
     /// None if it is not what its name says, or of a later format.

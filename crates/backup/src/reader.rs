@@ -66,7 +66,8 @@ pub trait Replay: Sized + Send + 'static {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Until {
     End,
-    /// The last write up to this log time, in milliseconds.
+    /// The last write up to this time, in milliseconds: the time of day for the choice of a
+    /// timeline, and log time within it.
     Time(u64),
     Revision {
         revision: u64,
@@ -233,7 +234,7 @@ impl Reader {
         Err(match self.timeline.snapshots.first().filter(|_| self.found.damage.is_empty()) {
             Some(oldest) => Error::OutOfReach(format!(
                 "timeline {name} reaches back only to {} ms",
-                oldest.end.time_ms
+                oldest.day_ms
             )),
             None => Error::Damaged(format!(
                 "timeline {name} has no sound snapshot to begin with; {}",
@@ -335,7 +336,11 @@ impl Reader {
 
     fn note_break(&mut self, at: Point) {
         let mut lines = Vec::from_iter(self.obstacles(at));
-        lines.push(format!("the log is missing after entry {} of {} ms", at.index, at.time_ms));
+        lines.push(format!(
+            "the log is missing after entry {} of {} ms",
+            at.index,
+            self.timeline.time_of_day(at)
+        ));
         self.found.damage.extend(lines);
     }
 

@@ -247,9 +247,11 @@ impl Repository {
         &self,
         to: &Timeline,
         mut piece: Piece,
+        time_of_day: impl Fn(u64) -> u64,
     ) -> Result<Object, Fault> {
         loop {
-            let (count, packed) = (piece.entries.len(), pack(to, piece.clone()).await?);
+            let count = piece.entries.len();
+            let packed = pack(to, piece.clone(), time_of_day(piece.end().time_ms)).await?;
             if count <= 1 || packed.0.bytes <= self.piece_bytes_max() {
                 match self.write(to, packed).await {
                     Err(Fault::TooLarge(_)) if count > 1 => {}
@@ -260,14 +262,20 @@ impl Repository {
         }
     }
 
-    pub(crate) async fn write_piece(&self, to: &Timeline, piece: Piece) -> Result<Object, Fault> {
-        self.write(to, pack(to, piece).await?).await
+    pub(crate) async fn write_piece(
+        &self,
+        to: &Timeline,
+        piece: Piece,
+        day_ms: u64,
+    ) -> Result<Object, Fault> {
+        self.write(to, pack(to, piece, day_ms).await?).await
     }
 
     pub(crate) async fn write_snapshot(
         &self,
         to: &Timeline,
-        (end, revision): (Point, u64),
+        end: (Point, u64),
+        revision: u64,
         Measured { sum, chunks }: Measured,
     ) -> Result<Object, Error> {
         let object = Object::named(&to.cluster_id, Kind::Snapshot { revision }, end, sum);
@@ -336,9 +344,9 @@ async fn repeated<F: Future>(request: impl Fn() -> F) -> F::Output {
     }
 }
 
-async fn pack(of: &Timeline, piece: Piece) -> Result<(Object, Bytes), Error> {
+async fn pack(of: &Timeline, piece: Piece, day_ms: u64) -> Result<(Object, Bytes), Error> {
     let cluster_id = of.cluster_id.clone();
-    let packed = compute(piece.body_bytes(), move || piece.pack(&cluster_id)).await?;
+    let packed = compute(piece.body_bytes(), move || piece.pack(&cluster_id, day_ms)).await?;
     packed.map_err(|error| Error::Member(error.to_string()))
 }
 

@@ -223,6 +223,18 @@ impl Timeline {
         self.objects().map(|object| object.end).max_by_key(|point| point.index)
     }
 
+    /// What the group's clock showed at a point at which an object ends.
+    #[must_use]
+    pub fn time_of_day(&self, at: Point) -> u64 {
+        self.objects().find(|it| it.end.index == at.index).map_or(at.time_ms, |it| it.day_ms)
+    }
+
+    /// The time of day at its [end](Self::end); 0 if it has none.
+    #[must_use]
+    pub fn written_ms(&self) -> u64 {
+        self.end().map_or(0, |end| self.time_of_day(end))
+    }
+
     /// The points from which no piece goes on: where a writer has stopped, or is now.
     pub(crate) fn loose_ends(&self) -> Vec<Point> {
         let continued = BTreeSet::from_iter(self.pieces.iter().map(Object::after));
@@ -245,15 +257,14 @@ impl Timeline {
     pub fn replaces(&self, other: &Self) -> bool {
         let Some(Origin { predecessors, restored_ms, others }) = &self.origin else { return false };
         let end = other.end().unwrap_or_default();
-        // Log time stays ahead for good once a leader's clock was, and nothing is stored before it
-        // is written.
+        // The leader's clock may have been ahead, and nothing is stored before it is written.
         let last = other.objects().filter(|it| it.end.index == end.index);
         let stored_ms = last.map(|it| it.stored_ms).filter(|ms| *ms > 0).min();
         self.generation > other.generation
             && (other.is_copy || !self.is_copy)
             && other.family().iter().any(|id| predecessors.contains(id))
             && others.get(&other.name).is_some_and(|then| end.index <= *then)
-            && end.time_ms.min(stored_ms.unwrap_or(u64::MAX)) <= *restored_ms
+            && other.written_ms().min(stored_ms.unwrap_or(u64::MAX)) <= *restored_ms
     }
 }
 

@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 use crate::collection::collection_ref;
 use crate::labels::Labels;
 use crate::names::Names;
-use crate::timeline::Timeline;
 
 /// Arguments of `explain segment`.
 #[derive(Debug, Args)]
@@ -142,7 +141,7 @@ pub(crate) async fn run(
     let revision = match at {
         None => 0,
         Some(Moment::Revision(revision)) => revision,
-        Some(moment) => Timeline::ask(&operator, global).await?.in_force(moment).await?,
+        Some(moment) => crate::past::find(&operator, moment).await?.revision,
     };
     let request = ExplainRequest { read: global.read(), revision, what: Some(what) };
     let answer = operator.explain(request).await?;

@@ -63,16 +63,11 @@ async fn list(global: &Global, output: &Output) -> Result<(), Failure> {
         let mut table = table(["collection", "what", "unneeded since", "metadata or position"]);
         let segments = all.segments.iter().map(|it| {
             let what = format!("segment {}", it.segment_id);
-            (it.collection_id, what, it.unneeded_since_ms, &it.metadata)
+            (it.collection_id, what, it.unneeded_at_ms, &it.metadata)
         });
         let channels = all.channels.iter().map(|it| {
             let part = if it.dropped { "all" } else { "beginning" };
-            (
-                it.collection_id,
-                format!("{part} of {}", it.channel),
-                it.unneeded_since_ms,
-                &it.position,
-            )
+            (it.collection_id, format!("{part} of {}", it.channel), it.unneeded_at_ms, &it.position)
         });
         for (collection, what, since_ms, bytes) in segments.chain(channels) {
             let bytes = bytes.escape_ascii().to_string();

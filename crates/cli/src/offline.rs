@@ -80,7 +80,7 @@ fn head(report: &SnapshotReport) -> String {
         ("index", report.index.to_string()),
         ("term", report.term.to_string()),
         ("revision", report.revision.to_string()),
-        ("log time", render::time(report.now_ms)),
+        ("last write", render::time(report.now_ms)),
         ("level", report.level.to_string()),
         ("members", report.members.join(", ")),
         ("nodes", report.nodes.to_string()),

@@ -6,7 +6,7 @@ pub(crate) mod undo;
 
 use clap::{Arg, ArgMatches, Command};
 use client::Operator;
-use client::proto::find_moment_request::By;
+use client::proto::find_moment_request::{By, Fit};
 use client::proto::{self, FindMomentRequest, FindMomentResponse};
 use console::{Failure, Global, Moment, Output, connect, render};
 use serde_json::{Value, json};
@@ -51,7 +51,7 @@ pub(crate) fn given(matches: &ArgMatches) -> Option<Moment> {
 
 /// Makes every later connection read that moment.
 pub(crate) async fn enter(at: Moment, global: &mut Global, output: &Output) -> Result<(), Failure> {
-    let found = look_up(&connect(global)?, at).await?;
+    let found = look_up(&connect(global)?, at, Fit::Only).await?;
     let moment = found.moment.unwrap_or_default();
     if !output.json() {
         output.note(&format!("as of {}", words(moment)));
@@ -61,16 +61,20 @@ pub(crate) async fn enter(at: Moment, global: &mut Global, output: &Output) -> R
 }
 
 pub(crate) async fn find(operator: &Operator, moment: Moment) -> Result<proto::Moment, Failure> {
-    Ok(look_up(operator, moment).await?.moment.unwrap_or_default())
+    Ok(look_up(operator, moment, Fit::Only).await?.moment.unwrap_or_default())
 }
 
-async fn look_up(operator: &Operator, moment: Moment) -> Result<FindMomentResponse, client::Error> {
+pub(crate) async fn look_up(
+    operator: &Operator,
+    moment: Moment,
+    fit: Fit,
+) -> Result<FindMomentResponse, client::Error> {
     let by = Some(match moment {
         Moment::Revision(revision) => By::Revision(revision),
         Moment::Time(at_ms) => By::AtMs(at_ms),
         Moment::Ago(age) => By::AgoMs(u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
     });
-    operator.find_moment(FindMomentRequest { by }).await
+    operator.find_moment(FindMomentRequest { by, fit: fit.into() }).await
 }
 
 fn words(moment: proto::Moment) -> String {

@@ -1,24 +1,32 @@
 //! The only file that reads the system clock. Log time is derived here; nothing else in the server
 //! may. `Timestamp` (log time, ms) and `Instant` (local) never mix outside this file.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
+use state::calendar::{ClockChange, NOISE_MS};
+use state::command::Command;
 use state::epoch::Timestamp;
-
-/// While others lead, log time has no beginning here.
-const FOLLOWS: u64 = u64::MAX;
+use state::{State, level};
 
 /// Local monotonic time, and the log time a leader stamps.
 ///
-/// A stamp is `base + monotonic time since the leadership began`, with
-/// `base = max(log time, wall clock)` at that moment: it never runs backwards and never stalls on a
-/// wall clock that was set back. A wall clock that was wrong before that has no part in it.
+/// Log time goes on from leader to leader by monotonic time alone, so no wall clock can end a
+/// deadline or a retention early. It stands still while no member runs.
 #[derive(Debug)]
 pub struct Clock {
     origin: Instant,
-    /// Log time at `origin` in milliseconds, as this leadership counts it.
-    base_ms: AtomicU64,
+    count: Mutex<Count>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Count {
+    /// Log time at `origin`, in milliseconds. None: this process has not learnt it yet.
+    base_ms: Option<i64>,
+    /// By how much the time of day is ahead of log time, for a guess until then.
+    offset_ms: i64,
+    /// Why this leader's clock would differ from the recorded one; none: by a step.
+    cause: Option<ClockChange>,
 }
 
 impl Default for Clock {
@@ -31,7 +39,7 @@ impl Clock {
     /// A clock of a member that does not lead.
     #[must_use]
     pub fn new() -> Self {
-        Self { origin: Instant::now(), base_ms: AtomicU64::new(FOLLOWS) }
+        Self { origin: Instant::now(), count: Mutex::default() }
     }
 
     /// Milliseconds since this process made the clock. Monotonic, local.
@@ -40,28 +48,73 @@ impl Clock {
         u64::try_from(self.origin.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// A leadership begins: from now on stamps are at least `log_now` and at least the wall clock.
-    pub fn lead_from(&self, log_now: Timestamp) {
-        self.lead_at(log_now, wall_ms());
+    /// A leadership begins on this state. `stopped_at`: the log time at which this member's
+    /// previous process last had a leader.
+    pub fn lead_from(&self, state: &State, stopped_at: Option<Timestamp>) {
+        let (now_ms, cause) = match self.counted() {
+            // Members of the last release go by this rule, and record no time of day.
+            _ if state.level() < level::TIME_OF_DAY => (wall_ms(), Some(ClockChange::Inherited)),
+            Some(counted) => (counted.0, None),
+            None => {
+                let run_ms = stopped_at.map_or(0, |at| at.plus_ms(self.local_ms()).0);
+                (run_ms, Some(ClockChange::Restart))
+            }
+        };
+        // The change of the clock must not count for the last entry before it.
+        self.count_from(Timestamp(now_ms).max(state.now().plus_ms(1)));
+        self.count.lock().cause = cause;
     }
 
-    fn lead_at(&self, log_now: Timestamp, wall_ms: u64) {
-        let base = log_now.0.max(wall_ms).saturating_sub(self.local_ms());
-        self.base_ms.store(base, Ordering::Release);
+    /// A leadership ended. Below level 11, whoever leads next has its own wall clock.
+    pub fn follow(&self, state: &State) {
+        if state.level() < level::TIME_OF_DAY {
+            self.count.lock().base_ms = None;
+        }
     }
 
-    /// A leadership ended: whoever leads next has its own wall clock.
-    pub fn follow(&self) {
-        self.base_ms.store(FOLLOWS, Ordering::Release);
+    /// It is now this log time, as the leader says.
+    pub fn count_from(&self, now: Timestamp) {
+        self.count.lock().base_ms = now.0.checked_signed_diff(self.local_ms());
     }
 
-    /// The stamp for an entry proposed now; on a member that does not lead, the wall clock.
+    /// For as long as no leader has told the log time.
+    pub fn guess_by(&self, state: &State) {
+        self.count.lock().offset_ms = state.calendar().offset_ms(state.now());
+    }
+
+    /// Log time, if this process has led or has heard it from a leader.
+    #[must_use]
+    pub fn counted(&self) -> Option<Timestamp> {
+        Some(Timestamp(self.local_ms().saturating_add_signed(self.count.lock().base_ms?)))
+    }
+
+    /// The stamp for an entry proposed now.
     #[must_use]
     pub fn stamp(&self) -> Timestamp {
-        match self.base_ms.load(Ordering::Acquire) {
-            FOLLOWS => Timestamp(wall_ms()),
-            base => Timestamp(base.saturating_add(self.local_ms())),
+        let guess = || Timestamp(wall_ms().saturating_sub_signed(self.count.lock().offset_ms));
+        self.counted().unwrap_or_else(guess)
+    }
+
+    /// By how much the wall clock is ahead of log time. None: that is not known, or this thread was
+    /// held up between the two readings.
+    #[must_use]
+    pub fn offset_ms(&self) -> Option<i64> {
+        let before = self.counted()?;
+        let offset_ms = wall_ms().checked_signed_diff(before.0);
+        offset_ms.filter(|_| self.stamp().since(before) < NOISE_MS / 4)
+    }
+
+    /// The command that records the time of day, if the state has it wrong by more than so much.
+    #[must_use]
+    pub fn correction(&self, state: &State, tolerance_ms: u64) -> Option<Command> {
+        let offset_ms = self.offset_ms().filter(|_| state.level() >= level::TIME_OF_DAY)?;
+        let wrong_by_ms = offset_ms.abs_diff(state.calendar().offset_ms(state.now()));
+        let mut count = self.count.lock();
+        if wrong_by_ms <= NOISE_MS {
+            count.cause = None;
         }
+        let cause = count.cause.unwrap_or(ClockChange::Step);
+        (wrong_by_ms > tolerance_ms).then_some(Command::SetClock { offset_ms, cause })
     }
 
     /// What log time was when a wall clock showed `shown_ms`, if that and the one here are right.
@@ -90,27 +143,39 @@ pub fn wall_ms() -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use state::command::Request;
+    use state::epoch::Term;
+
     use super::*;
 
     const HOUR_MS: u64 = 3_600_000;
 
-    /// Many machines boot with a clock that runs ahead and is set back when they reach the network.
-    #[test]
-    fn a_wall_clock_that_was_ahead_before_the_leadership_has_no_part_in_log_time() {
-        let clock = Clock::new();
-        clock.lead_at(Timestamp(1_000), 5 * HOUR_MS);
-        assert!(clock.stamp() >= Timestamp(5 * HOUR_MS));
-        clock.follow();
-        clock.lead_at(Timestamp(1_000), 2 * HOUR_MS);
-        assert!(clock.stamp() < Timestamp(3 * HOUR_MS), "{}", clock.stamp());
+    fn written_at(level: u32, now_ms: u64) -> State {
+        let mut state = State::new(0);
+        let command = Command::SetLevel { level };
+        let request = Request { actor: Default::default(), retry: None, command };
+        state.apply(&state::Context { term: Term(1), now: Timestamp(now_ms) }, &request);
+        state
     }
 
     #[test]
-    fn stamps_begin_at_log_time_where_that_is_ahead() {
-        let clock = Clock::new();
-        clock.lead_at(Timestamp(9 * HOUR_MS), HOUR_MS);
-        let first = clock.stamp();
-        assert!(first >= Timestamp(9 * HOUR_MS) && first < Timestamp(10 * HOUR_MS), "{first}");
-        assert!(clock.stamp() >= first);
+    fn no_wall_clock_has_a_part_in_log_time() {
+        for written_ms in [HOUR_MS, wall_ms() + 9 * HOUR_MS] {
+            let (clock, state) = (Clock::new(), written_at(level::KNOWN, written_ms));
+            clock.lead_from(&state, None);
+            assert!((1..HOUR_MS).contains(&clock.stamp().since(state.now())));
+            clock.follow(&state);
+            clock.count_from(state.now().plus_ms(2 * HOUR_MS));
+            clock.lead_from(&state, Some(state.now().plus_ms(5 * HOUR_MS)));
+            assert!((2 * HOUR_MS..3 * HOUR_MS).contains(&clock.stamp().since(state.now())));
+        }
+    }
+
+    #[test]
+    fn at_the_level_of_the_last_release_a_leader_begins_at_its_wall_clock() {
+        let (clock, state) = (Clock::new(), written_at(level::SERVED, HOUR_MS));
+        let before_ms = wall_ms();
+        clock.lead_from(&state, None);
+        assert!(clock.stamp().0 >= before_ms);
     }
 }

@@ -186,8 +186,13 @@ impl Core {
         } = setup;
         let clock = Arc::new(Clock::new());
         let (phases, phase) = watch::channel(Phase::Following);
-        let contact =
-            Contact::new(raft.clone(), Arc::clone(&clock), quorum_fresh, files.contact_file());
+        let contact = Contact::new(
+            raft.clone(),
+            Arc::clone(&clock),
+            quorum_fresh,
+            views.clone(),
+            files.contact_file(),
+        );
         let core = Arc::new(Self {
             contact: Arc::new(contact),
             proposer: Proposer::start(log, Arc::clone(&clock), views.clone()),
@@ -250,7 +255,13 @@ impl Core {
         tasks.spawn(stop.clone().run_until_cancelled_owned(contact).map(drop).boxed());
     }
 
-    /// The present time, never before that of this view.
+    /// What the clock has shown at each log time, also at those of a past state.
+    #[must_use]
+    pub fn calendar(&self) -> state::calendar::Calendar {
+        self.views.now().state.calendar()
+    }
+
+    /// The present log time, never before that of this view.
     #[must_use]
     pub fn time(&self, view: &View) -> Timestamp {
         view.past.unwrap_or_else(|| self.clock.stamp().max(view.state.now()))

@@ -145,6 +145,7 @@ const fn ends_sessions(command: &Command) -> bool {
         | Command::Keys(_)
         | Command::Checked(_)
         | Command::RecordOutage { .. }
+        | Command::SetClock { .. }
         | Command::Access(_) => false,
     }
 }

@@ -14,8 +14,10 @@ use bytes::Bytes;
 use futures::future::{FutureExt, ready};
 use futures::stream::{FuturesUnordered, StreamExt};
 use raft::ProposeError;
+use state::calendar::NOISE_MS;
 use state::codec::BatchPart;
-use state::command::Request;
+use state::command::{Command, Request};
+use state::ids::Text;
 use state::outcome::{Outcome, Rejection};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::time::Instant;
@@ -127,7 +129,7 @@ impl Proposer {
     pub(crate) fn start(log: raft::ProposeHandle, clock: Arc<Clock>, views: Views) -> Self {
         let (queue, waiting) = mpsc::channel(limits::SUBMISSIONS_MAX);
         let counters = Arc::new(Counters::default());
-        net::host::spawn(run(waiting, log.clone(), clock, Arc::clone(&counters)));
+        net::host::spawn(run(waiting, log.clone(), clock, views.clone(), Arc::clone(&counters)));
         Self { queue, counters, views, log, large_deletes: Arc::default() }
     }
 
@@ -257,6 +259,14 @@ impl Batch {
         self.parts.push(part);
     }
 
+    /// For a step of the clock: no write after it may be dated by the clock before it.
+    fn begin_with(&mut self, command: Command) {
+        let request = Request { actor: Text::cut("leader"), retry: None, command };
+        self.parts.insert(0, BatchPart::new(&[request]));
+        self.waiters.insert(0, (1, oneshot::channel().0));
+        self.commands += 1;
+    }
+
     /// Takes what waits, up to the bounds of one entry.
     fn fill(&mut self, waiting: &mut mpsc::Receiver<Submission>) {
         while self.commands < limits::BATCH_COMMANDS_MAX
@@ -272,6 +282,7 @@ async fn run(
     mut waiting: mpsc::Receiver<Submission>,
     log: raft::ProposeHandle,
     clock: Arc<Clock>,
+    views: Views,
     counters: Arc<Counters>,
 ) {
     let (mut in_flight, mut batching) = (FuturesUnordered::new(), net::Batching::default());
@@ -309,6 +320,9 @@ async fn run(
             }
         }
         batching.note(batch.waiters.len() > 1);
+        if let Some(command) = clock.correction(&views.now().state, NOISE_MS) {
+            batch.begin_with(command);
+        }
         let commands = u64::try_from(batch.commands).unwrap_or(u64::MAX);
         counters.entries.fetch_add(1, Ordering::Relaxed);
         counters.commands.fetch_add(commands, Ordering::Relaxed);

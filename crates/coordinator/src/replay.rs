@@ -77,3 +77,16 @@ pub fn seed(state: State, generation: u16, replaced: Vec<String>) -> Option<Seed
     let state = state.in_generation(generation, Timestamp(wall_ms()))?;
     Some(Seed { term: state.leader().term.0, job: job(state), lineage: Some(lineage) })
 }
+
+/// Why a time of day names no single moment. Each of these has its revision, and the time of day of
+/// that.
+#[must_use]
+pub fn ambiguous(moments: impl Iterator<Item = (Revision, u64)>) -> String {
+    let one =
+        |(revision, time_ms): (Revision, u64)| format!("{} (written {time_ms} ms)", revision.0);
+    format!(
+        "the group's clock was set, and has shown that time twice or skipped it. It fits moments \
+         whose keys differ, so give one of their revisions instead: {}",
+        Vec::from_iter(moments.map(one)).join(", ")
+    )
+}

@@ -261,7 +261,7 @@ impl<'a> Channels<'a> {
     pub(crate) fn unflushed_ms(&self, channel: &Channel<'_>) -> Option<u64> {
         match channel.checkpoint {
             Some(_) => self.age_ms(channel),
-            None => self.milvus.now.0.checked_sub(channel.created_at_ms?),
+            None => self.milvus.time_of_day().checked_sub(channel.created_at_ms?),
         }
     }
 
@@ -331,7 +331,7 @@ impl<'a> Channels<'a> {
 
     pub(crate) fn age_ms(&self, channel: &Channel<'_>) -> Option<u64> {
         let at_ms = milliseconds(read::<Position>(channel.checkpoint?)?.timestamp)?;
-        let now_ms = self.milvus.now.0;
+        let now_ms = self.milvus.time_of_day();
         // No clock is a day ahead.
         (at_ms.saturating_sub(now_ms) < 86_400_000).then(|| now_ms.saturating_sub(at_ms))
     }

@@ -118,6 +118,11 @@ impl<'a> Milvus<'a> {
         self.prefix.strip_suffix(b"/").unwrap_or_default()
     }
 
+    /// The present as Milvus' own clocks should show it.
+    fn time_of_day(&self) -> u64 {
+        self.state.time_of_day(self.now)
+    }
+
     fn written_by_ms(&self, revision: KeyRevision) -> Option<u64> {
         self.state.key_written_by(revision).map(|at| at.0)
     }

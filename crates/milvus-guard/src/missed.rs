@@ -28,7 +28,7 @@ const FOLDERS_MAX: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ahead {
     pub timeline: String,
-    /// Log time by which it had the first of them.
+    /// The time of day by which it had the first of them.
     pub since_ms: u64,
 }
 
@@ -62,7 +62,8 @@ impl Missed<'_> {
         };
         let own_ms = clock_ms(&clock.value).unwrap_or(0).saturating_sub(CLOCK_AHEAD_MS);
         // Whatever Milvus' clock says, it cannot have written later than the log allows.
-        let latest_ms = state.key_written_by(clock.modified).map_or(u64::MAX, |at| at.0);
+        let latest_ms =
+            state.key_written_by(clock.modified).map_or(u64::MAX, |at| state.time_of_day(at));
         own_ms.min(latest_ms) > self.since_ms
     }
 }

@@ -18,7 +18,7 @@ const AWAITED: &str = "awaited";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Standstill {
     pub clock_ms: u64,
-    /// Log time of that start.
+    /// The time of day of that start.
     pub until_ms: u64,
     /// False: the pause is one that the operator ends.
     pub is_awaited: bool,
@@ -60,7 +60,8 @@ pub(crate) fn note(state: &State, root: &[u8], now: Timestamp) -> Option<TxnRequ
     let mut writes = Writes::over(keys);
     writes.put(
         &key,
-        format!("{} {}", clock_ms(&missed::clock(keys, root)?.value)?, now.0).as_bytes(),
+        format!("{} {}", clock_ms(&missed::clock(keys, root)?.value)?, state.time_of_day(now))
+            .as_bytes(),
     );
     writes.finish()
 }

@@ -39,7 +39,7 @@ pub fn is_chosen(queue_type: &[u8]) -> Option<bool> {
 #[must_use]
 pub fn advice(state: &State, generation: u16, now_ms: u64) -> Vec<String> {
     let generations = generation.saturating_sub(state.revision().generation());
-    let lag = Lag { age_ms: now_ms.saturating_sub(state.now().0), generations };
+    let lag = Lag { age_ms: state.age_ms(now_ms), generations };
     advice_on(&Logs::of(state.keys(), generation, now_ms), lag)
 }
 

@@ -13,7 +13,7 @@ pub struct Contents {
     pub cluster_id: String,
     pub generation: u16,
     pub revision: u64,
-    /// Log time of its last command, in milliseconds; 0: its source does not say.
+    /// The time of day of its last command, in milliseconds; 0: its source does not say.
     pub now_ms: u64,
     pub level: u32,
     /// Those with a session.

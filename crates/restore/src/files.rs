@@ -9,7 +9,7 @@ use state::ids::CollectionId;
 const NAMED_MAX: usize = 20;
 
 /// `at`: until when the group is known to have been in that state. `later`: the newest state that
-/// is known, and its time.
+/// is known, and its time. All are times of day.
 pub(crate) fn warning(
     (state, at): (&State, Timestamp),
     later: Option<(&State, Timestamp)>,
@@ -18,7 +18,8 @@ pub(crate) fn warning(
     let known = || later.into_iter().map(|(later, _)| later).chain([state]);
     let retention_ms = known().find(|it| it.collects_garbage()).map(State::garbage_retention_ms);
     // Earlier settings may have listed more than today's would.
-    let listed = known().filter_map(State::last_garbage_horizon).max();
+    let listed =
+        known().filter_map(|it| Some(Timestamp(it.time_of_day(it.last_garbage_horizon()?)))).max();
     let horizon = listed.max(retention_ms.map(|ms| Timestamp(now.0.saturating_sub(ms))))?;
     if at >= horizon {
         return None;

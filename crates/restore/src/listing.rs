@@ -144,7 +144,7 @@ pub(crate) fn position(timeline: &Timeline, at: backup::Point) -> Position {
         generation: timeline.generation,
         ancestors: timeline.predecessors().to_vec(),
         index: Some(at.index),
-        written_ms: at.time_ms,
+        written_ms: timeline.time_of_day(at),
         is_copy: timeline.is_copy,
     }
 }

@@ -34,7 +34,7 @@ pub struct SnapshotReport {
     pub witness: String,
     /// Accepted commands.
     pub revision: u64,
-    /// Log time in milliseconds.
+    /// The time of day of its last command, in milliseconds.
     pub now_ms: u64,
     /// Behaviour version.
     pub level: u32,
@@ -154,7 +154,7 @@ fn snapshot_report(
         digest: hex(&header.digest),
         witness: hex(&header.witness),
         revision: state.revision().0,
-        now_ms: state.now().0,
+        now_ms: state.time_of_day(state.now()),
         level: state.level(),
         nodes: state.nodes().count(),
         channels: state.channel_count(),

@@ -48,7 +48,7 @@ mod workers;
 
 pub use base::{codec, epoch, ids, limits, octets, weight};
 pub use channels::{channel, decision};
-pub use machine::{command, event, level, outcome, snapshot};
+pub use machine::{calendar, command, event, level, outcome, snapshot};
 pub use workers::node;
 
 pub(crate) use base::{digest, maps, tree};

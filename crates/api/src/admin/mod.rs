@@ -132,7 +132,7 @@ impl Admin {
             .iter()
             .map(|recorded| v1::DecisionSummary {
                 revision: recorded.record.revision.0,
-                at_ms: recorded.record.at.0,
+                at_ms: self.0.core.calendar().time_of_day(recorded.record.at),
                 text: recorded.record.caused_by.to_string(),
             })
             .collect()

@@ -10,6 +10,7 @@ use state::channel::{Channel, Phase};
 use state::epoch::Term;
 use tonic::Status;
 
+use crate::dated::Dated;
 use crate::{ApiContext, convert, events, status};
 
 /// Steps of the way that are shown.
@@ -122,5 +123,5 @@ pub async fn channel(
             refused_because: candidate.refused.map(|why| why.to_string()).unwrap_or_default(),
         })
         .collect();
-    Ok(answer)
+    Ok(answer.dated(&view.state.calendar()))
 }

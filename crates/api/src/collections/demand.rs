@@ -237,9 +237,10 @@ fn waiting(
     let (waiting_for, lacks_room) = match (obstacle, wait) {
         (Some(Obstacle::InUse { group, missing }), _) => (taken_room(group, *missing), true),
         (Some(Obstacle::OverShare { group, missing }), _) => (over_share(group, *missing), true),
-        (_, Some(wait)) => {
-            (input::moments::moments(&wait.what), wait.cause == planner::WaitCause::Room)
-        }
+        (_, Some(wait)) => (
+            input::moments::moments(&state.calendar().in_text(&wait.what)),
+            wait.cause == planner::WaitCause::Room,
+        ),
         (_, None) => (String::from("its turn to be loaded"), false),
     };
     v1::LoadOnDemandResponse { leaders: None, waiting_for, lacks_room }

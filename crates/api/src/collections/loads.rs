@@ -45,23 +45,24 @@ pub fn progress(
         percent: state.progress(collection).unwrap_or_default(),
         leaving_copies: u64::try_from(state.leaving_of(collection).count()).unwrap_or(u64::MAX),
         on_demand: state.is_on_demand(collection),
-        demand_decision: super::demand::decision(state, collection),
+        demand_decision: state.calendar().in_text(&super::demand::decision(state, collection)),
         ..v1::LoadProgress::default()
     };
     if let Some(failed) = state.failed_load(collection) {
         progress.failure = failed.reason.to_string();
-        progress.failed_ms = failed.at.0;
+        progress.failed_ms = state.time_of_day(failed.at);
     }
     let Some(load) = load else { return progress };
     progress.replica_number = load.replica_number;
     progress.user_specified = load.user_specified;
     progress.partitions = load.partitions.iter().map(partition).collect();
-    progress.last_progress_ms = load.progress_at.0;
+    progress.last_progress_ms = state.time_of_day(load.progress_at);
     progress.field_ids.clone_from(&load.fields);
     progress.readable = state.is_readable(load);
     let wait = if explained { planner::explain_load(state, load, now) } else { None };
     if let Some(wait) = wait {
-        (progress.waiting_for, progress.unblocked_by) = (wait.what, wait.unblock);
+        progress.waiting_for = state.calendar().in_text(&wait.what);
+        progress.unblocked_by = wait.unblock;
     }
     progress
 }

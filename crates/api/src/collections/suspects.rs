@@ -11,6 +11,8 @@ use state::items::suspects::{CollectionItem, Death, Suspect, SuspectStatus};
 
 const LISTED_MAX: usize = 1_000;
 
+use crate::dated::Dated;
+
 /// Those of one collection, or of all; without a header.
 #[must_use]
 pub fn list(
@@ -29,7 +31,11 @@ pub fn list(
     let total = u64::try_from(all.len()).unwrap_or(u64::MAX);
     let listed =
         all.into_iter().take(LISTED_MAX).map(|(of, item, suspect)| wire(of, item, suspect));
-    v1::ListSuspectsResponse { header: None, suspects: listed.collect(), total }
+    v1::ListSuspectsResponse {
+        header: None,
+        suspects: Vec::from_iter(listed).dated(&state.calendar()),
+        total,
+    }
 }
 
 fn item(state: &State, of: CollectionItem) -> Option<v1::suspect::Item> {

@@ -73,7 +73,7 @@ pub fn target(
     v1::Target {
         version: target.version.0,
         made_revision: target.made.0,
-        made_ms: target.made_at.0,
+        made_ms: state.time_of_day(target.made_at),
         partition_ids: target.partitions.iter().map(|partition| partition.0).collect(),
         segments: items.saturating_sub(channels),
         channels,
@@ -99,7 +99,7 @@ pub fn item(state: &State, on: Option<NodeId>, key: ItemKey) -> v1::ItemState {
     if let Some(item) = state.item(key) {
         wire.epoch = item.epoch.0;
         wire.cause = item.cause.to_string();
-        wire.since_ms = item.since.0;
+        wire.since_ms = state.time_of_day(item.since);
         let (state, node, to) = match item.place {
             Place::Loading { on } => ("loading", on, NodeId(0)),
             Place::Serving { on } => ("serving", on, NodeId(0)),
@@ -112,7 +112,7 @@ pub fn item(state: &State, on: Option<NodeId>, key: ItemKey) -> v1::ItemState {
         wire.last_failure = format!("{}: {}", trouble.node, trouble.reason);
         // Cool-downs that had ended by the last failure are only remembered.
         let open = trouble.cooldowns.values().filter(|until| **until >= trouble.at);
-        wire.retry_ms = open.min().map_or(0, |until| until.0);
+        wire.retry_ms = open.min().map_or(0, |until| state.time_of_day(*until));
         if wire.state.is_empty() {
             wire.state = String::from("lacking");
         }

@@ -29,6 +29,7 @@ use tonic::{Code, Request, Response, Status};
 use self::kept::Kept;
 use super::pages::Room;
 use super::read::page_rows;
+use crate::dated::Dated;
 use crate::limits;
 use crate::past::by_then;
 use crate::{ApiContext, convert, pages, status};
@@ -151,7 +152,7 @@ impl Watcher {
             }
             self.position = recorded.record.revision;
             if speaks_of(&recorded.record, self.channel.as_ref()) {
-                let mut record = convert::record(recorded);
+                let mut record = convert::record(recorded).dated(&self.api.core.calendar());
                 redact(&self.api, &mut record);
                 self.send(Body::Record(record)).await?;
             }
@@ -268,6 +269,7 @@ impl EventService for Events {
             let gap = v1::Gap { first: request.from_revision, last: oldest.0.saturating_sub(1) };
             answer.missing.insert(0, gap);
         }
+        answer.records.date(&self.api.core.calendar());
         answer.records.iter_mut().for_each(|record| redact(&self.api, record));
         answer.header = Some(header);
         answer.oldest_kept = oldest.0;

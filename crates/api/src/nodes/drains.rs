@@ -16,6 +16,7 @@ use state::limits::MOVES_MAX;
 use state::node::{Node, NodeRef, NodeStatus, Role};
 use tonic::Status;
 
+use crate::dated::Dated;
 use crate::{ApiContext, status};
 
 /// Asks the planner off the async threads: a forecast plays many rounds.
@@ -114,12 +115,12 @@ pub async fn progress(
     node: &Node,
 ) -> Result<Option<v1::Drain>, Status> {
     if node.registration.role == Role::Query {
-        return Ok(of_query_node(api, &view.state, node));
+        return Ok(of_query_node(api, &view.state, node).dated(&view.state.calendar()));
     }
     let meant = node.node_ref();
     let found = ask(api, view, move |view| planner::emptying(view, meant)).await?;
     let since_ms = since(api, node);
-    Ok(found.map(|Emptying { watched, to_watch, to_release, why }| {
+    let drain = found.map(|Emptying { watched, to_watch, to_release, why }| {
         let (waiting_for, waiting_until_ms, unblocked_by) = words(why);
         v1::Drain {
             drained: watched == 0 && to_watch == 0 && to_release == 0,
@@ -131,7 +132,8 @@ pub async fn progress(
             waiting_until_ms,
             unblocked_by,
         }
-    }))
+    });
+    Ok(drain.dated(&view.state.calendar()))
 }
 
 /// How far the drain of a query node is; why nothing leaves it is known to the leader alone.
@@ -192,7 +194,7 @@ fn convert(state: &State, forecast: Forecast) -> v1::ForecastDrainResponse {
     v1::ForecastDrainResponse {
         header: None,
         moves: moves.collect(),
-        stays: stays.collect(),
+        stays: Vec::from_iter(stays).dated(&state.calendar()),
         rounds: forecast.rounds,
         moves_at_a_time: policy.balance_moves_max,
         round_timeout_ms: policy.release_timeout_ms.saturating_add(policy.watch_timeout_ms),

@@ -65,8 +65,9 @@ pub fn ended(api: &ApiContext, meant: Option<&v1::NodeRef>, refused: Status) -> 
     };
     let found = api.with_ended(|ended| ended.find(is_meant));
     let Some(ended) = found else { return refused };
-    let (revision, at, reason) = (ended.revision.0, ended.at, ended.reason());
-    let more = format!("; its last session ended at revision {revision}, {at}: {reason}");
+    let (revision, reason) = (ended.revision.0, ended.reason());
+    let at_ms = api.core.calendar().time_of_day(ended.at);
+    let more = format!("; its last session ended at revision {revision}, {at_ms} ms: {reason}");
     status::with_more(&refused, &more)
 }
 
@@ -78,7 +79,7 @@ fn gone(api: &ApiContext, state: &State) -> Vec<v1::EndedNode> {
         role: convert::role(ended.registration.role).into(),
         address: ended.registration.address.to_string(),
         revision: ended.revision.0,
-        ended_ms: ended.at.0,
+        ended_ms: state.time_of_day(ended.at),
         reason: ended.reason().to_owned(),
     };
     gone.into_iter().map(wire).collect()

@@ -22,6 +22,7 @@ use tonic::Status;
 use super::cache::{Cache, Moment};
 use super::rewind;
 use super::timeline::Timeline;
+use crate::dated::Dated;
 use crate::events::kept::Kept;
 use crate::status;
 
@@ -92,7 +93,8 @@ impl Archive {
         let _as_far_as_it_got = timeout(DATE_WAIT, self.present()).await;
         let timeline = self.timeline.lock();
         for version in versions {
-            version.at_ms = timeline.written_ms(version.mod_revision, super::asked());
+            let written_ms = timeline.written_ms(version.mod_revision, super::asked());
+            version.at_ms = written_ms.dated(&self.core.calendar()).map(|ms| ms - ms % 1_000);
         }
     }
 

@@ -6,6 +6,7 @@ mod archive;
 mod cache;
 pub(crate) mod diff;
 mod marks;
+mod moments;
 mod rewind;
 mod service;
 mod timeline;
@@ -31,6 +32,7 @@ use tonic::codegen::http::{Request, Response};
 pub(crate) use self::archive::Archive;
 use self::cache::Moment;
 pub(crate) use self::service::History;
+use crate::dated::Dated;
 use crate::{ApiContext, status};
 
 /// The calls that answer for the past. All others refuse, so a new one cannot show the present by
@@ -119,6 +121,7 @@ impl ApiContext {
     pub(crate) async fn judge_time(&self, at_ms: u64, verdict: &mut Verdict) -> Result<(), Status> {
         let now_ms = self.core.time(&self.reads.archive.present().await?).0;
         let outages = self.reads.archive.timeline.lock().outages.marks(&self.core, now_ms);
+        let outages = outages.dated(&self.core.calendar());
         if let Some(it) = outages.iter().find(|it| (it.at_ms..=it.until_ms()).contains(&at_ms)) {
             let remedy = match it.ongoing {
                 true => "run `quorate health` without `--at`",

@@ -2,20 +2,17 @@
 
 use std::sync::Arc;
 
-use coordinator::history::BATCH_RECORDS;
 use coordinator::view::View;
 use proto::v1;
-use proto::v1::find_moment_request::By;
 use proto::v1::history_service_server::HistoryService;
-use state::epoch::Revision;
-use tonic::{Code, Request, Response, Status};
+use state::epoch::{Revision, Timestamp};
+use tonic::{Request, Response, Status};
 
 use super::{diff, marks, rewind};
+use crate::dated::Dated;
 use crate::{ApiContext, status};
 
 const COUNT_MAX: u16 = 1_000;
-/// By so much a caller's clock may be ahead.
-const AHEAD_MS_MAX: u64 = 60_000;
 
 /// Serves HistoryService.
 #[derive(Debug)]
@@ -31,40 +28,52 @@ impl HistoryService for History {
         let buckets = count("buckets", asked.buckets, 120)?;
         let most = count("max_marks", asked.max_marks, 200)?;
         let view = archive.present().await?;
-        let (present, now_ms) = (self.moment_of(&view), core.time(&view).0);
+        let (present, now) = (self.moment_of(&view), core.time(&view));
+        let calendar = view.state.calendar();
+        let now_ms = calendar.time_of_day(now);
         let to_ms = if asked.to_ms == 0 { now_ms.max(asked.from_ms) } else { asked.to_ms };
         if asked.from_ms > to_ms {
             return Err(status::bad_field("from_ms", asked.from_ms, "must not be after to_ms"));
         }
         let (index, revision) = (archive.oldest_index(), core.oldest_kept());
-        let outages = net::host::spawn_blocking(move || marks::outages(&view.state, now_ms));
+        let outages = net::host::spawn_blocking(move || marks::outages(&view.state, now.0));
         let mut outages = outages.await.map_err(|_| status::stopping())?;
         let timeline = archive.timeline.lock();
-        let mut own_outages = timeline.outages.marks(core, now_ms);
+        let mut own_outages = timeline.outages.marks(core, now.0);
         timeline.place(&mut outages);
         timeline.place(&mut own_outages);
+        let first = timeline.first_from(0, Revision(0)).map_or(now, |it| Timestamp(it.at_ms));
         let from_ms = match (asked.from_ms, asked.span_ms) {
-            (0, 0) => timeline.first_from(0, Revision(0)).map_or(to_ms, |it| it.at_ms.min(to_ms)),
+            (0, 0) => calendar.time_of_day(first).min(to_ms),
             (0, span_ms) => to_ms.saturating_sub(span_ms),
             (from_ms, _) => from_ms,
         };
-        let (bucket_ms, buckets) = timeline.buckets(from_ms, to_ms, buckets.into());
+        // A time that the clock has yet to show is after everything.
+        let moments = |time_ms: u64| match time_ms.checked_sub(now_ms) {
+            Some(ahead_ms) => vec![now.plus_ms(ahead_ms)],
+            None => calendar.moments(time_ms, first..now),
+        };
+        let latest = |time_ms| moments(time_ms).last().map_or(0, |at| at.0);
+        let (bucket_ms, buckets) = timeline.buckets(from_ms, to_ms, buckets.into(), latest);
+        let is_whole = asked.from_ms == 0 && asked.span_ms == 0;
+        let since = if is_whole { Some(first) } else { moments(from_ms).first().copied() };
         let (marks, left_out) = timeline.marks.within(
-            &(from_ms..=to_ms),
+            &(since.unwrap_or_default().0..=latest(to_ms)),
             most.into(),
             core.gate.hides_users(),
             [&own_outages, &outages],
         );
         let oldest = timeline.first_from(index, revision);
+        let oldest = oldest.filter(|it| it.revision < present.revision).or(Some(present));
         Ok(Response::new(v1::GetTimelineResponse {
-            present: Some(present),
-            oldest: oldest.filter(|it| it.revision < present.revision).or(Some(present)),
+            present: Some(present.dated(&calendar)),
+            oldest: oldest.dated(&calendar),
             now_ms,
             from_ms,
             to_ms,
             bucket_ms,
             buckets,
-            marks,
+            marks: marks.dated(&calendar),
             marks_left_out: u64::try_from(left_out).unwrap_or(u64::MAX),
         }))
     }
@@ -73,26 +82,8 @@ impl HistoryService for History {
         &self,
         request: Request<v1::FindMomentRequest>,
     ) -> Result<Response<v1::FindMomentResponse>, Status> {
-        let archive = &self.0.reads.archive;
-        let view = archive.admitted_view()?;
-        let (present, now_ms) = (self.moment_of(&view), self.0.core.time(&view).0);
-        drop(view);
-        let (moment, asked_ms) = match request.into_inner().by {
-            Some(By::Revision(revision)) if revision != present.revision => {
-                (v1::Moment { revision, at_ms: archive.time_of(Revision(revision)).await?.0 }, 0)
-            }
-            None | Some(By::Revision(_)) => (present, 0),
-            Some(By::AtMs(at_ms)) if at_ms > now_ms.saturating_add(AHEAD_MS_MAX) => {
-                let allowed = "that time is in the future; check its date and time zone";
-                return Err(status::bad_field("at_ms", at_ms, allowed));
-            }
-            Some(By::AtMs(at_ms)) => (self.in_force(at_ms, present).await?, at_ms),
-            Some(By::AgoMs(ago_ms)) => {
-                let at_ms = now_ms.saturating_sub(ago_ms);
-                (self.in_force(at_ms, present).await?, at_ms)
-            }
-        };
-        Ok(Response::new(v1::FindMomentResponse { moment: Some(moment), asked_ms }))
+        let found = super::moments::find(self, request.into_inner()).await?;
+        Ok(Response::new(found))
     }
 
     async fn compare_moments(
@@ -115,6 +106,7 @@ impl HistoryService for History {
             let was = archive.moment(Revision(asked.from_revision)).await?.view.clone();
             let now = now.unwrap_or_else(|| self.0.core.views.now());
             let (from, to) = (Some(self.moment_of(&was)), Some(self.moment_of(&now)));
+            let [from, to] = [from, to].map(|it| it.dated(&self.0.core.calendar()));
             let compared = net::host::spawn_blocking(move || {
                 let _turn = turn;
                 diff::between(&was.state, &now.state, rows.into())
@@ -155,42 +147,18 @@ impl History {
         let [was, now] = ends.map(|keys| present.with_keys(keys));
         let compared = net::host::spawn_blocking(move || diff::of_keys(&was, &now, rows));
         let sections = compared.await.map_err(|_| status::stopping())?;
-        let [from, to] = [first.record, last.record]
-            .map(|it| Some(v1::Moment { revision: it.revision.0, at_ms: it.at.0 }));
+        let [from, to] = [first.record, last.record].map(|it| {
+            Some(v1::Moment { revision: it.revision.0, at_ms: present.time_of_day(it.at) })
+        });
         Ok(sections.map(|sections| v1::CompareMomentsResponse { from, to, sections }))
     }
 
     /// A refused command moves a state's time without a new revision, so the record knows better.
-    fn moment_of(&self, view: &View) -> v1::Moment {
+    /// In log time.
+    pub(super) fn moment_of(&self, view: &View) -> v1::Moment {
         let revision = view.state.revision();
         let at = view.past.or_else(|| Some(self.0.core.history.get(revision)?.record.at));
         v1::Moment { revision: revision.0, at_ms: at.unwrap_or(view.state.now()).0 }
-    }
-
-    /// The last revision made up to a time.
-    async fn in_force(&self, at_ms: u64, present: v1::Moment) -> Result<v1::Moment, Status> {
-        if at_ms >= present.at_ms {
-            return Ok(present);
-        }
-        let unknown = || {
-            let text = "that time is out of reach: this member has no records of it; \
-                `quorate events --notable` says how far back it reaches";
-            status::with_reason(Code::OutOfRange, "PAST_GONE", text, Vec::new())
-        };
-        self.0.reads.archive.present().await?;
-        let known = self.0.reads.archive.timeline.lock().last_until(at_ms);
-        let mut found = known.ok_or_else(unknown)?;
-        loop {
-            let records = self.0.core.records_after(Revision(found.revision), BATCH_RECORDS).await;
-            let records = records.ok_or_else(unknown)?;
-            let Some(last) = records.iter().rfind(|it| it.record.at.0 <= at_ms) else {
-                return Ok(found);
-            };
-            found = v1::Moment { revision: last.record.revision.0, at_ms: last.record.at.0 };
-            if records.last().is_some_and(|it| it.record.at.0 > at_ms) {
-                return Ok(found);
-            }
-        }
     }
 }
 

@@ -33,7 +33,7 @@ pub(super) struct Timeline {
     ticks: VecDeque<Tick>,
     /// Records before those of the first tick.
     forgotten: u64,
-    /// For each second with writes to the keys: its time, and their revisions.
+    /// For each second with writes to the keys: the time of the first, and their revisions.
     writes: VecDeque<(u64, RangeInclusive<i64>)>,
     /// The revision at which an import last began those numbers anew.
     renumbered: u64,
@@ -66,13 +66,13 @@ impl Timeline {
 
     fn follow_writes(&mut self, record: &EventRecord) {
         use KeysEvent::{KeyPut, KeySpaceEmptied, KeysDeleted, KeysReverted};
-        let second = record.at.0 - record.at.0 % SECOND_MS;
+        let at_ms = record.at.0;
         for event in &record.events {
             let Event::Keys(event) = event else { continue };
             if let KeyPut { at, .. } | KeysDeleted { at, .. } | KeysReverted { at, .. } = event {
-                match self.writes.back_mut().filter(|it| it.0 == second) {
+                match self.writes.back_mut().filter(|it| it.0 / SECOND_MS == at_ms / SECOND_MS) {
                     Some((_, written)) => *written = *written.start()..=at.revision.0,
-                    None => self.writes.push_back((second, at.revision.0..=at.revision.0)),
+                    None => self.writes.push_back((at_ms, at.revision.0..=at.revision.0)),
                 }
             } else if matches!(event, KeySpaceEmptied) {
                 (self.writes, self.renumbered) = (VecDeque::new(), record.revision.0);
@@ -83,7 +83,7 @@ impl Timeline {
         }
     }
 
-    /// The second of a revision of the keys, as they are numbered now or were at `as_of`.
+    /// The log time of a revision of the keys to the second, as they are numbered now or were at `as_of`.
     pub(super) fn written_ms(&self, revision: i64, as_of: Option<Revision>) -> Option<u64> {
         let (second, written) =
             self.writes.get(self.writes.partition_point(|it| *it.1.end() < revision))?;
@@ -121,14 +121,21 @@ impl Timeline {
     }
 
     /// Their width, and the buckets. They begin at multiples of it, to stand still between polls.
-    pub(super) fn buckets(&self, from: u64, to: u64, count: u64) -> (u64, Vec<v1::TimelineBucket>) {
+    /// All are in the time of day, which `log_ms` converts.
+    pub(super) fn buckets(
+        &self,
+        from: u64,
+        to: u64,
+        count: u64,
+        log_ms: impl Fn(u64) -> u64,
+    ) -> (u64, Vec<v1::TimelineBucket>) {
         let seconds = to.saturating_sub(from).div_ceil(count.max(1)).div_ceil(SECOND_MS);
         let width = seconds.max(1).saturating_mul(SECOND_MS);
         let total = |tick: Option<&Tick>| tick.map_or(self.forgotten, |tick| tick.total);
         let bucket = |number: u64| {
             let from_ms = number * width;
-            let end = self.before(from_ms.saturating_add(width));
-            let changes = total(end).saturating_sub(total(self.before(from_ms)));
+            let end = self.before(log_ms(from_ms.saturating_add(width)));
+            let changes = total(end).saturating_sub(total(self.before(log_ms(from_ms))));
             v1::TimelineBucket {
                 from_ms,
                 changes,

@@ -54,7 +54,7 @@ fn wire(state: &State, checker: Checker, report: Option<&QueryReport>) -> v1::Ch
         active,
         found: true,
         about: about(checker).to_owned(),
-        waiting: left(checker, report),
+        waiting: left(state, checker, report),
         reason,
         since_ms,
         owner,
@@ -63,12 +63,14 @@ fn wire(state: &State, checker: Checker, report: Option<&QueryReport>) -> v1::Ch
 }
 
 /// What the last plan left in the stages of a checker, and why: its own stage first.
-pub fn left(checker: Checker, report: Option<&QueryReport>) -> Vec<String> {
+pub fn left(state: &State, checker: Checker, report: Option<&QueryReport>) -> Vec<String> {
+    let calendar = state.calendar();
     let waiting = || report.into_iter().flat_map(|report| &report.waiting);
     let stages = stages(checker).iter();
     let mut mine =
         stages.flat_map(|stage| waiting().filter(move |waiting| waiting.stage == *stage));
-    let mut lines: Vec<String> = mine.by_ref().take(LINES_MAX).map(ToString::to_string).collect();
+    let mut lines: Vec<String> =
+        mine.by_ref().take(LINES_MAX).map(|it| calendar.in_text(&it.to_string())).collect();
     if let more @ 1.. = mine.count() {
         lines.push(format!("and {more} more"));
     }

@@ -93,7 +93,7 @@ impl PlacementService for Placement {
         }
         let old = planner::old_nodes(&view.state);
         let report = self.0.leading().and_then(|leader| leader.item_planning.report());
-        let waiting = checkers::left(Checker::Balance, report.as_deref());
+        let waiting = checkers::left(&view.state, Checker::Balance, report.as_deref());
         Ok(Response::new(v1::GetBalanceStatusResponse {
             header,
             active,

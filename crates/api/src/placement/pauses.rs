@@ -40,9 +40,9 @@ pub struct Held {
     pub owner: String,
     /// In the words of the owner.
     pub reason: String,
-    /// Log time at which it began.
+    /// The time of day at which it began.
     pub since_ms: u64,
-    /// Log time at which it ends by itself; 0: it does not.
+    /// The time of day at which it ends by itself; 0: it does not.
     pub until_ms: u64,
 }
 
@@ -96,8 +96,7 @@ pub fn command(
     }
     let owner = owner(&wanted.owner, write)?;
     if !active {
-        let standing = state.pause(checker).filter(|pause| pause.owner != owner);
-        not_shortened(checker, standing, until, now)?;
+        not_shortened(state, checker, &owner, until, now)?;
     }
     Ok(Command::Balance(match active {
         true => BalanceCommand::Resume { checker },
@@ -107,8 +106,9 @@ pub fn command(
 
 /// Refuses to replace another person's longer pause by a shorter one.
 fn not_shortened(
+    state: &State,
     checker: Checker,
-    standing: Option<&Arc<Pause>>,
+    owner: &Text,
     until: Option<Timestamp>,
     now: Timestamp,
 ) -> Result<(), Status> {
@@ -117,8 +117,12 @@ fn not_shortened(
         (None, Some(_)) => true,
         (Some(theirs), Some(ours)) => theirs > now && theirs > ours,
     };
+    let standing = state.pause(checker).filter(|pause| pause.owner != *owner);
     let Some(pause) = standing.filter(ends_later) else { return Ok(()) };
-    let end = pause.until.map_or_else(|| String::from("it is resumed"), |at| at.to_string());
+    let end = pause.until.map_or_else(
+        || String::from("it is resumed"),
+        |at| format!("{} ms", state.time_of_day(at)),
+    );
     let message = format!(
         "{} paused the {checker} checker until {end}, for: {}. A shorter pause would \
          replace it: pause at least as long, or resume it first",
@@ -134,7 +138,7 @@ pub fn held(state: &State, checker: Checker) -> Option<Held> {
     let Some(pause) = state.pause(checker) else {
         return off.map(|off| Held {
             reason: off.reason.to_string(),
-            since_ms: off.since.0,
+            since_ms: state.time_of_day(off.since),
             ..Held::default()
         });
     };
@@ -143,7 +147,7 @@ pub fn held(state: &State, checker: Checker) -> Option<Held> {
     Some(Held {
         owner: pause.owner.to_string(),
         reason: pause.reason.to_string(),
-        since_ms: pause.since.0,
-        until_ms: until.map_or(0, |until| until.0),
+        since_ms: state.time_of_day(pause.since),
+        until_ms: until.map_or(0, |until| state.time_of_day(until)),
     })
 }

@@ -172,7 +172,7 @@ pub async fn pin(
     let request_of = PinRequest { items, worker, owner, reason, until, stays };
     let command = Command::Balance(BalanceCommand::Pin(request_of));
     let receipt = api.writes.write(request.write, command).await?;
-    Ok(v1::PinItemsResponse { receipt: Some(receipt), until_ms: until.0 })
+    Ok(v1::PinItemsResponse { receipt: Some(receipt), until_ms: state.time_of_day(until) })
 }
 
 /// Ends the pins of what a request names.
@@ -247,10 +247,12 @@ fn wire(state: &State, key: ItemKey, pin: &Pin, now: Timestamp) -> v1::Pin {
         stay: pin.stays,
         owner: pin.owner.to_string(),
         reason: pin.reason.to_string(),
-        since_ms: pin.since.0,
-        until_ms: pin.until.0,
+        since_ms: state.time_of_day(pin.since),
+        until_ms: state.time_of_day(pin.until),
         node_id: state.item(key).and_then(|item| item.place.serving()).map_or(0, |node| node.0),
-        waiting_for: waits(state, key, &pin.worker, now).unwrap_or_default(),
+        waiting_for: state
+            .calendar()
+            .in_text(&waits(state, key, &pin.worker, now).unwrap_or_default()),
     }
 }
 

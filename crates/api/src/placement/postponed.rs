@@ -20,8 +20,9 @@ impl Door for ApiDoor {
     async fn answer(&self, forwarded: &Forwarded<'_>, call: &Call) -> Option<Reply> {
         let Call::Postponed(_) = call else { return None };
         let (report, mut lines) = (forwarded.term.item_planning.report(), Vec::new());
+        let view = forwarded.core.views.now();
         for checker in CHECKERS {
-            for text in checkers::left(checker, report.as_deref()) {
+            for text in checkers::left(&view.state, checker, report.as_deref()) {
                 lines.push(PostponedLine { checker_id: checker.number(), text });
             }
         }

@@ -258,7 +258,7 @@ async fn a_large_snapshot_goes_up_and_down_in_chunks_and_only_under_its_true_nam
         let write = async |index, ends: [&'static str; 2]| {
             let measured = Measured::of(content(Arc::new(Mutex::new(ends.into())))).await?;
             repository
-                .write_snapshot(&timeline, (Point { index, ..Point::default() }, 0), measured)
+                .write_snapshot(&timeline, (Point { index, ..Point::default() }, 0), 0, measured)
                 .await
         };
         for changed in [["a", "b"], ["", "b"]] {

@@ -198,7 +198,12 @@ fn names_and_pieces_keep_their_format() {
     let raw = [head, entry.concat()].concat();
     let piece = Piece::decode(raw.clone().into()).unwrap();
     assert_eq!((piece.encode(), piece.after), (raw, Point { index: 7, mark: 8, time_ms: 9 }));
-    let object = Object::new("a", Kind::Piece { after: 7, raw_bytes: 75 }, piece.end(), b"x");
+    let object = Object::new(
+        "a",
+        Kind::Piece { after: 7, raw_bytes: 75 },
+        (piece.end(), piece.end().time_ms),
+        b"x",
+    );
     assert_eq!(
         object.name,
         "00000000000000000008-10-7867658a51197ee0-7-75-1-eaf06c6480b2cd11-424a1bf5.log"

@@ -125,7 +125,7 @@ impl Uploader {
                 || self.entry(point.index).await?.is_some_and(|it| point.contradicts(mark(&it)));
             rest = if is_lacked { until } else { after };
         }
-        Ok(rest.first().map(|it| it.time_ms))
+        Ok(rest.first().map(|it| other.time_of_day(*it)))
     }
 
     fn note_answer(&self) {

@@ -87,6 +87,11 @@ pub trait Source: Send + Sync {
     /// Log time.
     fn now_ms(&self) -> u64;
 
+    /// What the group's clock showed at a log time.
+    fn time_of_day(&self, log_ms: u64) -> u64 {
+        log_ms
+    }
+
     /// Resolves once a later entry is applied.
     async fn passed(&self, index: u64);
 
@@ -217,7 +222,8 @@ impl Uploader {
             while at.index < last {
                 let entries = self.source.entries(at.index + 1, last).await?;
                 let piece = Piece { after: at, entries };
-                let written = self.repository.write_beginning(timeline, piece).await;
+                let time_of_day = |log_ms| self.source.time_of_day(log_ms);
+                let written = self.repository.write_beginning(timeline, piece, time_of_day).await;
                 if let Err(Fault::TooLarge(_)) = written {
                     self.progress.lock().too_large_after = Some(at.index);
                 }
@@ -240,7 +246,8 @@ impl Uploader {
         let begun = Instant::now();
         let content = Measured::of(frozen.content).await?;
         *self.next_snapshot.lock() = begun + begun.elapsed() * REST_PER_SNAPSHOT;
-        let bytes = self.repository.write_snapshot(to, (at, frozen.revision), content).await?.bytes;
+        let end = (at, self.source.time_of_day(at.time_ms));
+        let bytes = self.repository.write_snapshot(to, end, frozen.revision, content).await?.bytes;
         *self.next_snapshot.lock() = Instant::now();
         self.progress.lock().has_stored = true;
         info!(timeline = to.name, index = at.index, bytes, "uploaded a snapshot");

@@ -16,7 +16,7 @@ impl Uploader {
     /// Never returns. What was restored before it began is left alone: this group may be the old
     /// volume of one that was really replaced.
     pub async fn watch_restores(&self, every: Duration) {
-        let (began_ms, mut known) = (self.source.now_ms(), None);
+        let (began_ms, mut known) = (self.source.time_of_day(self.source.now_ms()), None);
         loop {
             let look = async {
                 let noted = self.noted_generation().await?;
@@ -59,7 +59,8 @@ impl Uploader {
         {
             return Ok(());
         }
-        let name = Outlived { generation, at_ms: self.source.now_ms() }.name();
+        let name =
+            Outlived { generation, at_ms: self.source.time_of_day(self.source.now_ms()) }.name();
         let text =
             "This group ran while that generation was restored, which is therefore a copy.\n";
         self.repository.write_note(&own.key(&name), text.into()).await?;

@@ -23,6 +23,8 @@ pub struct Status {
     pub lag_ms: u64,
     /// The last point that can be restored.
     pub through: Point,
+    /// The time of day at that point.
+    pub through_ms: u64,
     pub error: Option<String>,
     /// The timelines that have writes which its group lacks.
     pub forks: Vec<Fork>,
@@ -38,7 +40,7 @@ pub struct Status {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fork {
     pub timeline: String,
-    /// Log time by which it had the first write that this group lacks.
+    /// The time of day by which it had the first write that this group lacks.
     pub since_ms: u64,
 }
 
@@ -81,6 +83,7 @@ impl Progress {
             lag_ms: since_ms.map_or(0, |since| source.now_ms().saturating_sub(since).max(1)),
             forks: self.forks.clone(),
             through: self.restorable,
+            through_ms: source.time_of_day(self.restorable.time_ms),
             error: errors.into_iter().find_map(Clone::clone),
             strangers: self.strangers.clone(),
             rivals: self.rivals.clone(),

@@ -101,13 +101,13 @@ impl Uploader {
         let Some((first, Piece { after, mut entries })) = pieces.try_next().await? else {
             return Ok(None);
         };
-        let mut end = first.end;
+        let mut last = first;
         while let Some((object, piece)) = pieces.try_next().await? {
             let foreign = || self.repository.reject(timeline, object, "is of another history");
-            entries.extend_from_slice(piece.continuing(end).ok_or_else(foreign)?);
-            end = object.end;
+            entries.extend_from_slice(piece.continuing(last.end).ok_or_else(foreign)?);
+            last = object;
         }
-        match self.repository.write_piece(timeline, Piece { after, entries }).await {
+        match self.repository.write_piece(timeline, Piece { after, entries }, last.day_ms).await {
             // The next round plans with the limit that this has shown.
             Err(Fault::TooLarge(_)) => Ok(None),
             other => Ok(Some(other?)),

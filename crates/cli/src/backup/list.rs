@@ -111,8 +111,8 @@ pub(super) async fn verify(
 
 fn listed<'a>(opened: &Opened, timeline: &'a Timeline) -> Listed<'a> {
     let span = |Span { from, to }| ShownSpan {
-        from_ms: from.time_ms,
-        to_ms: to.time_ms,
+        from_ms: timeline.time_of_day(from),
+        to_ms: timeline.time_of_day(to),
         from_index: from.index,
         to_index: to.index,
     };
@@ -124,7 +124,10 @@ fn listed<'a>(opened: &Opened, timeline: &'a Timeline) -> Listed<'a> {
             .choose(None, Until::End)
             .is_ok_and(|it| it.name == timeline.name),
         spans: timeline.spans().into_iter().map(span).collect(),
-        lost_until_ms: timeline.end().filter(|it| Some(it.index) > reach).map(|it| it.time_ms),
+        lost_until_ms: timeline
+            .end()
+            .filter(|it| Some(it.index) > reach)
+            .map(|it| timeline.time_of_day(it)),
         objects,
         bytes,
         ignored: &timeline.ignored,

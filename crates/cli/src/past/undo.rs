@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use client::Operator;
+use client::proto::find_moment_request::Fit;
 use client::proto::{
     self, StageUndoRequest, UndoPlan, UndoRequest, UndoResponse, UndoScope, WriteOptions,
 };
@@ -95,7 +96,7 @@ impl Undo {
 
     async fn in_group(&self, operator: &Operator) -> Result<Answer, client::Error> {
         let to = match self.to {
-            Some(to) => super::look_up(operator, to).await?.moment,
+            Some(to) => super::look_up(operator, to, Fit::Only).await?.moment,
             None => None,
         };
         let revision = to.map(|it| it.revision).or(self.revision).unwrap_or_default();

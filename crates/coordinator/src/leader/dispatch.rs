@@ -191,6 +191,7 @@ pub const fn is_routine(event: &Event) -> bool {
         Event::MetaCommitted { .. } | Event::WatchCompleted { .. } => true,
         Event::LeaderStarted { .. }
         | Event::OutageEnded { .. }
+        | Event::ClockSet { .. }
         | Event::NodeCameUp { .. }
         | Event::NodeBeganStopping { .. }
         | Event::NodeStoppedStopping { .. }

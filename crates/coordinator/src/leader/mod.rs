@@ -37,6 +37,7 @@ pub(crate) mod renewals;
 pub mod routers;
 pub mod sessions;
 pub mod silence;
+mod time_of_day;
 
 const RESIGN_AFTER: Duration = Duration::from_millis(500);
 
@@ -155,7 +156,7 @@ pub(crate) async fn follow(
             let term = Term(term);
             lead(&core, &parts, term, &phase, &mut leadership, &stop).await;
             phase.send_replace(Phase::Following);
-            parts.clock.follow();
+            parts.clock.follow(&parts.views.now().state);
             info!(%term, phase = "following", "leadership ended");
         }
         if stop.is_cancelled() {
@@ -229,7 +230,7 @@ async fn establish(
     over: CancellationToken,
 ) -> (Arc<LeaderTerm>, JoinSet<()>) {
     let last_write = parts.views.now().state.now();
-    parts.clock.lead_from(last_write);
+    parts.clock.lead_from(&parts.views.now().state, parts.contact.stopped_at(last_write));
     let start = Command::LeaderStart { term, member: parts.member };
     // A leader whose disk is full or whose followers are away stays if nobody would do better.
     let warning = net::LogThrottle::default();
@@ -243,7 +244,8 @@ async fn establish(
     let settled = outages::record(parts, None).await;
     let view = parts.views.now();
     let (sessions, renewals) = sessions::Sessions::start(&view.state, &parts.clock);
-    let log_gap_ms = view.state.now().0.saturating_sub(last_write.0);
+    let [then_ms, now_ms] = [last_write, view.state.now()].map(|at| view.state.time_of_day(at));
+    let log_gap_ms = now_ms.saturating_sub(then_ms);
     let (leases, lease_renewals) = leases::Leases::start(parts, term, log_gap_ms);
     let leader = Arc::new(LeaderTerm {
         term,
@@ -265,6 +267,7 @@ async fn establish(
     tasks.spawn(guarded(&leader, deadlines::run(parts.clone())));
     tasks.spawn(guarded(&leader, effects::run(parts.clone())));
     tasks.spawn(guarded(&leader, levels::run(parts.clone())));
+    tasks.spawn(guarded(&leader, time_of_day::run(parts.clone())));
     tasks.spawn(guarded(&leader, outages::run(parts.clone(), settled)));
     tasks.spawn(guarded(&leader, planning::run::<Channels>(parts.clone(), Arc::clone(&leader))));
     tasks.spawn(guarded(&leader, planning::run::<Items>(parts.clone(), Arc::clone(&leader))));

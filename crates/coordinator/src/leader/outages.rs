@@ -7,6 +7,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use proto::members::TellGap;
 use proto::members::from_member::Answer;
 use proto::members::to_member::Call;
+use state::calendar::Calendar;
 use state::command::Command;
 use state::epoch::Timestamp;
 use state::event::{Event, EventRecord};
@@ -42,16 +43,31 @@ pub(super) async fn record(parts: &Parts, settled: Option<Gap>) -> Option<Gap> {
     };
     let [from, until] =
         [from_ms, until_ms].map(|at| Timestamp(parts.clock.stamp().0.saturating_sub(ago(at))));
+    let (from, until) = across_restart(&parts.views.now().state.calendar(), from, until);
     let has_it = |record: &EventRecord| match record.events[..] {
         [Event::OutageEnded { until, .. }] => until > from,
         _ => false,
     };
     if parts.history.newest(1, has_it).is_empty() {
-        warn!(lasted_ms = until.since(from), "the group has a quorum again");
+        warn!(lasted_ms = until_ms.saturating_sub(from_ms), "the group has a quorum again");
         let request = parts.request("leader", Command::RecordOutage { from, until });
         parts.record(vec![request]).await.ok()?;
     }
     Some(own)
+}
+
+/// Log time has stood still while no member ran, so it cannot be counted back across that.
+fn across_restart(
+    calendar: &Calendar,
+    from: Timestamp,
+    until: Timestamp,
+) -> (Timestamp, Timestamp) {
+    let Some(restart) = calendar.restarted_at().filter(|at| from < *at) else {
+        return (from, until);
+    };
+    let before = Timestamp(restart.0.saturating_sub(1));
+    let down_ms = calendar.offset_ms(restart).saturating_sub(calendar.offset_ms(before));
+    (Timestamp(from.0.saturating_add_signed(down_ms.max(0))).min(before), until.max(restart))
 }
 
 /// The part of a gap that a majority had too. Every majority has a member of the last quorum before
@@ -59,7 +75,7 @@ pub(super) async fn record(parts: &Parts, settled: Option<Gap>) -> Option<Gap> {
 async fn shared(parts: &Parts, mut gap: Gap) -> Option<Gap> {
     let voters = voters(parts);
     let others = voters.iter().filter(|it| **it != parts.member.0);
-    let ask = |member: &u64| call(parts, *member, Call::TellGap(TellGap {}));
+    let ask = |member: &u64| call(&parts.raft, *member, Call::TellGap(TellGap {}));
     let (mut asked, mut missing) = (FuturesUnordered::from_iter(others.map(ask)), voters.len() / 2);
     while missing > 0 {
         let Some(Answer::Gap(told)) = asked.next().await? else { continue };

@@ -73,9 +73,9 @@ async fn wait(pause: &mut Duration) {
     *pause = BEAT.min(*pause * 2);
 }
 
-pub(crate) async fn call(parts: &Parts, member: u64, call: Call) -> Option<Answer> {
+pub(crate) async fn call(raft: &raft::Handle, member: u64, call: Call) -> Option<Answer> {
     let request = ToMember { call: Some(call) }.encode_to_vec();
-    let answer = parts.raft.ask_member(member, request.into(), CALL).await.ok()?;
+    let answer = raft.ask_member(member, request.into(), CALL).await.ok()?;
     FromMember::decode(answer).ok()?.answer
 }
 
@@ -97,7 +97,7 @@ async fn tell(parts: &Parts, leader: &LeaderTerm, member: u64, voters: &[u64]) {
             continue;
         };
         let to = heard.to;
-        let noted = match call(parts, member, Call::Heard(heard)).await {
+        let noted = match call(&parts.raft, member, Call::Heard(heard)).await {
             Some(Answer::Noted(noted)) => Noted::try_from(noted).unwrap_or_default(),
             Some(Answer::Recalled(_) | Answer::Roll(_) | Answer::Gap(_)) | None => {
                 Noted::Unspecified
@@ -125,7 +125,7 @@ pub(super) async fn recall(parts: &Parts, leader: &LeaderTerm) {
         let mut pause = AGAIN;
         loop {
             let recall = Recall { term: leader.term.0 };
-            match call(parts, member, Call::Recall(recall)).await {
+            match call(&parts.raft, member, Call::Recall(recall)).await {
                 Some(Answer::Recalled(recalled)) if !recalled.superseded => return recalled,
                 _ => wait(&mut pause).await,
             }

@@ -24,7 +24,7 @@ impl Leases {
                 leases: leases.iter().map(|it| it.lease.0).collect(),
                 with_addresses: true,
             };
-            let answer = replication::call(&self.parts, member, Call::RollCall(asked));
+            let answer = replication::call(&self.parts.raft, member, Call::RollCall(asked));
             let Answer::Roll(roll) = timeout(ROLL_WAIT, answer).await.ok()?? else { return None };
             Some((member, roll))
         };

@@ -39,6 +39,7 @@ pub(super) fn adds_data(command: &Command) -> bool {
         | Command::ExpireSession { .. }
         | Command::NodeExited { .. }
         | Command::RecordOutage { .. }
+        | Command::SetClock { .. }
         | Command::MarkDropped { .. }
         | Command::RemoveChannel { .. }
         | Command::Release { .. }

@@ -64,8 +64,8 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
     for (member, ahead_s) in &answers.probed.clock_skews_s {
         let (by, how) = (ahead_s.unsigned_abs(), if *ahead_s > 0 { "ahead of" } else { "behind" });
         let text = format!("the clock of member {member} is {by} s {how} that of the asked member");
-        let remedy = "synchronise the clocks, as with NTP: once a member whose clock is ahead has \
-            led, times in events and backups stay ahead";
+        let remedy = "synchronise the clocks, as with NTP: events and backups have the times of \
+            whichever member leads";
         verdict.add(Reason::ClockSkew, || (text, remedy));
     }
     let rejoins = &answers.probed.rejoins;

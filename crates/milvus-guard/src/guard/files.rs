@@ -189,7 +189,8 @@ async fn compare(files: &Files, core: &Core, root: &[u8]) -> Result<(), String> 
             return Ok(());
         }
         let awaited = standstill::of(&view.state, root).into_iter().filter(|it| it.is_awaited);
-        let until_ms = awaited.map(|it| it.until_ms).min().unwrap_or(core.time(&view).0);
+        let until_ms =
+            awaited.map(|it| it.until_ms).min().unwrap_or(view.state.time_of_day(core.time(&view)));
         (until_ms, view.state.keys().milvus_roots().nth(1).is_none())
     };
     let (clock_ms, evidence) = match files.storage.look(core, root, until_ms, is_alone).await {

@@ -322,6 +322,9 @@ pub struct Gap {
     pub began_ago_ms: ::core::option::Option<u64>,
     #[prost(uint64, tag = "2")]
     pub ended_ago_ms: u64,
+    /// Log time, if it leads; level 11. Its followers count on from it.
+    #[prost(uint64, optional, tag = "3")]
+    pub log_time_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -1851,7 +1851,7 @@ pub struct Node {
     /// Empty: in none.
     #[prost(string, tag = "22")]
     pub resource_group: ::prost::alloc::string::String,
-    /// It gets nothing before this log time; 0: it does.
+    /// It gets nothing before this time; 0: it does.
     #[prost(uint64, tag = "23")]
     pub exhausted_until_ms: u64,
     /// Figures that it says it has and that cannot be; told by the leader. Empty: none.
@@ -1898,7 +1898,7 @@ pub struct EndedNode {
     pub role: i32,
     #[prost(string, tag = "4")]
     pub address: ::prost::alloc::string::String,
-    /// At which it ended, and the log time of that.
+    /// At which it ended, and the time of that.
     #[prost(uint64, tag = "5")]
     pub revision: u64,
     #[prost(uint64, tag = "6")]
@@ -1949,7 +1949,7 @@ pub struct Drain {
     /// Channels it is releasing.
     #[prost(uint32, tag = "4")]
     pub to_release: u32,
-    /// Log time of the drain or freeze; 0: before the history that is kept.
+    /// The time of the drain or freeze; 0: before the history that is kept.
     #[prost(uint64, tag = "5")]
     pub since_ms: u64,
     /// Why nothing is being released now; empty: it is, or nothing is left.
@@ -3138,7 +3138,7 @@ pub struct Channel {
     /// 0 while buffered.
     #[prost(uint64, tag = "5")]
     pub op: u64,
-    /// Log time by which the operation must be acknowledged; 0: none.
+    /// The time by which the operation must be acknowledged; 0: none.
     #[prost(uint64, tag = "6")]
     pub deadline_ms: u64,
     #[prost(uint32, tag = "7")]
@@ -5367,7 +5367,7 @@ pub struct ListSuspectsResponse {
 pub struct Suspect {
     #[prost(uint64, tag = "1")]
     pub collection_id: u64,
-    /// Log time until which no node gets it; 0: it is not quarantined, and waits to be tried alone.
+    /// The time until which no node gets it; 0: it is not quarantined, and waits to be tried alone.
     #[prost(uint64, tag = "4")]
     pub quarantined_until_ms: u64,
     /// How often a node died while it loaded nothing else.
@@ -7965,7 +7965,7 @@ pub struct Checker {
     /// Who paused it; empty: it is on, or it was only turned off.
     #[prost(string, tag = "9")]
     pub owner: ::prost::alloc::string::String,
-    /// Log time at which it goes on by itself; 0: when somebody asks for it.
+    /// The time at which it goes on by itself; 0: when somebody asks for it.
     #[prost(uint64, tag = "10")]
     pub until_ms: u64,
 }
@@ -8031,7 +8031,7 @@ pub struct GetBalanceStatusResponse {
     /// Who paused it; empty: nobody, or it was only turned off.
     #[prost(string, tag = "6")]
     pub owner: ::prost::alloc::string::String,
-    /// Log time at which it goes on by itself; 0: when somebody asks for it.
+    /// The time at which it goes on by itself; 0: when somebody asks for it.
     #[prost(uint64, tag = "7")]
     pub until_ms: u64,
     /// What keeps it from moving anything although it is on, as the last plan found; told by the leader.
@@ -8217,7 +8217,7 @@ pub struct PinItemsRequest {
 pub struct PinItemsResponse {
     #[prost(message, optional, tag = "1")]
     pub receipt: ::core::option::Option<WriteReceipt>,
-    /// Log time at which the pins end.
+    /// The time at which the pins end.
     #[prost(uint64, tag = "2")]
     pub until_ms: u64,
 }
@@ -8372,7 +8372,7 @@ pub struct BackupStatus {
     /// The age of the oldest write that the backup lacks; 0: it has all.
     #[prost(uint64, tag = "3")]
     pub lag_ms: u64,
-    /// Log time of the newest write in it.
+    /// The time of the newest write in it.
     #[prost(uint64, tag = "4")]
     pub through_ms: u64,
     /// Why the last attempt failed; empty: it did not.
@@ -11243,6 +11243,9 @@ pub struct GarbageSegment {
     /// Log time since which no target and no copy has needed it.
     #[prost(uint64, tag = "5")]
     pub unneeded_since_ms: u64,
+    /// The time of day of that, for people.
+    #[prost(uint64, tag = "6")]
+    pub unneeded_at_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GarbageChannel {
@@ -11259,6 +11262,9 @@ pub struct GarbageChannel {
     /// Log time since which nothing has needed that part. It identifies this entry in a confirmation.
     #[prost(uint64, tag = "5")]
     pub unneeded_since_ms: u64,
+    /// The time of day of that, for people.
+    #[prost(uint64, tag = "6")]
+    pub unneeded_at_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListGarbageRequest {
@@ -11825,12 +11831,45 @@ pub struct TimelineMark {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FindMomentRequest {
+    #[prost(enumeration = "find_moment_request::Fit", tag = "4")]
+    pub fit: i32,
     /// Unset: the present.
     #[prost(oneof = "find_moment_request::By", tags = "1, 2, 3")]
     pub by: ::core::option::Option<find_moment_request::By>,
 }
 /// Nested message and enum types in `FindMomentRequest`.
 pub mod find_moment_request {
+    /// Which to take of the moments that a time fits, after the leader's clock was set.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[repr(i32)]
+    pub enum Fit {
+        /// If their keys differ, the call is refused with TIME_AMBIGUOUS.
+        Only = 0,
+        Earliest = 1,
+        Latest = 2,
+    }
+    impl Fit {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Only => "FIT_ONLY",
+                Self::Earliest => "FIT_EARLIEST",
+                Self::Latest => "FIT_LATEST",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "FIT_ONLY" => Some(Self::Only),
+                "FIT_EARLIEST" => Some(Self::Earliest),
+                "FIT_LATEST" => Some(Self::Latest),
+                _ => None,
+            }
+        }
+    }
     /// Unset: the present.
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum By {

@@ -260,7 +260,7 @@ impl Backup {
     }
 
     pub(crate) fn written_ms(&self) -> u64 {
-        self.written_ms.unwrap_or(self.state.now().0)
+        self.written_ms.unwrap_or_else(|| self.state.time_of_day(self.state.now()))
     }
 
     /// The groups that a new one with this state replaces.

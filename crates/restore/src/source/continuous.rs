@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
 use backup::{
     Catalog, Error, Location, Reader, Replay, Repository, Restored, Timeline, Until, Unusable,
@@ -9,10 +10,10 @@ use backup::{
 };
 use console::{Code, Failure, Moment};
 use coordinator::clock::wall_ms;
-use coordinator::replay;
+use coordinator::replay::{self, ambiguous};
 use raft::offline::read_snapshot;
 use raft::{EntryMeta, Fault, RestoreError};
-use state::epoch::Revision;
+use state::epoch::{Revision, Timestamp};
 
 use super::Read;
 use super::part::Part;
@@ -71,12 +72,12 @@ impl Opened {
     pub async fn past(&self, name: Option<&str>, at: Option<Moment>) -> Result<Past, Failure> {
         let until = until(at);
         let timeline = self.choose(name, until)?;
-        let backup = self.replay(timeline, until).await?;
+        let backup = self.replay_to(timeline, at).await?;
         if let Some(reach) = backup.reach.as_ref().filter(|reach| reach.is_lossy()) {
             let why = format!("the backup lacks that moment: {}", reach.damage.join("; "));
             return Err(Failure::new(Code::Integrity, why));
         }
-        let ends_early = match wanted(timeline, until) {
+        let ends_early = match wanted(timeline, until, &backup) {
             Wanted::Time { at_ms, end_ms } if end_ms < at_ms => {
                 Some(format!("the backup ends at {end_ms} ms, before {at_ms} ms"))
             }
@@ -111,6 +112,36 @@ impl Opened {
         }
     }
 
+    /// Only the end of a timeline knows every step of the clock, and so what a time means.
+    async fn replay_to(&self, timeline: &Timeline, at: Option<Moment>) -> Result<Backup, Failure> {
+        let Until::Time(time_ms) = until(at) else { return self.replay(timeline, until(at)).await };
+        let end = self.replay(timeline, Until::End).await?;
+        let (calendar, last_write) = (end.state().calendar(), end.state().now());
+        drop(end);
+        // An idle group uploads nothing, so it may have run until now.
+        let now = Timestamp(wall_ms().saturating_sub_signed(calendar.offset_ms(last_write)));
+        let oldest_ms = timeline.spans().first().map_or(0, |it| it.from.time_ms);
+        let kept = Timestamp(oldest_ms)..now.max(last_write);
+        let moments = match at {
+            Some(Moment::Ago(age)) => calendar.moments_ago(milliseconds(age), kept),
+            _ => calendar.moments(time_ms, kept),
+        };
+        let (mut found, mut last) = (Vec::new(), None);
+        for moment in moments {
+            // One state at a time is in memory.
+            drop(last.take());
+            let backup = last.insert(self.replay(timeline, Until::Time(moment.0)).await?);
+            let state = backup.state();
+            let has_workers = state.channel_count() > 0 || state.collection_count() > 0;
+            let contents = (state.keys().revision(), has_workers.then(|| state.revision()));
+            found.push((contents, (state.revision(), backup.written_ms())));
+        }
+        found.dedup_by_key(|it| it.0);
+        last.filter(|_| found.len() == 1).ok_or_else(|| {
+            Failure::new(Code::Conflict, ambiguous(found.into_iter().map(|it| it.1)))
+        })
+    }
+
     async fn replay(&self, timeline: &Timeline, until: Until) -> Result<Backup, Failure> {
         let backup = Backup::replay(&self.repository, timeline, until).await;
         backup.map_err(|error| self.failure(&error))
@@ -119,27 +150,29 @@ impl Opened {
 
 pub(super) async fn read(part: Part, request: &Request) -> Result<Read, Failure> {
     let (opened, name) = (Opened::of(&part).await?, request.timeline.as_deref());
-    let until = match (&part.snapshot, request.at) {
-        (None, at) => until(at),
+    let at = match (&part.snapshot, request.at) {
+        (None, at) => at,
         (Some(snapshot), None) => {
             let missing = || opened.failure(&Error::OutOfReach(format!("{snapshot} is missing")));
             let revision = opened.choose(name, Until::End)?.revision_of(snapshot);
-            until(Some(Moment::Revision(revision.ok_or_else(missing)?)))
+            Some(Moment::Revision(revision.ok_or_else(missing)?))
         }
         (Some(_), Some(_)) => {
             return Err(Failure::usage("a snapshot has one moment: with --at, name its timeline"));
         }
     };
+    let until = until(at);
     let timeline = opened.choose(name, until)?;
-    let mut read =
-        Read::new(opened.replay(timeline, until).await?, Kind::Continuous, Path::new(""));
+    let backup = opened.replay_to(timeline, at).await?;
+    let asked = wanted(timeline, until, &backup);
+    let mut read = Read::new(backup, Kind::Continuous, Path::new(""));
     if until != Until::End {
         // If Milvus went on under a later restore, that timeline has what it did last.
         let end = opened.replay(opened.choose(name, Until::End)?, Until::End);
         read.later = read.backup.beside(end).await?;
     }
     let is_latest = until == Until::End && name.is_none() && part.timeline.is_none();
-    read.wanted = if is_latest { Wanted::Latest } else { wanted(timeline, until) };
+    read.wanted = if is_latest { Wanted::Latest } else { asked };
     (read.name, read.timeline) = (opened.location.to_string(), Some(timeline.name.clone()));
     read.beside.push(Listing::beside(&opened.location, opened.catalog.clone()).await);
     Ok(read)
@@ -214,20 +247,20 @@ fn until(at: Option<Moment>) -> Until {
         }
         Some(Moment::Time(at_ms)) => Until::Time(at_ms),
         Some(Moment::Ago(age)) if age.is_zero() => Until::End,
-        Some(Moment::Ago(age)) => {
-            let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
-            Until::Time(wall_ms().saturating_sub(age_ms))
-        }
+        Some(Moment::Ago(age)) => Until::Time(wall_ms().saturating_sub(milliseconds(age))),
     }
 }
 
-fn wanted(timeline: &Timeline, until: Until) -> Wanted {
-    match until {
-        Until::Time(at_ms) => {
-            Wanted::Time { at_ms, end_ms: timeline.end().unwrap_or_default().time_ms }
-        }
-        Until::End | Until::Revision { .. } => Wanted::Named,
-    }
+fn milliseconds(age: Duration) -> u64 {
+    u64::try_from(age.as_millis()).unwrap_or(u64::MAX)
+}
+
+fn wanted(timeline: &Timeline, until: Until, found: &Backup) -> Wanted {
+    let Until::Time(at_ms) = until else { return Wanted::Named };
+    // After a clock was set back, the backup can go on beyond a time that is later than its end.
+    let goes_on = found.index < timeline.end().map(|it| it.index);
+    let end_ms = timeline.written_ms();
+    Wanted::Time { at_ms, end_ms: if goes_on { end_ms.max(at_ms) } else { end_ms } }
 }
 
 fn failure(location: &Location, error: &Error) -> Failure {

@@ -156,14 +156,23 @@ impl Continuous {
 
     /// None: this member does not upload.
     fn own(&self) -> Option<Backup> {
-        let Status { timeline, lag_ms, through, error, forks, strangers, rivals, lacks_earlier } =
-            self.uploader.borrow().upgrade()?.status();
+        let Status {
+            timeline,
+            lag_ms,
+            through_ms,
+            error,
+            forks,
+            strangers,
+            rivals,
+            lacks_earlier,
+            ..
+        } = self.uploader.borrow().upgrade()?.status();
         let (location, error) = (self.config.to.as_ref()?.to_string(), error.unwrap_or_default());
         Some(Backup {
             location,
             timeline,
             lag_ms,
-            through_ms: through.time_ms,
+            through_ms,
             error,
             forks: forks.into_iter().map(|it| it.timeline).collect(),
             strangers,

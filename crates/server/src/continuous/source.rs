@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use raft::{AppliedEntry, Export, PastError};
 pub(crate) use restore::contents::has_data;
 use state::State;
-use state::epoch::Revision;
+use state::epoch::{Revision, Timestamp};
 use tokio_util::sync::CancellationToken;
 
 use super::note::Note;
@@ -88,6 +88,10 @@ impl Source for Member {
 
     fn now_ms(&self) -> u64 {
         self.core.time(&self.core.views.now()).0
+    }
+
+    fn time_of_day(&self, log_ms: u64) -> u64 {
+        self.core.calendar().time_of_day(Timestamp(log_ms))
     }
 
     async fn passed(&self, index: u64) {

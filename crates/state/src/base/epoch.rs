@@ -130,7 +130,8 @@ impl fmt::Display for Term {
     }
 }
 
-/// Log time: milliseconds since the Unix epoch as stamped by leaders, never running backwards.
+/// Log time: milliseconds as stamped by leaders, never running backwards. It begins at the time of
+/// day and then parts from it, so people are shown it only through a `Calendar`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Timestamp(pub u64);
 

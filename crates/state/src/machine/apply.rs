@@ -143,6 +143,7 @@ fn hand_over(tx: &mut Tx<'_>, command: &Command) -> Handled {
         Command::Access(command) => access::handle(tx, command),
         Command::Checked(checked) => crate::auth::checked(tx, checked),
         Command::RecordOutage { from, until } => session::outage(tx, *from, *until),
+        Command::SetClock { offset_ms, cause } => crate::calendar::set(tx, *offset_ms, *cause),
         Command::NodeExited { node } => session::exited(tx, *node),
     }
 }

@@ -150,6 +150,8 @@ pub enum Command {
     Checked(Box<Checked>),
     /// A majority of the members was without a leader in this span of log time; level 10.
     RecordOutage { from: Timestamp, until: Timestamp },
+    /// The leader's clock is now so far ahead of log time; level 11.
+    SetClock { offset_ms: i64, cause: crate::calendar::ClockChange },
 }
 
 /// The request id of a client and when it was made.

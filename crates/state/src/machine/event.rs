@@ -162,6 +162,8 @@ pub enum Event {
     Access(AccessEvent),
     /// The group had no quorum in this span of log time. Only the history keeps that.
     OutageEnded { from: Timestamp, until: Timestamp },
+    /// The time of day has moved against log time by `by_ms`, and is now `time_ms` since 1970.
+    ClockSet { time_ms: u64, by_ms: i64, cause: crate::calendar::ClockChange },
 }
 
 /// The events of one accepted command, with what caused them.

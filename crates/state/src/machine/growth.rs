@@ -149,6 +149,7 @@ fn growth_of(command: &Command) -> Option<Growth> {
         | Command::Balance(_)
         | Command::Access(_)
         | Command::RecordOutage { .. }
+        | Command::SetClock { .. }
         | Command::NodeExited { .. } => None,
     }
 }

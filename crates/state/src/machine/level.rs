@@ -101,6 +101,8 @@ pub(crate) const PINNED_SETTINGS: u32 = 11;
 pub const REWRITES: u32 = 11;
 /// Members tell each other of log lines that they have dropped.
 pub const DROPPED_LINES: u32 = 11;
+/// From here on log time never steps, and the time of day is recorded apart from it.
+pub const TIME_OF_DAY: u32 = 11;
 
 /// The highest level this program knows.
 pub const KNOWN: u32 = 11;

@@ -2,6 +2,7 @@
 //! state, outcomes go back. What the commands are about is in the other folders.
 
 pub(crate) mod apply;
+pub mod calendar;
 pub mod command;
 mod display;
 pub mod event;

@@ -74,6 +74,7 @@ impl Command {
             Self::Access(command) => command.needs_level(),
             Self::Checked(_) => ("etcd's access control", level::ETCD_AUTH),
             Self::NodeExited { .. } => ("the exit of a worker", level::EXITS),
+            Self::SetClock { .. } => ("the time of day", level::TIME_OF_DAY),
             Self::RecordOutage { .. } => ("the record of an outage", level::OUTAGES),
         }
     }

@@ -88,6 +88,7 @@ impl Work<'_> {
             | Command::Balance(_)
             | Command::Access(_)
             | Command::RecordOutage { .. }
+            | Command::SetClock { .. }
             | Command::NodeExited { .. } => false,
         }
     }

@@ -21,6 +21,7 @@ pub(crate) fn applies(request: &Request) -> Option<Retry> {
         | Command::DeregisterCleaner { .. }
         | Command::Access(_)
         | Command::RecordOutage { .. }
+        | Command::SetClock { .. }
         | Command::Keys(
             KeysCommand::Undo { step: UndoStep::Commit(_), .. } | KeysCommand::AcceptLoss { .. },
         )

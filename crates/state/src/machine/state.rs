@@ -17,6 +17,7 @@ use imbl::OrdMap;
 
 use crate::access::User;
 use crate::auth::Auth;
+use crate::calendar::{Calendar, ClockChange};
 use crate::channel::{Channel, Dropped, FormerOwner, Phase};
 use crate::digest::{Digest, Sum, Witness};
 use crate::epoch::{Revision, Term, Timestamp};
@@ -58,6 +59,8 @@ pub struct Remembered {
 pub enum Mark {
     /// The last decision that moved a channel only to even out load.
     Balanced,
+    /// The clock has moved against log time. What is remembered is the time of day that it showed.
+    Clock { since: Timestamp, cause: ClockChange },
 }
 
 /// Why a node may not get a channel.
@@ -112,6 +115,18 @@ impl State {
     #[must_use]
     pub const fn now(&self) -> Timestamp {
         self.scalars.now
+    }
+
+    /// What the clock has shown at each log time; O(1).
+    #[must_use]
+    pub fn calendar(&self) -> Calendar {
+        Calendar(self.marks.clone())
+    }
+
+    /// See [`Calendar::time_of_day`].
+    #[must_use]
+    pub fn time_of_day(&self, at: Timestamp) -> u64 {
+        self.calendar().time_of_day(at)
     }
 
     /// Behaviour version.

@@ -87,6 +87,17 @@ fn an_outage_keeps_its_bytes() {
     keeps_its_bytes("record-outage", Vec::from([Event::OutageEnded { from, until }]));
 }
 
+#[test]
+fn a_change_of_the_clock_keeps_its_bytes() {
+    let cause = state::calendar::ClockChange::Restart;
+    let command = Command::SetClock { offset_ms: -40_000, cause };
+    let requests = [Request { actor: text("leader"), retry: None, command }];
+    let bytes = [codec::encode_batch(&requests)];
+    assert_eq!(golden("command-SetClock", &bytes), bytes);
+    let event = Event::ClockSet { time_ms: 1_700_000_000_000, by_ms: -40_000, cause };
+    keeps_its_bytes("record-clock", Vec::from([event]));
+}
+
 pub(super) fn keeps_its_bytes(file: &str, events: Vec<Event>) {
     let record = EventRecord {
         revision: Revision(300),

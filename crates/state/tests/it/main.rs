@@ -7,6 +7,7 @@ mod balance;
 mod base;
 mod build;
 mod bytes;
+mod calendar;
 mod changes;
 mod coverage;
 mod dice;

@@ -122,6 +122,10 @@ pub(crate) fn command(line: &str, defaults: &Defaults) -> Command {
             from: Timestamp(words.number("")),
             until: Timestamp(words.number("")),
         },
+        "SetClock" => Command::SetClock {
+            offset_ms: words.number("").cast_signed(),
+            cause: state::calendar::ClockChange::Step,
+        },
         "NodeExited" => Command::NodeExited { node: words.node() },
         "ExpireSession" => {
             let node = words.node();

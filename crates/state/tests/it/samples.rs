@@ -124,6 +124,7 @@ pub(super) const fn command_place(command: &Command) -> u8 {
         Command::NodeExited { .. } => 28,
         Command::Checked(_) => 29,
         Command::RecordOutage { .. } => 30,
+        Command::SetClock { .. } => 31,
     }
 }
 
@@ -248,5 +249,6 @@ pub(super) const fn event_place(event: &Event) -> u8 {
         Event::Keys(_) => 30,
         Event::Access(_) => 31,
         Event::OutageEnded { .. } => 32,
+        Event::ClockSet { .. } => 33,
     }
 }

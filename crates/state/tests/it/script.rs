@@ -265,7 +265,7 @@ fn first_difference(script: &str, found: &str) -> Option<String> {
 }
 
 /// Every command accepted, every event, every reason to reject a command or refuse a move.
-const MUST_SHOW: [&str; 83] = [
+const MUST_SHOW: [&str; 85] = [
     "LeaderStart accepted",
     "RegisterSession accepted",
     "SessionsObserved accepted",
@@ -274,6 +274,8 @@ const MUST_SHOW: [&str; 83] = [
     "Revoke accepted",
     "NodeExited accepted",
     "RecordOutage accepted",
+    "SetClock accepted",
+    "ClockSet",
     "ExpireSession accepted",
     "WatchChannels accepted",
     "MarkDropped accepted",

@@ -54,6 +54,7 @@ pub(crate) fn is_asked(record: &EventRecord) -> bool {
         Event::Keys(_) => false,
         Event::LeaderStarted { .. }
         | Event::OutageEnded { .. }
+        | Event::ClockSet { .. }
         | Event::NodeCameUp { .. }
         | Event::NodeWentDown {
             cause: DownCause::Expired | DownCause::Replaced | DownCause::Exited,

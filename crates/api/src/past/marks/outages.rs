@@ -29,6 +29,7 @@ impl GroupOutages {
     /// Newest first, and still without their revisions. Nothing can be recorded during an outage,
     /// so the present one is what this member has found itself.
     pub(in crate::past) fn marks(&self, core: &Core, now_ms: u64) -> Vec<TimelineMark> {
+        let calendar = core.calendar();
         let mark = |at_ms, until_ms, ongoing, text| TimelineMark {
             at_ms,
             until_ms: Some(until_ms),
@@ -40,12 +41,14 @@ impl GroupOutages {
         };
         let ongoing = core.contact.lost_for_ms().map(|lost_ms| {
             let (member, from) = (core.raft.place().member, now_ms.saturating_sub(lost_ms));
-            let text = format!("member {member} has reached no quorum since {}", time(from));
+            let since = time(calendar.time_of_day(Timestamp(from)));
+            let text = format!("member {member} has reached no quorum since {since}");
             mark(from, now_ms, true, text)
         });
         let over = self.0.iter().map(|(from, until)| {
-            let lasted = seconds(until.since(*from));
-            let span = format!("from {} until {}", time(from.0), time(until.0));
+            let [from_ms, until_ms] = [from, until].map(|at| calendar.time_of_day(*at));
+            let lasted = seconds(until_ms.saturating_sub(from_ms));
+            let span = format!("from {} until {}", time(from_ms), time(until_ms));
             let text = format!("the group had no quorum for {lasted}, {span}");
             mark(from.0, until.0, false, text)
         });

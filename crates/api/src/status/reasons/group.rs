@@ -117,6 +117,11 @@ errors! {
          members more memory. See [what the past costs](history.md#what-it-costs) and [the limits \
          of an undo](undo.md#limits).";
 
+    "TIME_AMBIGUOUS" FailedPrecondition:
+        "The leader's clock was set, and has shown the time that you gave twice, or has skipped it.",
+        "Give one of the revisions that the message lists. `quorate diff` shows what differs between \
+         them. See [after a clock was set](history.md#after-a-clock-was-set).";
+
     "PAST_GONE" OutOfRange:
         "You asked about a moment that is older than the history that this member keeps.",
         "Choose a later moment, or ask another member, which may [reach further \

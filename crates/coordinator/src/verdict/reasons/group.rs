@@ -155,8 +155,8 @@ crate::reasons! {
 
     ClockSkew "clock_skew" Warning {
         meaning: "The clock of a member differs by more than 10 s from that of the member that \
-            you asked. Once a member whose clock is ahead has been the leader, the times in \
-            events and backups stay ahead.",
+            you asked. Events and backups have the times of whichever member leads, so \
+            each election looks like a step of the clock.",
         advice: "Synchronise the clocks of all members, for example with NTP.",
     }
 

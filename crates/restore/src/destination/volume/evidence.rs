@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use backup::{Location, Timeline};
 use coordinator::clock::wall_ms;
+use coordinator::contact::last_offset_ms;
 use raft::offline::{LogBody, inspect_log};
 use raft::{Lineage, Member};
 use tokio::time::timeout;
@@ -35,6 +36,8 @@ pub(super) struct Evidence {
 /// How far a volume has come.
 struct Standing {
     position: Position,
+    /// Log time of its last entry.
+    logged_ms: u64,
     is_alone: bool,
     last_backup: Option<String>,
 }
@@ -118,12 +121,12 @@ impl Evidence {
 
     /// Of its own group, and without other members that would bring it up to date.
     fn has_later_writes(&self, volume: &Standing) -> bool {
-        let Position { group, index, written_ms, .. } = &volume.position;
+        let Position { group, index, .. } = &volume.position;
         // It has run since. Its Milvus may have written too, which only the running member can
         // tell.
         let timelines = self.places().flat_map(|it| &it.catalog.timelines);
         let mut ends = timelines.filter(|it| it.cluster_id == *group).filter_map(Timeline::end);
-        if ends.any(|end| Some(end.index) > *index && end.time_ms < *written_ms) {
+        if ends.any(|end| Some(end.index) > *index && end.time_ms < volume.logged_ms) {
             return false;
         }
         let own = || self.dir.files.iter().filter(|file| file.known.position.is_of(group));
@@ -153,9 +156,7 @@ impl Evidence {
             let may_succeed =
                 !other.knows_predecessors() && !other.is_copy && other.generation > own.generation;
             let ours = || place.catalog.timelines.iter().filter(|it| own.is_of(&it.cluster_id));
-            let went_on = |it: &Timeline| {
-                (1..it.end().unwrap_or_default().time_ms).contains(&other.restored_ms())
-            };
+            let went_on = |it: &Timeline| (1..it.written_ms()).contains(&other.restored_ms());
             (end.succeeds(own) || may_succeed)
                 && (ours().any(|it| other.replaces(it))
                     || (end.written_ms > own.written_ms && !ours().any(went_on)))
@@ -199,10 +200,12 @@ impl Standing {
         });
         let (generation, ancestors, restored_ms) =
             lineage.map(|it| (it.generation, it.predecessors, it.made_ms)).unwrap_or_default();
-        let written_ms = stamps.fold(restored_ms, u64::max);
+        let logged_ms = stamps.max().unwrap_or(0);
+        let written_ms = logged_ms.saturating_add_signed(last_offset_ms(own)).max(restored_ms);
         let (group, index) = (log.cluster_id?, Some(index));
         Some(Self {
             position: Position { group, generation, ancestors, index, written_ms, is_copy: false },
+            logged_ms,
             is_alone: members.len() == 1,
             last_backup: fs::read_to_string(own.join(LAST_BACKUP)).ok(),
         })

@@ -64,6 +64,7 @@ impl fmt::Display for Command {
             Self::SetStopping { node } => write!(f, "SetStopping {node}"),
             Self::UnsetStopping { node } => write!(f, "UnsetStopping {node}"),
             Self::Revoke { node } => write!(f, "Revoke {node}"),
+            Self::SetClock { offset_ms, cause } => write!(f, "SetClock {offset_ms:+} ({cause})"),
             Self::RecordOutage { from, until } => write!(f, "RecordOutage {from} until {until}"),
             Self::NodeExited { node } => write!(f, "NodeExited {node}"),
             Self::ExpireSession { node, leader_term } => {

@@ -16,6 +16,7 @@ impl Event {
         match self {
             Self::LeaderStarted { .. } => "LeaderStarted",
             Self::OutageEnded { .. } => "OutageEnded",
+            Self::ClockSet { .. } => "ClockSet",
             Self::NodeCameUp { .. } => "NodeCameUp",
             Self::NodeBeganStopping { .. } => "NodeBeganStopping",
             Self::NodeStoppedStopping { .. } => "NodeStoppedStopping",
@@ -122,6 +123,7 @@ impl Event {
 
     fn show_session(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::ClockSet { by_ms, cause, .. } => write!(f, "by {by_ms:+} milliseconds ({cause})"),
             Self::OutageEnded { from, until } => write!(f, "{from} until {until}"),
             Self::LeaderStarted { term, member } => write!(f, "term {term} {member}"),
             Self::NodeCameUp { node, registration } => write!(f, "{node} {registration}"),

@@ -75,6 +75,7 @@ impl State {
             Event::Access(event) => self.change_access(event),
             Event::Keys(event) => self.keys_writer().evolve(event),
             Event::OutageEnded { .. } => {}
+            Event::ClockSet { time_ms, cause, .. } => self.set_clock(*time_ms, *cause),
         }
     }
 

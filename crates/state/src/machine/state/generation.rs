@@ -6,11 +6,13 @@ use alloc::sync::Arc;
 
 use super::{State, keep_former};
 use crate::auth::{Auth, AuthEvent, AuthStatus, ROOT};
+use crate::calendar::ClockChange;
 use crate::channel::{Channel, Phase};
 use crate::digest::Sum;
 use crate::epoch::{ChannelTerm, Op, Revision, Term, Timestamp};
 use crate::items::ShardView;
 use crate::keys::milvus::woodpecker::Lag;
+use crate::level;
 use crate::node::Node;
 use crate::serving::tables::GARBAGE_RESTORED_AT;
 
@@ -27,7 +29,7 @@ impl Term {
 
 impl State {
     /// This state in a later generation; none if that is not later, or beyond the last.
-    /// Owners have their usual time from `now` on.
+    /// `now` is the time of day. Owners have their usual time from then on.
     #[must_use]
     pub fn in_generation(mut self, generation: u16, now: Timestamp) -> Option<Self> {
         let steps = generation.checked_sub(self.revision().generation())?;
@@ -35,9 +37,14 @@ impl State {
             return None;
         }
         let revision = self.revision().in_generation(generation);
-        let lag = Lag { age_ms: now.0.saturating_sub(self.now().0), generations: steps };
+        let lag = Lag { age_ms: self.age_ms(now.0), generations: steps };
         self.begin(revision);
-        self.advance(now);
+        if self.level() >= level::TIME_OF_DAY && self.now() > Timestamp(0) {
+            self.advance(self.now().plus_ms(1));
+            self.set_clock(now.0, ClockChange::Restart);
+        } else {
+            self.advance(now);
+        }
         let least = Term(u64::from(generation).saturating_mul(GAP.into()));
         self.scalars.leader.term = self.leader().term.max(least);
         // They may have been renewed since.
@@ -54,7 +61,8 @@ impl State {
             Arc::make_mut(&mut self.query).put_view(&mut self.sum, shard, view);
         }
         if self.has_garbage() {
-            Arc::make_mut(&mut self.query).put_counter(&mut self.sum, &GARBAGE_RESTORED_AT, now.0);
+            let at = self.now().0;
+            Arc::make_mut(&mut self.query).put_counter(&mut self.sum, &GARBAGE_RESTORED_AT, at);
         }
         // At every level: the lost group may have been raised since. Versions without keys cannot
         // read such a state, so none of them ever applies the log of a restored group.
@@ -62,6 +70,13 @@ impl State {
         self.keys_writer().reserve_for_woodpecker(lag, generation, now.0);
         self.keys_writer().restore(revisions);
         Some(self)
+    }
+
+    /// How old this state is at a time of day. If it seems to be of the future, a clock was wrong
+    /// by at least that much, and it must not pass for fresh.
+    #[must_use]
+    pub fn age_ms(&self, time_ms: u64) -> u64 {
+        time_ms.abs_diff(self.time_of_day(self.now()))
     }
 
     /// This state with other values for some keys, or without them, for a restore. Of two for one

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{Leader, Mark, Remembered, State};
 use crate::access::{AccessEvent, Credential, User};
 use crate::auth::{self, Account, PasswordHash};
+use crate::calendar::ClockChange;
 use crate::channel::{Channel, Dropped};
 use crate::digest::{Sum, Table, Witness};
 use crate::epoch::{Revision, Term, Timestamp};
@@ -254,6 +255,21 @@ impl State {
             self.sum.take(Table::Marks, &(mark, old));
         }
         self.sum.add(Table::Marks, &(mark, now));
+    }
+
+    /// Of two changes in one millisecond the later counts.
+    pub(super) fn set_clock(&mut self, time_ms: u64, cause: ClockChange) {
+        let since = self.now();
+        let is_now = |mark: &Mark| matches!(mark, Mark::Clock { since: at, .. } if *at == since);
+        let replaced = self.marks.keys().next_back().copied().filter(is_now);
+        if let Some(mark) = replaced.or_else(|| self.calendar().surplus())
+            && let Some(old) = self.marks.remove(&mark)
+        {
+            self.sum.take(Table::Marks, &(mark, old));
+        }
+        let record = (Mark::Clock { since, cause }, Timestamp(time_ms));
+        self.sum.add(Table::Marks, &record);
+        self.marks.insert(record.0, record.1);
     }
 
     pub(super) fn put_channel(&mut self, channel: Channel) {
