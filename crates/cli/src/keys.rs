@@ -30,6 +30,9 @@ pub(crate) enum Keys {
     Show {
         /// The whole key.
         key: String,
+        /// Show the stored bytes of a Milvus' key too. They may hold passwords.
+        #[arg(long)]
+        raw: bool,
     },
 }
 
@@ -45,7 +48,7 @@ impl Keys {
                 list(ListKeysRequest { read, prefix, page_size, by_size, after }, global, output)
                     .await
             }
-            Self::Show { key } => show(key, global, output).await,
+            Self::Show { key, raw } => show(key, raw, global, output).await,
         }
     }
 }
@@ -101,9 +104,8 @@ async fn list(asked: ListKeysRequest, global: &Global, output: &Output) -> Resul
     })
 }
 
-async fn show(key: String, global: &Global, output: &Output) -> Result<(), Failure> {
-    let asked =
-        DescribeKeyRequest { read: global.read(), key: typed(&key).into(), ..Default::default() };
+async fn show(key: String, raw: bool, global: &Global, output: &Output) -> Result<(), Failure> {
+    let asked = DescribeKeyRequest { read: global.read(), key: typed(&key).into(), raw, ..Default::default() };
     let found = connect(global)?.describe_key(asked).await?;
     if found.versions.is_empty() {
         return Err(Failure::new(Code::NotFound, "there is no such key: see `quorate keys list`"));
@@ -124,7 +126,7 @@ async fn show(key: String, global: &Global, output: &Output) -> Result<(), Failu
         })
     }));
     if found.versions.iter().any(|it| it.masked) {
-        output.note("the value is masked, as it may hold credentials; `etcdctl get` reads it");
+        output.note("the stored value is masked, as it may hold credentials; --raw shows it");
     }
     if found.more {
         output.note("older versions are kept too: read them with `etcdctl get --rev`");
@@ -134,13 +136,13 @@ async fn show(key: String, global: &Global, output: &Output) -> Result<(), Failu
         for it in &found.versions {
             let size = if it.deleted { "deleted".into() } else { render::bytes(it.value_bytes) };
             let mut value = if it.masked { String::from("(masked)") } else { text(&it.value) };
-            if let Some((end, _)) = value.char_indices().nth(SHOWN_CHARACTERS) {
+            if let Some((end, _)) = value.char_indices().nth(SHOWN_CHARACTERS).filter(|_| !raw) {
                 value.replace_range(end.., "…");
             }
             // Text stays as it is, with the fields that are not decoded.
             let is_text =
                 !it.value.is_empty() && it.value.iter().all(|byte| (b' '..=b'~').contains(byte));
-            if let Some(decoded) = it.decoded.as_ref().filter(|_| !is_text) {
+            if let Some(decoded) = it.decoded.as_ref().filter(|_| !is_text && !raw) {
                 value.clone_from(&decoded.kind);
                 value.extend(fields(decoded).map(|(name, text)| format!("\n  {name}: {text}")));
             }

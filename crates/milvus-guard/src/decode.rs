@@ -6,7 +6,7 @@ mod kinds;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use proto::v1::{DecodedField, DecodedValue};
 
-use self::kinds::{Field, KINDS, OPERATIONS};
+use self::kinds::{Field, KINDS, OPERATIONS, PARAMETERS};
 use crate::names::{ROOT_COORDINATOR, SESSIONS};
 use crate::session::Session;
 use crate::values::{TOMBSTONE, milliseconds, number};
@@ -51,7 +51,7 @@ pub fn line(one: &DecodedValue, other: Option<&DecodedValue>) -> String {
 #[derive(Clone, Copy)]
 enum Form {
     Text,
-    /// A key and its value.
+    /// A parameter and its value, if it is a known one.
     Pair,
     /// The type among the properties of a message.
     Operation,
@@ -113,7 +113,11 @@ impl Form {
         let pairs = || found.iter().map(|it| pair(it)).collect::<Option<Vec<_>>>();
         Some(match self {
             Self::Text => listed(found, |it| shown(it)),
-            Self::Pair => listed(&pairs()?, |it| format!("{}={}", shown(it.0), shown(it.1))),
+            Self::Pair => {
+                let mut known = pairs()?;
+                known.retain(|it| PARAMETERS.split(' ').any(|name| name.as_bytes() == it.0));
+                listed(&known, |it| format!("{}={}", shown(it.0), shown(it.1)))
+            }
             Self::Operation => {
                 let kind =
                     pairs()?.into_iter().find(|it| it.0 == b"_t").and_then(|it| number(it.1));

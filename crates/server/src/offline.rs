@@ -4,6 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use coordinator::machine::read_state;
+use milvus_guard::decode;
+use milvus_guard::secrets::Secrets;
 use raft::OfflineError;
 use raft::offline::{LogBody, inspect_log, list_snapshots, open_snapshot, replay};
 use restore::source::backup::until;
@@ -192,7 +194,12 @@ fn records(state: &State) -> Vec<String> {
     }));
     lines.extend(state.balanced_at().map(|at| format!("balanced at {at}")));
     lines.extend(state.users().map(|(name, user)| format!("user {name} {user}")));
-    lines.extend(state.serving_and_key_lines(milvus_guard::secrets::is_secret));
+    let secrets = Secrets::of(state.keys());
+    lines.extend(state.serving_and_key_lines(&|key, value| {
+        let decoded = || decode::value(key, value).map(|it| decode::line(&it, None) + " ");
+        let masked = || decoded().unwrap_or_default() + "(masked)";
+        secrets.masks(key, value).then(|| masked().as_bytes().into())
+    }));
     lines
 }
 

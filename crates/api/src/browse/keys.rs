@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use bytes::Bytes;
+use milvus_guard::secrets::Secrets;
 use proto::v1;
 use state::keys::record::Entry;
 use state::keys::{Keys, size};
@@ -69,11 +70,13 @@ pub(super) fn list(keys: &Keys, asked: &v1::ListKeysRequest, most: usize) -> v1:
     answer
 }
 
-pub(super) fn scan(keys: &Keys, prefix: &[u8], from: &[u8], most: usize) -> v1::ScanKeysResponse {
+pub(super) fn scan(keys: &Keys, asked: &v1::ScanKeysRequest, most: usize) -> v1::ScanKeysResponse {
+    let v1::ScanKeysRequest { prefix, from, raw, .. } = asked;
+    let secrets = Secrets::of(keys);
     let found = keys.starting_at(from.max(prefix)).take_while(|(key, _)| key.starts_with(prefix));
     let pairs = found.map(|(key, entry)| {
-        let value =
-            if milvus_guard::secrets::is_secret(key) { Vec::new() } else { entry.value.to_vec() };
+        let is_masked = !raw && secrets.masks(key, &entry.value);
+        let value = if is_masked { Vec::new() } else { entry.value.to_vec() };
         v1::scan_keys_response::Pair { key: key.to_vec().into(), value: value.into() }
     });
     let (pairs, more) = crate::pages::page_of(most, pairs, prost::Message::encoded_len);
@@ -82,6 +85,8 @@ pub(super) fn scan(keys: &Keys, prefix: &[u8], from: &[u8], most: usize) -> v1::
 
 pub(super) fn describe(keys: &Keys, asked: &v1::DescribeKeyRequest) -> v1::DescribeKeyResponse {
     let key = &*asked.key;
+    let secrets = Secrets::of(keys);
+    let is_masked = |entry: &Entry| !asked.raw && secrets.masks(key, &entry.value);
     // The oldest version has no change of its own any more.
     let oldest = keys.history_of(key).next().map_or(keys.get(key), |(_, it)| it.before.as_ref());
     let changed = keys.history_of(key).rev().map(|(at, it)| (at.revision, it.after.as_ref()));
@@ -91,7 +96,7 @@ pub(super) fn describe(keys: &Keys, asked: &v1::DescribeKeyRequest) -> v1::Descr
     let limits = [first].into_iter().chain([(0, OLDER_BYTES_MAX); VERSIONS_MAX - 1]);
     let versions =
         Vec::from_iter(limits.zip(all.by_ref()).map(|(most, (at, entry))| match entry {
-            Some(entry) => version(key, entry, most),
+            Some(entry) => version(key, entry, most, is_masked(entry)),
             None => v1::KeyVersion { mod_revision: at.0, deleted: true, ..Default::default() },
         }));
     let (more, kept_from) = (all.next().is_some(), keys.kept_from().0);
@@ -109,10 +114,14 @@ fn cut(value: &[u8], bytes_max: usize) -> &[u8] {
     }
 }
 
-/// The only place where this API hands out the bytes of a value: `diff`, events and the plan of an
-/// undo have sizes and decoded fields.
-fn version(key: &[u8], entry: &Entry, (offset, bytes_max): (usize, usize)) -> v1::KeyVersion {
-    let masked = milvus_guard::secrets::is_secret(key);
+/// Beside a scan, the only place where this API hands out a value: `diff`, events and the plan of
+/// an undo have sizes and decoded fields.
+fn version(
+    key: &[u8],
+    entry: &Entry,
+    (offset, bytes_max): (usize, usize),
+    masked: bool,
+) -> v1::KeyVersion {
     let shown: &[u8] = if masked { &[] } else { &entry.value };
     v1::KeyVersion {
         mod_revision: entry.modified.0,

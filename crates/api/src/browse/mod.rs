@@ -52,6 +52,7 @@ impl BrowseService for Browse {
         request: Request<v1::DescribeKeyRequest>,
     ) -> Result<Response<v1::DescribeKeyResponse>, Status> {
         let asked = request.into_inner();
+        may_be_raw(asked.raw)?;
         let view = self.0.reads.view_of(&KeyRange::one(&asked.key), asked.read.as_ref()).await?;
         let header = Some(self.0.reads.header(&view));
         let read = net::host::spawn_blocking(move || keys::describe(view.state.keys(), &asked));
@@ -64,7 +65,9 @@ impl BrowseService for Browse {
         &self,
         request: Request<v1::ScanKeysRequest>,
     ) -> Result<Response<v1::ScanKeysResponse>, Status> {
-        let v1::ScanKeysRequest { read, prefix, from, page_size } = request.into_inner();
+        let asked = request.into_inner();
+        may_be_raw(asked.raw)?;
+        let page_size = asked.page_size;
         let most = match usize::try_from(page_size) {
             Ok(0) => SCANNED_MAX,
             Ok(most @ ..=SCANNED_MAX) => most,
@@ -72,13 +75,14 @@ impl BrowseService for Browse {
                 return Err(status::bad_field("page_size", page_size, "at most 10000 keys a page"));
             }
         };
-        let view = self.0.reads.view_of(&KeyRange::prefix(&prefix), read.as_ref()).await?;
+        let view =
+            self.0.reads.view_of(&KeyRange::prefix(&asked.prefix), asked.read.as_ref()).await?;
         let header = Some(self.0.reads.header(&view));
         let share = self.0.core.budget.take_for_job(2 * LISTING_BYTES);
         let share = share.map_err(|shortage| status::memory_short(shortage.to_string()))?;
         let scanned = net::host::spawn_blocking(move || {
             let _held = share;
-            keys::scan(view.state.keys(), &prefix, &from, most)
+            keys::scan(view.state.keys(), &asked, most)
         });
         let scanned = scanned.await.map_err(|_| status::stopping())?;
         Ok(Response::new(v1::ScanKeysResponse { header, ..scanned }))
@@ -105,4 +109,12 @@ impl BrowseService for Browse {
         let samples = self.0.rates.between(asked.span_ms, asked.until_ms);
         Ok(Response::new(v1::GetRatesResponse { header, samples }))
     }
+}
+
+/// The page can be open to people who could not reach the etcd port.
+fn may_be_raw(is_raw: bool) -> Result<(), Status> {
+    if is_raw && crate::local::is_polled() {
+        return Err(status::bad_field("raw", is_raw, "not on the page; use `quorate keys show`"));
+    }
+    Ok(())
 }

@@ -141,15 +141,15 @@ fn with_times(key: &[u8], value: &[u8]) -> Option<DecodedValue> {
     Some(decoded)
 }
 
-fn paused(pause: &Pause) -> String {
-    let until = pause.until.map(|at| format!(" until {}", time(at.0))).unwrap_or_default();
+fn paused(state: &State, pause: &Pause) -> String {
+    let until = pause.until.map(|at| format!(" until {}", time(state.time_of_day(at)))).unwrap_or_default();
     format!("paused by {:?} {:?}{until}", pause.owner.as_str(), pause.reason.as_str())
 }
 
-fn pinned(pin: &Pin) -> String {
+fn pinned(state: &State, pin: &Pin) -> String {
     let how = if pin.stays { "stay on" } else { "go to" };
     let by = format!("by {:?} {:?}", pin.owner.as_str(), pin.reason.as_str());
-    format!("{how} {} until {} {by}", pin.worker, time(pin.until.0))
+    format!("{how} {} until {} {by}", pin.worker, time(state.time_of_day(pin.until)))
 }
 
 fn name_of(state: &State, id: NodeId) -> String {
@@ -223,7 +223,7 @@ fn settings(state: &State) -> Facts {
     facts.insert("level".into(), state.level().to_string());
     facts.extend(CHECKERS.map(|checker| {
         let switch = || String::from(if state.is_active(checker) { "on" } else { "off" });
-        let how = state.pause(checker).map_or_else(switch, |pause| paused(pause));
+        let how = state.pause(checker).map_or_else(switch, |pause| paused(state, pause));
         (format!("checker {checker}"), how)
     }));
     facts.extend(state.frozen_names().map(|name| (format!("node {name}"), "frozen".into())));
@@ -232,7 +232,7 @@ fn settings(state: &State) -> Facts {
         facts.insert(format!("resource group {name}"), config.to_string());
     }
     for (key, pin) in state.pins() {
-        facts.insert(format!("pin of {}", item_name(state, *key)), pinned(pin));
+        facts.insert(format!("pin of {}", item_name(state, *key)), pinned(state, pin));
     }
     facts
 }

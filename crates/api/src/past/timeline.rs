@@ -83,7 +83,7 @@ impl Timeline {
         }
     }
 
-    /// The log time of a revision of the keys to the second, as they are numbered now or were at `as_of`.
+    /// To the second, the log time of a revision of the keys as numbered now, or at `as_of`.
     pub(super) fn written_ms(&self, revision: i64, as_of: Option<Revision>) -> Option<u64> {
         let (second, written) =
             self.writes.get(self.writes.partition_point(|it| *it.1.end() < revision))?;

@@ -78,6 +78,7 @@ impl Source for Group<'_> {
             prefix,
             from,
             page_size: limit.try_into().unwrap_or(0),
+            raw: true,
         };
         let found = self.0.scan_keys(asked).await?;
         Ok(Page {

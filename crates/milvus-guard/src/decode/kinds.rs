@@ -1,5 +1,6 @@
-//! The fields that are shown of each kind of value, with Milvus' numbers for them. Properties,
-//! functions and the payload of a broadcast are left out: they can hold keys and password hashes.
+//! The fields that are shown of each kind of value, with Milvus' numbers for them. This is the
+//! list of what is harmless: names, paths and numbers. Free text is left out, such as properties,
+//! descriptions and errors, since it can hold the keys of a bucket or a password.
 
 use super::Form::{
     self, Count, Flag, Hybrid, Id, Millis, Named, Nanos, Operation, Pair, Seconds, Sum, Text,
@@ -50,6 +51,9 @@ pub(super) const OPERATIONS: &str = "5 CreateCollection DropCollection CreatePar
     AlterIndex DropIndex FlushAll TruncateCollection RestoreSnapshot CreateSnapshot DropSnapshot \
     BatchUpdateManifest RefreshExternalCollection DropSnapshotsByCollection CommitImport \
     RollbackImport 700 AlterWAL 800 AlterReplicateConfig";
+/// Of fields and indexes. Others can hold anything, such as the address of a tokenizer.
+pub(super) const PARAMETERS: &str = "dim max_length max_capacity index_type metric_type M \
+    efConstruction nlist m nbits drop_ratio_build";
 const TYPES: &str = "None Bool Int8 Int16 Int32 Int64 10 Float Double 20 String VarChar Array \
     JSON Geometry Text Timestamptz Mol 100 BinaryVector FloatVector Float16Vector BFloat16Vector \
     SparseFloatVector Int8Vector ArrayOfVector 200 ArrayOfStruct Struct";
@@ -69,7 +73,6 @@ const COLLECTION: &[Field] = &[
     ("shards", &[10], Sum),
     ("id", &[1], Id),
     ("database", &[15], Id),
-    ("description", &[2, 2], Text),
     ("consistency", &[12], Named("Strong Session Bounded Eventually Customized")),
     ("channels", &[7], Text),
     ("created", &[3], Hybrid),
@@ -154,7 +157,6 @@ const COMPACTION: &[Field] = &[
     ("node", &[18], Id),
     ("started", &[9], Seconds),
     ("ended", &[10], Seconds),
-    ("failure", &[8], Text),
 ];
 const LOG_CHECKPOINT: &[Field] =
     &[("time", &[2], Hybrid), ("queue", &[1, 2], Named("Unknown RocksMQ Pulsar Kafka Woodpecker"))];
@@ -218,6 +220,5 @@ const SEGMENT_INDEX: &[Field] = &[
     ("segment", &[3], Id),
     ("index", &[5], Id),
     ("node", &[7], Id),
-    ("failure", &[10], Text),
     ("deleted", &[12], Flag),
 ];

@@ -186,7 +186,7 @@ const keyVersion = (it, index, all) => {
     offset === 0 && hasMore && `first ${bytes(shown)} shown`,
   ];
   const raw = it.masked
-    ? note("The value is masked, as it may hold credentials.")
+    ? note("It may hold credentials, so only `quorate keys show --raw` shows the stored value.")
     : value && h("pre", { tabindex: 0 }, text ?? hexDump(value, offset));
   const further = here({ version: mod_revision, offset: index === 0 ? `${offset + shown}` : "" });
   return part(

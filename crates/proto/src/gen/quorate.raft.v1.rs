@@ -286,6 +286,9 @@ pub struct ProbeResponse {
     /// The directory that the group has committed for the caller.
     #[prost(uint64, tag = "28")]
     pub caller_incarnation: u64,
+    /// From level 11 on: how many log lines it has dropped; 0: none lately.
+    #[prost(uint64, tag = "29")]
+    pub dropped_lines: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PeerLink {

@@ -1863,6 +1863,9 @@ pub struct Node {
     /// Memory in use as last recorded from its reports; 0: never.
     #[prost(uint64, tag = "26")]
     pub reported_used_bytes: u64,
+    /// It has a session, but has been silent for so long that `health` says so.
+    #[prost(bool, tag = "27")]
+    pub silent: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListNodesRequest {
@@ -10068,6 +10071,9 @@ pub struct ScanKeysRequest {
     /// At most 10,000, which 0 stands for. A page also ends at 2 MiB.
     #[prost(uint32, tag = "4")]
     pub page_size: u32,
+    /// As in DescribeKeyRequest.
+    #[prost(bool, tag = "5")]
+    pub raw: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ScanKeysResponse {
@@ -10126,6 +10132,15 @@ pub struct DescribeKeyRequest {
     pub read: ::core::option::Option<ReadOptions>,
     #[prost(bytes = "bytes", tag = "2")]
     pub key: ::prost::bytes::Bytes,
+    /// Only the versions up to this revision of the keys; 0: all.
+    #[prost(int64, tag = "4")]
+    pub max_mod_revision: i64,
+    /// Bytes to leave out at the beginning of the first version's value.
+    #[prost(uint64, tag = "5")]
+    pub value_offset: u64,
+    /// Mask nothing. The web page refuses this.
+    #[prost(bool, tag = "6")]
+    pub raw: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyVersion {
@@ -10133,7 +10148,7 @@ pub struct KeyVersion {
     pub mod_revision: i64,
     #[prost(bool, tag = "2")]
     pub deleted: bool,
-    /// Cut after 64 KiB in the first version, and after 4 KiB in the others.
+    /// Cut after 64 KiB in the first version, and after 4 KiB in the others. A text is cut between characters.
     #[prost(bytes = "bytes", tag = "3")]
     pub value: ::prost::bytes::Bytes,
     #[prost(uint64, tag = "4")]
@@ -10150,7 +10165,7 @@ pub struct KeyVersion {
     /// Set for a known value of Milvus, up to 64 KiB.
     #[prost(message, optional, tag = "9")]
     pub decoded: ::core::option::Option<DecodedValue>,
-    /// `value` is left empty, because it may hold credentials of Milvus. The etcd port serves it.
+    /// `value` is left empty, because it is Milvus' and is not known to be harmless.
     #[prost(bool, tag = "10")]
     pub masked: bool,
 }
@@ -10347,7 +10362,7 @@ pub mod browse_service_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.BrowseService", "DescribeKey"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
-        /// A page of keys with their values. The values of credentials are left empty.
+        /// A page of keys with their values. Those that DescribeKey masks are left empty.
         pub async fn scan_keys(
             &mut self,
             request: impl tonic::IntoRequest<super::ScanKeysRequest>,
@@ -10418,7 +10433,7 @@ pub mod browse_service_server {
             &self,
             request: tonic::Request<super::DescribeKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::DescribeKeyResponse>, tonic::Status>;
-        /// A page of keys with their values. The values of credentials are left empty.
+        /// A page of keys with their values. Those that DescribeKey masks are left empty.
         async fn scan_keys(
             &self,
             request: tonic::Request<super::ScanKeysRequest>,
@@ -13766,6 +13781,14 @@ pub mod change_members_request {
         Update(super::MemberAddress),
     }
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LocateMembersRequest {
+    /// Each must run there with its data. At most 15.
+    #[prost(message, repeated, tag = "1")]
+    pub members: ::prost::alloc::vec::Vec<MemberAddress>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LocateMembersResponse {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Replacement {
     #[prost(uint64, tag = "1")]
@@ -14008,6 +14031,25 @@ pub mod maintenance_service_client {
                 .insert(GrpcMethod::new("quorate.v1.MaintenanceService", "ChangeMembers"));
             crate::erased::call(&mut self.inner, req, path, codec).await
         }
+        /// Has the asked member look for members at new addresses, so that a quorum can form after several have moved. It needs no leader,
+        /// and holds until that member restarts or `update` of ChangeMembers has logged them.
+        pub async fn locate_members(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LocateMembersRequest>,
+        ) -> std::result::Result<tonic::Response<super::LocateMembersResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.MaintenanceService/LocateMembers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.MaintenanceService", "LocateMembers"));
+            crate::erased::call(&mut self.inner, req, path, codec).await
+        }
         /// A snapshot file in pieces. Empty pieces say that it is still being made.
         pub async fn backup(
             &mut self,
@@ -14134,6 +14176,12 @@ pub mod maintenance_service_server {
             &self,
             request: tonic::Request<super::ChangeMembersRequest>,
         ) -> std::result::Result<tonic::Response<super::ChangeMembersResponse>, tonic::Status>;
+        /// Has the asked member look for members at new addresses, so that a quorum can form after several have moved. It needs no leader,
+        /// and holds until that member restarts or `update` of ChangeMembers has logged them.
+        async fn locate_members(
+            &self,
+            request: tonic::Request<super::LocateMembersRequest>,
+        ) -> std::result::Result<tonic::Response<super::LocateMembersResponse>, tonic::Status>;
         /// Server streaming response type for the Backup method.
         type BackupStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::SaveSnapshotResponse, tonic::Status>,
@@ -14310,6 +14358,48 @@ pub mod maintenance_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ChangeMembersSvc(inner);
+                        let (method, codec) = crate::erased::serve(method);
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.MaintenanceService/LocateMembers" => {
+                    #[allow(non_camel_case_types)]
+                    struct LocateMembersSvc<T: MaintenanceService>(pub Arc<T>);
+                    impl<T: MaintenanceService>
+                        tonic::server::UnaryService<super::LocateMembersRequest>
+                        for LocateMembersSvc<T>
+                    {
+                        type Response = super::LocateMembersResponse;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LocateMembersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MaintenanceService>::locate_members(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LocateMembersSvc(inner);
                         let (method, codec) = crate::erased::serve(method);
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

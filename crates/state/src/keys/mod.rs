@@ -47,6 +47,7 @@ pub use milvus::diary_writer::Observation;
 pub use range::{Found, Scan};
 pub use repack::Repack;
 pub(crate) use retention::Retention;
+pub use stored::Mask;
 pub(crate) use stored::Records;
 pub use tables::{Keys, Leases, size};
 pub use value::Value;

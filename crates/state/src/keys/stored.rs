@@ -21,8 +21,8 @@ use crate::octets::Octets;
 use crate::snapshot::{self, LEAN_CHANGES, LOST_KEYS, NOTES, Out, STAGED_KEYS};
 use crate::{legacy, weight};
 
-/// Shown in place of a secret value.
-const MASK: &[u8] = b"(masked)";
+/// What to show in place of a key's value; none: the value.
+pub type Mask<'a> = &'a dyn Fn(&[u8], &[u8]) -> Option<Octets>;
 
 /// Entries by key.
 pub(crate) const ENTRIES: u16 = 32;
@@ -130,9 +130,8 @@ impl Keys {
     }
 
     /// Every record with all its fields, behind the name of its table.
-    pub(crate) fn lines(&self, is_secret: fn(&[u8]) -> bool) -> impl Iterator<Item = String> {
-        let mask = move |key: &[u8]| is_secret(key).then(|| Octets::from(MASK));
-        let shown = move |key: &[u8], entry: &Arc<Entry>| match mask(key) {
+    pub(crate) fn lines<'a>(&'a self, mask: Mask<'a>) -> impl Iterator<Item = String> {
+        let shown = move |key: &[u8], entry: &Arc<Entry>| match mask(key, &entry.value) {
             Some(mask) => Arc::new(Entry { value: mask.into(), ..Entry::clone(entry) }),
             None => Arc::clone(entry),
         };
@@ -147,7 +146,7 @@ impl Keys {
         let counters = self.counters().map(|(name, it)| format!("key_counters {name:?}: {it}"));
         let notes = self.notes.iter().map(|(id, note)| format!("notes {id:?}: {note:?}"));
         let staged = self.reversals().map(move |(key, it)| {
-            let value = it.value.map(|value| mask(key).unwrap_or(value));
+            let value = it.value.map(|value| mask(key, &value).unwrap_or(value));
             format!("staged_keys {key:?}: {:?}", Reversal { value, replaces: it.replaces })
         });
         let lost = self.lost.iter().map(|(key, it)| format!("lost_keys {key:?}: {it:?}"));

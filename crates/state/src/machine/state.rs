@@ -203,12 +203,11 @@ impl State {
 
 /// Records without words of their own.
 impl State {
-    /// One line for each record of collections, their placement and the key space. The values of
-    /// the keys that are secret are masked.
+    /// One line for each record of collections, their placement and the key space.
     #[must_use]
-    pub fn serving_and_key_lines(&self, is_secret: fn(&[u8]) -> bool) -> Vec<String> {
+    pub fn serving_and_key_lines(&self, mask: crate::keys::Mask<'_>) -> Vec<String> {
         let mut lines = self.query.lines();
-        lines.extend(self.keys.lines(is_secret));
+        lines.extend(self.keys.lines(mask));
         lines
     }
 }

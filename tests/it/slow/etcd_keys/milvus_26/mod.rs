@@ -17,6 +17,7 @@ use serde_json::Value;
 use super::undo::Play;
 use super::*;
 
+const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/data");
 const META: &str = "by-dev/meta/";
 const ID: &str = "by-dev/meta/session/id";
 
@@ -26,7 +27,10 @@ struct Dump(BTreeMap<String, (Vec<u8>, i64)>);
 
 impl Dump {
     fn read(name: &str) -> Self {
-        let path = format!("{}/data/milvus-2.6/{name}.json.zst", env!("CARGO_MANIFEST_DIR"));
+        Self::of_file(&format!("{DATA}/milvus-2.6/{name}.json.zst"))
+    }
+
+    fn of_file(path: &str) -> Self {
         let text = zstd::decode_all(std::fs::File::open(path).unwrap()).unwrap();
         let json: Value = serde_json::from_slice(&text).unwrap();
         let bytes = |it: &Value| STANDARD.decode(it.as_str().unwrap_or_default()).unwrap();
